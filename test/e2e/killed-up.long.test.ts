@@ -5,8 +5,10 @@ import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import { processIdentity } from '@flotilla/cli';
+import { trySandbox } from '@flotilla/kubelet';
 import t from 'tap';
 import { type Cluster, flotillaCommand, smallCluster, startCluster } from './cluster.ts';
+import { childProcesses } from './processes.ts';
 import { missingTools } from './tools.ts';
 import { unprivilegedUser } from './unprivileged.ts';
 import { until } from './until.ts';
@@ -117,3 +119,45 @@ t.test('pods that are to be kept run on, and the next `flotilla up` has them', {
   await cluster.kubectl('delete', 'pod', 'web', '--now');
   await until('the pod has ended', () => !runs(pid));
 });
+
+const trial = await trySandbox();
+
+t.test(
+  'kept pods of the sandbox outlive `flotilla up`, killed or stopped, until one runs that does not keep them',
+  { skip: skip || (!trial.works && trial.reason) },
+  async (t) => {
+    const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', keepPods: true });
+    const mark = `KEPT_IN=${cluster.directory}`;
+    const pids = (): number[] => childProcesses((environment) => environment.split('\0').includes(mark));
+    await cluster.kubectl('run', 'web', '--image=none', `--env=${mark}`, '--command', '--', 'sleep', '3600');
+    await cluster.kubectl('wait', 'pod/web', '--for=condition=Ready');
+    const [before, { status }] = [pids(), await podIn(cluster)];
+    t.equal(before.length, 1);
+    const askApiServer = 'curl -sk https://kubernetes.default/version';
+
+    for (const end of [killUp, () => cluster.stop()]) {
+      await end(cluster);
+      await cluster.start();
+      await until('the pod reaches the cluster by name', async () => {
+        const { stdout } = await cluster.kubectl('exec', 'web', '--', ...askApiServer.split(' '));
+        return stdout.includes('gitVersion');
+      });
+      t.same(pids(), before);
+      t.same((await podIn(cluster)).status?.containerStatuses, status?.containerStatuses);
+    }
+    t.notMatch(cluster.printed(), /File exists/, 'the way out is made again');
+
+    const configFile = join(cluster.directory, 'e2e.yaml');
+    const config = readFileSync(configFile, 'utf8');
+    await cluster.stop();
+    writeFileSync(configFile, config.replace('name: node-1', 'name: node-2'));
+    await t.rejects(cluster.start(), /the kept pods live in a network that was made for other/);
+    t.same(pids(), before);
+
+    writeFileSync(configFile, config.replace('keepPods: true', 'keepPods: false'));
+    await cluster.start();
+    t.notOk(pids().some((pid) => before.includes(pid)));
+    await cluster.stop();
+    t.same(pids(), []);
+  },
+);

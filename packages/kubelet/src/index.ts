@@ -36,6 +36,7 @@ export { type ProcessRuntimeOptions, openProcessRuntime } from './runtime/proces
 export { type Ipv6Place, type SandboxRuntimeOptions, openSandboxRuntime } from './runtime/sandbox/sandbox-runtime.ts';
 export { type SandboxRefusal, remedyFor, trySandbox, tryWorld } from './runtime/sandbox/trial.ts';
 export { type OwnWorld, type World, enterNetwork, joinWorld, nodeNetwork, openWorld } from './runtime/sandbox/world.ts';
+export { endKeptWorld, findKeptWorld, keepWorld } from './runtime/sandbox/kept-world.ts';
 export { openWayOut } from './runtime/sandbox/way-out.ts';
 export {
   type WorldNode,

@@ -20,9 +20,6 @@ export function checkMeaning(config: ClusterConfig, report: Report): void {
       `must be at least 5 heartbeat intervals, ${5 * heartbeatIntervalMs} ms: else a single late heartbeat deposes the leader`,
     );
   }
-  if (config.nodes.keepPods && config.runtime !== 'process') {
-    report(['nodes', 'keepPods'], 'needs `runtime: process`: pods with a network of their own end with `flotilla up`');
-  }
   if (config.brain.members.length % 2 === 0) {
     report(['brain', 'members'], 'must be an odd number of members: an even one survives no more deaths than one less');
   }

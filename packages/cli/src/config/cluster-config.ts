@@ -55,7 +55,7 @@ export interface ClusterConfig {
     readonly podEvictionSeconds: number;
     /** The time that pods get to end with the cluster, the system's own after the others. 0: 1.5 s, and all at once. */
     readonly shutdownGraceSeconds: number;
-    /** Pods outlive `flotilla up`, and the next one takes them over. Only plain processes can. */
+    /** Pods outlive `flotilla up`, and the next one takes them over. */
     readonly keepPods: boolean;
   };
   readonly network: {

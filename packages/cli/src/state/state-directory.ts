@@ -15,6 +15,7 @@
  *   egress.sock          where that way begins
  *   resolv.conf          whom pods ask for names
  *   registries.sock      the way of those kubelets to the registries of images
+ *   kept-world.json      the processes that hold pods with networks of their own, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
  */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
@@ -33,6 +34,7 @@ export interface StateDirectory {
   readonly egressSocket: string;
   readonly resolver: string;
   readonly registriesSocket: string;
+  readonly keptWorld: string;
   readonly running: string;
   readonly volumes: string;
   brain(member: string): string;
@@ -58,6 +60,7 @@ export function stateDirectory(cluster: string, base = defaultStateBase): StateD
     egressSocket: join(root, 'egress.sock'),
     resolver: join(root, 'resolv.conf'),
     registriesSocket: join(root, 'registries.sock'),
+    keptWorld: join(root, 'kept-world.json'),
     running: join(root, 'running.json'),
     volumes: join(root, 'volumes'),
     brain: (member) => join(root, 'brain', member),

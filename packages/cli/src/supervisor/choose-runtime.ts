@@ -1,5 +1,6 @@
 /** The choice of the runtime for a cluster's pods: a sandbox where this machine lets its user have one, else plain processes. */
-import { type Logger, OperatingError } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError } from '@flotilla/base';
+import { endKeptWorld } from '@flotilla/kubelet';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { type ClusterNetwork, loopbackNetwork, worldNetwork } from './cluster-network.ts';
@@ -18,6 +19,7 @@ export interface PodRuntime {
 export interface RuntimeChoiceOptions {
   readonly config: ClusterConfig;
   readonly state: StateDirectory;
+  readonly clock: Clock;
   readonly logger: Logger;
 }
 
@@ -25,9 +27,12 @@ const plain = 'pods are plain processes that share this machine’s ports and fi
 
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` when the config needs a sandbox and there can be none */
 export async function chooseRuntime({ config, ...options }: RuntimeChoiceOptions): Promise<PodRuntime> {
-  if (config.runtime === 'process') return { network: loopbackNetwork(config), world: undefined, summary: plain };
+  if (config.runtime === 'process') {
+    await endKeptWorld(options.state.keptWorld, options.clock);
+    return { network: loopbackNetwork(config), world: undefined, summary: plain };
+  }
   const network = worldNetwork(config);
-  const found = await openClusterWorld({ ...options, network });
+  const found = await openClusterWorld({ ...options, network, keepsPods: config.nodes.keepPods });
   if (isWorld(found)) {
     const summary = 'pods have a network, files and processes of their own';
     return { network, world: found, summary: found.limits === undefined ? summary : `${summary}; ${found.limits}` };

@@ -5,9 +5,11 @@
  */
 import type { Server } from 'node:net';
 import {
+  type Clock,
   type EndStep,
   type Logger,
   type NetworkAccess,
+  OperatingError,
   codeOf,
   dialTcp,
   endAfter,
@@ -18,7 +20,11 @@ import {
 import {
   type OwnWorld,
   type SandboxRefusal,
+  type WorldNodesOptions,
+  endKeptWorld,
   enterNetwork,
+  findKeptWorld,
+  keepWorld,
   nodeNetwork,
   openWayOut,
   openWorldNodes,
@@ -56,28 +62,29 @@ const addAddresses = 'for address; do ip address add "$address/32" dev nodes || 
 export interface ClusterWorldOptions {
   readonly network: ClusterNetwork;
   readonly state: StateDirectory;
+  /** The world outlives this process, and an earlier one's is taken over. */
+  readonly keepsPods: boolean;
+  readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Writes `state.egress`, the file that tells API servers the way to kubelets. Leaves nothing when there can be no world. */
+/**
+ * Writes `state.egress`, the file that tells API servers the way to kubelets. Leaves nothing when there can be no world.
+ * @throws OperatingError `KEPT_PODS_ELSEWHERE`
+ */
 export async function openClusterWorld(options: ClusterWorldOptions): Promise<ClusterWorld | SandboxRefusal> {
   const { network, state, logger } = options;
-  const trial = await tryWorld();
-  if (!trial.works) return trial;
-  const { world } = trial;
+  const world = adoptWorld(options) ?? (await makeWorld(options));
+  if ('works' in world) return world;
   const endings: EndStep[] = [() => world.close()];
   try {
-    const { nodes, serviceRange: serviceCidr, ipv6 } = network;
-    const layout = { nodes, gateway: gatewayCidr, serviceCidr, ipv6 };
-    await openWorldNodes(world, layout);
-    await world.run(addAddresses, network.dns?.servers ?? []);
     const frontDoor = await world.listen(gateway);
     const proxy = await startConnectProxy({ socketPath: state.egressSocket, dial: world.access.dial, logger });
     endings.unshift(() => proxy.close());
     const registries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialTcp, logger });
     endings.unshift(() => registries.close());
     replaceFile(state.egress, egressConfiguration(proxy.socketPath));
-    const limits = await openWaysOut(world, { network, state, logger, endings });
+    const limits = await openWaysOut(world, { ...options, endings });
     const { identity } = world;
     return {
       pid: identity.pid,
@@ -87,12 +94,42 @@ export async function openClusterWorld(options: ClusterWorldOptions): Promise<Cl
       registriesSocket: registries.socketPath,
       enterGateway: enterNetwork({ identity, network: world.network }),
       enterNode: (name) => enterNetwork({ identity, network: nodeNetwork(identity.pid, name) }),
-      routeServiceRanges: serviceRangeRoutes(world, layout),
+      routeServiceRanges: serviceRangeRoutes(world, nodesOf(network)),
       close: () => endAll(endings),
     };
   } catch (error) {
     return await endAfter(error, endings);
   }
+}
+
+/** The world that an earlier `flotilla up` has kept. Its links and routes were made for one network, and fit no other. */
+function adoptWorld({ network, state, keepsPods }: ClusterWorldOptions): OwnWorld | undefined {
+  const kept = keepsPods ? findKeptWorld(state.keptWorld) : undefined;
+  if (!kept || kept.layout === JSON.stringify(network)) return kept?.world;
+  throw new OperatingError(
+    'KEPT_PODS_ELSEWHERE',
+    'the kept pods live in a network that was made for other `kubelets`, `dns` or `dualStack`: ' +
+      'undo that change of the config, or start once without `nodes.keepPods`, which starts all pods anew',
+  );
+}
+
+async function makeWorld(options: ClusterWorldOptions): Promise<OwnWorld | SandboxRefusal> {
+  const { network, state, keepsPods, clock } = options;
+  await endKeptWorld(state.keptWorld, clock);
+  const trial = await tryWorld();
+  if (!trial.works) return trial;
+  const { world } = trial;
+  try {
+    await openWorldNodes(world, nodesOf(network));
+    await world.run(addAddresses, network.dns?.servers ?? []);
+    return keepsPods ? await keepWorld({ world, layout: JSON.stringify(network) }, state.keptWorld) : world;
+  } catch (error) {
+    return await endAfter(error, [() => world.close()]);
+  }
+}
+
+function nodesOf({ nodes, serviceRange: serviceCidr, ipv6 }: ClusterNetwork): WorldNodesOptions {
+  return { nodes, gateway: gatewayCidr, serviceCidr, ipv6 };
 }
 
 interface WaysOutOptions extends ClusterWorldOptions {

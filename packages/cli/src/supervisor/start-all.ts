@@ -50,7 +50,7 @@ export async function startAll(input: StartInput): Promise<{ readonly observer: 
   start(planBrains({ config, state }));
   // A pod is tried while the members elect.
   const { chooseRuntime } = await import('./choose-runtime.ts');
-  const choosing = chooseRuntime({ config, state, logger });
+  const choosing = chooseRuntime({ config, state, clock, logger });
   endLater(() =>
     choosing.then(
       ({ world }) => world?.close(),

@@ -5,9 +5,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Socket } from 'node:net';
+import type { Writable } from 'node:stream';
 import { toolEnvironment } from './tools.ts';
 
 export interface LastWill {
+  /** The script runs when no process holds this pipe any more. */
+  readonly lifeline: Writable;
   /** Runs the script now, and resolves at its end. Idempotent. */
   execute(): Promise<void>;
 }
@@ -24,6 +27,7 @@ export function leaveLastWill(script: string, args: readonly string[]): LastWill
   child.unref();
   if (child.stdin instanceof Socket) child.stdin.unref();
   return {
+    lifeline: child.stdin,
     async execute() {
       child.ref();
       child.stdin.destroy();

@@ -17,11 +17,13 @@ const routes = 100;
 
 /**
  * Arguments: the port of the listener; ranges that are the world's own, with commas. Where a bridge filters its frames like packets, they pass
- * these rules too early, and the listener that was chosen for them is forgotten.
+ * these rules too early, and the listener that was chosen for them is forgotten. A kept world has the rules of its earlier owner, which are replaced.
  */
 const script = `set -e
 port=$1
 nft -f - <<END
+add table ip way-out
+delete table ip way-out
 table ip way-out {
   chain leaving {
     type filter hook prerouting priority mangle;
@@ -32,8 +34,8 @@ table ip way-out {
 END
 bridged=/proc/sys/net/bridge/bridge-nf-call-iptables
 if [ -e $bridged ]; then echo 0 > $bridged; fi
-ip rule add fwmark ${mark} lookup ${routes}
-ip route add local default dev lo table ${routes}`;
+[ -n "$(ip rule list table ${routes})" ] || ip rule add fwmark ${mark} lookup ${routes}
+ip route replace local default dev lo table ${routes}`;
 
 /** Opens the socket, says its port, and becomes Node, which hands it over. Numbers: SOL_IP, IP_TRANSPARENT; F_SETFD. */
 const opener = `

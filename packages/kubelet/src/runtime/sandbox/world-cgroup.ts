@@ -17,11 +17,12 @@ import { join, relative } from 'node:path';
 import { codeOf } from '@flotilla/base';
 import { controllersBelow } from '../process/container-cgroup.ts';
 import { identify, type ProcessIdentity } from '../process/process-table.ts';
-import { leaveLastWill } from './last-will.ts';
+import { type LastWill, leaveLastWill } from './last-will.ts';
 import { machineMounts } from './machine-mounts.ts';
 
 export interface WorldCgroup {
   readonly path: string;
+  readonly lifeline: LastWill['lifeline'];
   /** Ends the processes in the cgroup and removes it. The same happens when this process is killed. */
   remove(): Promise<void>;
 }
@@ -44,7 +45,7 @@ export async function makeWorldCgroup(world: ProcessIdentity, parent = findParen
     mkdirSync(path);
     const wanted = controllersBelow(parent).filter((name) => name === 'cpu' || name === 'memory');
     writeFileSync(join(path, 'cgroup.subtree_control'), wanted.map((name) => `+${name}`).join(' '));
-    return { path, remove: () => will.execute() };
+    return { path, lifeline: will.lifeline, remove: () => will.execute() };
   } catch (error) {
     await will.execute();
     if (codeOf(error) === undefined) throw error;

@@ -3,7 +3,8 @@
  * it ends, the kernel ends every process, mount and link in it.
  *
  * The world's first process reads a pipe whose other end only the owner holds. Whatever ends the owner, `kill -9` included, closes that
- * pipe, and with it the world. Only the world's cgroup has to be removed then (`world-cgroup.ts`).
+ * pipe, and with it the world. Only the world's cgroup has to be removed then (`world-cgroup.ts`). A world that is to outlive its owner gets a
+ * keeper, which holds the pipes instead (`kept-world.ts`).
  *
  * A kubelet on a machine of its own owns the world of its pods, and is outside. The kubelets of a cluster on one machine share a world
  * that their supervisor owns (`world-nodes.ts`); each runs in the network of its node, and a killed one takes no pod with it.
@@ -13,6 +14,7 @@ import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
+import type { Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork } from '@flotilla/base';
 import { identify, identifyChild, isRunning, type ProcessIdentity } from '../process/process-table.ts';
@@ -42,7 +44,9 @@ export interface OwnWorld extends World {
   listen(target: DialTarget): Promise<Server>;
   /** A UDP socket at an address of the world's network. */
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
-  /** Ends everything in it. Idempotent. */
+  /** The world and its cgroup end when no process holds these pipes any more. Empty for a world that a keeper holds. */
+  readonly lifelines: readonly Writable[];
+  /** Ends everything in it, unless a keeper holds it. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -96,25 +100,38 @@ export async function openWorld({ hasMachineNetwork = false, cgroupParent }: Wor
   const identity = identifyChild(child.pid);
   child.unref();
   for (const stream of child.stdio) if (stream instanceof Socket) stream.unref();
-  const network = `/proc/${identity.pid}/ns/net`;
-  const sockets = createSocketMaker(enterWorld({ identity, network }));
   const cgroup = await makeWorldCgroup(identity, cgroupParent);
+  const world = reachWorld(identity);
   return {
-    identity,
+    ...world,
+    ...(hasMachineNetwork && { hasMachineNetwork, access: ownNetwork }),
     cgroup: cgroup?.path,
-    network,
-    run: (script, args) => runInWorld({ identity, network }, { script, args }),
-    hasMachineNetwork,
-    access: hasMachineNetwork ? ownNetwork : sockets,
-    listen: sockets.listen,
-    listenDatagrams: sockets.listenDatagrams,
+    lifelines: [child.stdin, ...(cgroup ? [cgroup.lifeline] : [])],
     async close() {
-      sockets.close();
+      await world.close();
       child.ref();
       child.stdin.destroy();
       await exited;
       await cgroup?.remove();
     },
+  };
+}
+
+/** The ways into a world that runs and has a network of its own. To close them leaves the world running. */
+export function reachWorld(identity: ProcessIdentity): OwnWorld {
+  const network = `/proc/${identity.pid}/ns/net`;
+  const sockets = createSocketMaker(enterWorld({ identity, network }));
+  return {
+    identity,
+    cgroup: findWorldCgroup(identity),
+    network,
+    run: (script, args) => runInWorld({ identity, network }, { script, args }),
+    hasMachineNetwork: false,
+    access: sockets,
+    listen: sockets.listen,
+    listenDatagrams: sockets.listenDatagrams,
+    lifelines: [],
+    close: () => Promise.resolve(sockets.close()),
   };
 }
 
