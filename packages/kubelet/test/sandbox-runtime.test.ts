@@ -1,6 +1,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -86,6 +95,31 @@ await t.test(
     test.equal(readFileSync(join(volume, 'size'), 'utf8'), 'red\n');
   },
 );
+
+await t.test('a link in the place of a subPath, or on the way to it, fails the start', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const place = (name: string): string => join(bench.directory, name);
+  for (const name of ['volume/part', 'secret']) {
+    mkdirSync(place(name), { recursive: true });
+    writeFileSync(place(`${name}/word`), `${name}\n`);
+  }
+  symlinkSync(place('secret'), place('volume/link'));
+  symlinkSync(place('secret/word'), place('volume/word'));
+  const mountOf = (name: string) => ({
+    container_path: `/${name}`,
+    host_path: place(`volume/${name}`),
+    readonly: name === 'part/word',
+    is_sub_path: true,
+  });
+  const script = 'cat /part/word; echo new > /part/other; echo new 2>/dev/null > /part/word || echo refused';
+  const mounts = ['part', 'part/word'].map(mountOf);
+  test.same(await outputOf(bench, script, { mounts }), ['volume/part', 'refused']);
+  test.same(readdirSync(place('volume/part')), ['other', 'word']);
+  for (const name of ['link', 'link/word', 'word']) {
+    const config = containerConfig(['true'], { mounts: [mountOf(name)] });
+    await test.rejects(startPod(bench, 'pod', config), { message: /a link has taken its place/ }, name);
+  }
+});
 
 await t.test(
   'a container finds neither the state of its node nor a key, a home or a log of the machine',

@@ -1,5 +1,6 @@
 /** The commands that start a container's first program in namespaces of its own, and others beside it. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { Mount } from '../cri.ts';
 import { markerVariable } from '../process/environment.ts';
@@ -10,6 +11,7 @@ import { completeImage, imageOf, mountImage, prepareImageRoot, type KeptImage } 
 import { mountImageVolumes } from './image-volumes.ts';
 import { rightsOf } from './rights.ts';
 import { begin } from './starter.ts';
+import { prepareSubPathPins } from './sub-path-pins.ts';
 import { toolEnvironment } from './tools.ts';
 
 /**
@@ -86,9 +88,10 @@ export function firstProgram(place: ContainerPlace, doorway: Doorway): Program {
   // Directories that the image wants are there as if they were its own. Later, none can be made in a file system that is read-only.
   const own = (path: string): string[] => ['', path, 'own', ''];
   const follows = config.mounts.some(followsMachine);
+  const pins = prepareSubPathPins(config.mounts, dirname(root.path));
   const volumes = [
     ...(image?.volumes ?? []).flatMap(own),
-    ...config.mounts.flatMap(volumeArguments),
+    ...config.mounts.flatMap((mount) => volumeArguments(mount, pins.pinOf(mount))),
     ...own(config.working_dir || '/'),
   ];
   const ofImages = mountImageVolumes(config.mounts);
@@ -96,8 +99,8 @@ export function firstProgram(place: ContainerPlace, doorway: Doorway): Program {
   const words = programArguments(place, [...config.command, ...config.args]);
   // The terminal is the container's own, so it is made when the container is.
   const onOwnTerminal = onTerminal(['sh', '-c', `set -e\nexec 4>&2 2>&3\n${beginning.script}`, 'sh', ...words]);
-  const parts = [...ofImages.args, ...preparation, ...(tty ? onOwnTerminal : words)];
-  const making = `set -e\nexec 4>&2 2>&3\n${ofImages.script}${makeContainer(image, { isReadOnly, follows })}`;
+  const parts = [...pins.args, ...ofImages.args, ...preparation, ...(tty ? onOwnTerminal : words)];
+  const making = `set -e\nexec 4>&2 2>&3\n${pins.script}${ofImages.script}${makeContainer(image, { isReadOnly, follows })}`;
   const script = `${making}${tty ? 'exec "$@" 2>&4' : beginning.script}`;
   return {
     file: 'nsenter',
@@ -227,14 +230,14 @@ export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): 
   return propagation !== 'PROPAGATION_PRIVATE';
 }
 
-function volumeArguments(mount: Mount): string[] {
+function volumeArguments(mount: Mount, pin: string | undefined): string[] {
   const { host_path: hostPath, container_path: containerPath, readonly } = mount;
   if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} is not there`);
   // From inside the container, a link of the machine would lead to the container's own files.
   const source = realpathSync(hostPath);
   const kind = statSync(source).isDirectory() ? 'directory' : 'file';
   const options = readonly ? readOnlyBind(source) : writableBind(source);
-  return [source, containerPath, kind, followsMachine(mount) ? options : `${options},rprivate`];
+  return [pin ?? source, containerPath, kind, followsMachine(mount) ? options : `${options},rprivate`];
 }
 
 /** Root of a container may make devices, but not use them: there is no other guard before the machine's disks. */
