@@ -27,7 +27,7 @@ export type { ComplianceOptions } from './runtime/compliance-bench.ts';
 export type * from './runtime/cri.ts';
 export type * from './runtime/cri-images.ts';
 export type * from './runtime/cri-stats.ts';
-export { ignoredFieldsOf } from './runtime/ignored-fields.ts';
+export { ignoredFieldsOf, refusedFieldsOf } from './runtime/missing-fields.ts';
 export type * from './runtime/node-runtime.ts';
 export type { ContainerdRuntimeOptions } from './runtime/containerd/containerd-runtime.ts';
 export { openContainerdRuntime } from './runtime/containerd/open-containerd.ts';

@@ -168,6 +168,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
     plainProcesses,
     mountsImages: options.runtime.mountsImages === true,
     ignores: options.runtime.ignores,
+    refuses: options.runtime.refuses,
     configWatches,
     randomness: systemRandomness,
     hasProgram: (program) => options.runtime.hasProgram?.(program) ?? false,

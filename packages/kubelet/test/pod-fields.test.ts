@@ -1,8 +1,8 @@
 /** `docs/pods.md` names every field of a pod, and says of each runtime what the runtime says of itself. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { type PodSpec, events, modelOf, nodes, pods } from '@flotilla/api';
-import { ignoredFieldsOf } from '@flotilla/kubelet';
+import { type Pod, type PodSpec, events, isFinished, modelOf, nodes, pods } from '@flotilla/api';
+import { ignoredFieldsOf, refusedFieldsOf } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
 import { until } from './support/runtime-bench.ts';
 
@@ -73,7 +73,7 @@ t.test('the page has a row for every field', (t) => {
   t.end();
 });
 
-t.test('the page and the runtimes agree about what is ignored', (t) => {
+t.test('the page and the runtimes agree about what is ignored and refused', (t) => {
   const rows = [...tables].flatMap(([struct, fields]) =>
     fields.map(({ field, cells }) => ({ name: `${struct}.${field}`, cells })),
   );
@@ -81,6 +81,9 @@ t.test('the page and the runtimes agree about what is ignored', (t) => {
   for (const [column, runtime] of runtimes.entries()) {
     const written = rows.filter(({ cells }) => ['no', 'in part'].includes(cells[column] ?? '')).map(({ name }) => name);
     t.same(written.sort(), [...ignoredFieldsOf[runtime]].sort(), runtime);
+    for (const field of refusedFieldsOf[runtime]) {
+      t.equal(rows.find(({ name }) => name === field)?.cells[column], 'refused', field);
+    }
   }
   t.end();
 });
@@ -104,6 +107,41 @@ t.test('the owner of a pod is told which of its fields are ignored, and of no ot
     told.filter(({ reason }) => reason === 'FieldsIgnored').map(({ message }) => message),
     [/: spec\.hostAliases, spec\.containers\[0\]\.securityContext\.readOnlyRootFilesystem$/],
   );
+});
+
+t.test('a pod that must not run without a field starts nothing, and its status names the field', async (t) => {
+  const bench = await openKubelet(t);
+  const huge = main(['true'], { resources: { limits: { memory: '1Gi', 'hugepages-2Mi': '2Mi' } } });
+  const cases: readonly (readonly [spec: object, named: RegExp])[] = [
+    [{ hostUsers: false, initContainers: [main(['true'], { name: 'first' })] }, /: spec\.hostUsers$/],
+    [{ securityContext: { supplementalGroupsPolicy: 'Strict' } }, /: spec\.securityContext\.supplementalGroupsPolicy$/],
+    [{ containers: [huge] }, /: hugepages-2Mi$/],
+    [
+      { resources: { limits: { memory: '100Mi' } }, containers: [main(['true']), main(['true'], { name: 'second' })] },
+      /: spec\.resources\.limits\.memory \(containers can't share/,
+    ],
+  ];
+  for (const [index, [spec, named]] of cases.entries()) {
+    await bench.createPod(`asks-${index}`, { containers: [main(['true'])], ...spec } as PodSpec);
+    const waitingOf = ({ status }: Pod) =>
+      (status?.initContainerStatuses?.[0] ?? status?.containerStatuses?.[0])?.state?.waiting;
+    const pod = await bench.podUntil(`asks-${index}`, (one) => waitingOf(one)?.reason === 'FieldsRefused');
+    t.match(waitingOf(pod)?.message, named);
+  }
+});
+
+t.test('the limit of a pod binds a container that has none, and the container knows it', async (t) => {
+  const bench = await openKubelet(t);
+  const env = [{ name: 'LIMIT', valueFrom: { resourceFieldRef: { resource: 'limits.memory', divisor: '1Mi' } } }];
+  const greedy = 'if (process.env.LIMIT === "30") setInterval((held) => held, 1e6, Buffer.alloc(1e8, 1))';
+  await bench.createPod('greedy', {
+    restartPolicy: 'Never',
+    resources: { limits: { memory: '30Mi' } },
+    initContainers: [main(['true'], { name: 'first' })],
+    containers: [main(['node', '-e', greedy], { env })],
+  } as PodSpec);
+  const pod = await bench.podUntil('greedy', isFinished);
+  t.equal(pod.status?.containerStatuses?.[0]?.state?.terminated?.reason, 'OOMKilled');
 });
 
 t.test('a node refuses a pod whose host port is taken, or whose sidecar does not fit beside the rest', async (t) => {

@@ -15,6 +15,7 @@ import {
 import { isNotFound, type ApiClient } from '@flotilla/api-client';
 import { nodeOperatingSystem, type Capacity } from '../node/machine.ts';
 import { isStatic } from './importance.ts';
+import { sharedLimits } from './pod-limits.ts';
 import type { PodFailure } from './surroundings.ts';
 
 export interface AdmissionInput {
@@ -108,6 +109,9 @@ export function refusalOf({ pod, others, allocatable }: AdmissionInput): PodFail
 
 /** Why a pod that runs can't have other resources: never on this node (`Infeasible`), or not now (`Deferred`). */
 export function resizeRefusalOf({ pod, others, allocatable }: AdmissionInput): PodFailure | undefined {
+  const [shared] = sharedLimits(pod);
+  if (shared !== undefined)
+    return { reason: 'Infeasible', message: `Containers can't share the pod's limit of ${shared}` };
   for (const resource of ['cpu', 'memory'] as const) {
     const requested = requestOf(pod, resource);
     const used = others.reduce((sum, other) => sum + requestOf(other, resource), 0n);

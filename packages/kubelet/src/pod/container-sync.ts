@@ -6,13 +6,14 @@ import type { PodVolumes, VolumePaths } from '../volume/pod-volumes.ts';
 import { sandboxConfigOf, startContainer } from './container-starter.ts';
 import type { Waiting } from './container-statuses.ts';
 import type { ContainerStops } from './container-stops.ts';
-import { ignoredFields } from './ignored-fields.ts';
+import { askedFields } from './asked-fields.ts';
 import { createImagePuller } from './image-pull.ts';
 import { containerOf } from './containers-of.ts';
 import { planPod, type ContainerReplacement, type PodPlan } from './plan.ts';
 import { graceSecondsOf } from './pod-end.ts';
 import { identityOf } from './pod-labels.ts';
 import { attemptsOf, readySandbox, sandboxView, type PodView, type SandboxView } from './pod-view.ts';
+import { fieldRefusalOf } from './refused-fields.ts';
 import type { Resizer } from './resizer.ts';
 import { createRestartBackoff } from './restart-backoff.ts';
 import { recordAbout, type PodSurroundings } from './surroundings.ts';
@@ -92,11 +93,25 @@ export function createContainerSync(surroundings: PodSurroundings, options: Cont
   /** An ephemeral container adds fields to a pod that runs. */
   const toldFields = new Set<string>();
   const tellIgnoredFields = (pod: Pod): void => {
-    const fields = ignoredFields(pod, surroundings.ignores).filter((field) => !toldFields.has(field));
+    const fields = askedFields(pod, surroundings.ignores).filter((field) => !toldFields.has(field));
     if (fields.length === 0) return;
     for (const field of fields) toldFields.add(field);
     const message = `The runtime of this node can't do all that these fields ask for: ${fields.join(', ')}`;
     recordAbout(surroundings, pod, { type: 'Warning', reason: 'FieldsIgnored', message });
+  };
+
+  const toldRefusals = new Set<string>();
+  /** Returns the plan without the containers that the node refuses. */
+  const admit = (pod: Pod, plan: PodPlan): PodPlan => {
+    const starts = plan.starts.filter(({ container }) => {
+      const refusal = fieldRefusalOf(pod, container, surroundings.refuses);
+      if (!refusal) return true;
+      waiting.set(container.name, refusal);
+      if (!toldRefusals.has(refusal.message)) recordAbout(surroundings, pod, { type: 'Warning', ...refusal });
+      toldRefusals.add(refusal.message);
+      return false;
+    });
+    return { ...plan, starts };
   };
 
   /** The name by which the runtime knows the pod's runtime class. */
@@ -179,7 +194,7 @@ export function createContainerSync(surroundings: PodSurroundings, options: Cont
       for (const one of plan.stops) replace(pod, one, readySandbox(view)?.address ?? '');
       const toRestart = await resizer.run(pod, view);
       for (const one of toRestart) replace(pod, { view: one, why: 'Resize' }, readySandbox(view)?.address ?? '');
-      const blocked = await start(pod, plan, view);
+      const blocked = await start(pod, admit(pod, plan), view);
       return { againMs: Math.min(blocked ? retryMs : Infinity, ...plan.waits.values()) };
     },
     waitingOf: (name) => waiting.get(name),

@@ -16,6 +16,7 @@ import { createPodEnd, graceSecondsOf } from './pod-end.ts';
 import { isStatic } from './importance.ts';
 import { identityOf, type PodIdentity } from './pod-labels.ts';
 import { removeOldContainers, removePodFromNode } from './pod-leftovers.ts';
+import { withPodLimits } from './pod-limits.ts';
 import { wishOf, type PodState, type PodWish } from './pod-state.ts';
 import { podStatusOf } from './pod-status.ts';
 import { readPodView, type PodView } from './pod-view.ts';
@@ -91,7 +92,7 @@ export class PodWorker {
 
   /** The pod as the API server has it now. */
   update(pod: Pod): void {
-    this.#pod = pod;
+    this.#pod = withPodLimits(pod);
     this.#want(wishOf(pod));
   }
 

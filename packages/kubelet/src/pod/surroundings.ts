@@ -17,6 +17,7 @@ export interface PodSurroundings {
   readonly stats: NodeRuntime['stats'];
   readonly fileOwners: NodeRuntime['fileOwners'];
   readonly ignores: NodeRuntime['ignores'];
+  readonly refuses: NodeRuntime['refuses'];
   readonly plainProcesses: NodeRuntime['plainProcesses'];
   /** The runtime can make volumes of images. */
   readonly mountsImages: boolean;

@@ -149,6 +149,7 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
     fileOwners: undefined,
     podsHaveOwnPorts: true,
     ignores: [],
+    refuses: [],
     dial: nobody,
     notices({ signal }) {
       const queue = createAsyncQueue<never>(1);

@@ -171,12 +171,11 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'parts of /proc are covered, unless procMount says Unmasked',
+    name: 'parts of /proc are covered, unless a container is privileged',
     on: ['sandbox', 'containerd'],
-    // The API server takes Unmasked only beside hostUsers: false.
     manifest: pod(
-      'hostUsers: false, initContainers: [{name: masked, image: none, restartPolicy: Always, command: [sleep, "3600"]}]',
-      'securityContext: {procMount: Unmasked}',
+      'initContainers: [{name: masked, image: none, restartPolicy: Always, command: [sleep, "3600"]}]',
+      'securityContext: {privileged: true}',
     ),
     steps: [
       ready,
@@ -208,7 +207,15 @@ export const wishRules: readonly Rule[] = [
     name: 'a sandbox says that it gives no pod the processes of the node',
     on: ['sandbox'],
     manifest: pod('hostPID: true'),
-    steps: [['kubectl events --for pod/target', /FieldsIgnored[^]*spec\.hostPID/]],
+    steps: [['kubectl events --for pod/target', /FieldsRefused[^]*spec\.hostPID/]],
+  },
+  {
+    name: 'a pod that asks for users of its own is not run with those of the node',
+    manifest: pod('hostUsers: false'),
+    steps: [
+      ['kubectl get pod target', / 0\/1 +FieldsRefused /],
+      ['kubectl events --for pod/target', /FieldsRefused[^]*spec\.hostUsers/],
+    ],
   },
   {
     name: 'a container is asked to end only after its preStop hook has slept',

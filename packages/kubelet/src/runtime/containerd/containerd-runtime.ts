@@ -5,7 +5,7 @@
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
 import { defaultOutputLimits, type OutputLimits } from '../../logs/output-collector.ts';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf } from '../ignored-fields.ts';
+import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
 import type { NodeRuntime } from '../node-runtime.ts';
 import { createToldNotices } from '../told-notices.ts';
 import { toSafeInteger } from '@flotilla/wire';
@@ -83,6 +83,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     fileOwners: fileOwners((words) => words),
     podsHaveOwnPorts: true,
     ignores: ignoredFieldsOf.containerd,
+    refuses: refusedFieldsOf.containerd,
     dial: dialTcp,
     notices: ({ signal }) => notices.read(signal),
     async close() {

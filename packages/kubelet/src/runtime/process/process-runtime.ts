@@ -7,7 +7,7 @@ import { type Clock, type Logger, dialTcp } from '@flotilla/base';
 import { claimDirectory, type DirectoryOwner } from '../../data-directory.ts';
 import type { OutputLimits } from '../../logs/output-collector.ts';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf } from '../ignored-fields.ts';
+import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
 import type { NodeRuntime } from '../node-runtime.ts';
 import { isRootOfMachine } from '../sandbox/user-space.ts';
 import { openAddressPool, parseCidr } from './address-pool.ts';
@@ -70,6 +70,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
     fileOwners: isRootOfMachine() ? fileOwners((words) => words) : undefined,
     podsHaveOwnPorts: false,
     ignores: ignoredFieldsOf.process,
+    refuses: refusedFieldsOf.process,
     dial: dialTcp,
     notices: ({ signal }) => processNotices(containers, { clock, signal, portsAreShared: true, limitsCpu: false }),
     async close() {

@@ -11,7 +11,7 @@ import { createImages } from '../../images/images.ts';
 import type { RegistrySettings } from '../../images/registry-settings.ts';
 import { type CniSettings, openCni } from '../../network/cni.ts';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf } from '../ignored-fields.ts';
+import { groupFields, ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
 import type { NodeRuntime } from '../node-runtime.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
 import { controllersBelow } from '../process/container-cgroup.ts';
@@ -105,7 +105,8 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     streaming: processStreaming({ containers, clock, dialPod: podDialer(world, containers) }),
     fileOwners: users.hasOtherUsers ? fileOwners((words) => users.command(words)) : undefined,
     podsHaveOwnPorts: true,
-    ignores: ignoredFieldsOf.sandbox,
+    ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
+    refuses: refusedFieldsOf.sandbox,
     dial: world.access.dial,
     notices: ({ signal }) =>
       notices.read(signal, processNotices(containers, { clock, signal, portsAreShared: false, limitsCpu })),

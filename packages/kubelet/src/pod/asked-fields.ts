@@ -1,4 +1,4 @@
-/** Which fields of a pod its node's runtime can't honour: the pod's owner is told before a container starts that asks for one. */
+/** Finds the fields by which a pod asks for something that its node's runtime lacks. */
 import type { Container, Pod, VolumeMount } from '@flotilla/api';
 import { isRecord } from '../durable-file.ts';
 
@@ -23,10 +23,10 @@ const asksBy: Readonly<Record<string, (value: unknown) => boolean>> = {
   'SecurityContext.allowPrivilegeEscalation': (value) => value === false,
 };
 
-/** @param ignores the fields with their structs, e.g. `SecurityContext.privileged`. @returns their paths in the pod */
-export function ignoredFields(pod: Pod, ignores: readonly string[]): readonly string[] {
+/** @param fields the fields with their structs, e.g. `SecurityContext.privileged`. @returns the paths of those that the pod uses */
+export function askedFields(pod: Pod, fields: readonly string[]): readonly string[] {
   const structs = structsOf(pod);
-  return ignores.flatMap((field) => {
+  return fields.flatMap((field) => {
     const [struct, name = ''] = field.split('.');
     return structs
       .filter(([of, object]) => of === struct && asks(field, object && Reflect.get(object, name)))
