@@ -122,6 +122,25 @@ await t.test('a link in the place of a subPath, or on the way to it, fails the s
 });
 
 await t.test(
+  'orphans leave no zombies, in a pod that shares its processes and in the world',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const { containers } = bench.node;
+    const orphanGoes =
+      'orphan=$(sleep 1000 >/dev/null & echo $!); kill $orphan; while [ -e /proc/$orphan ]; do sleep 0.01; done';
+    const linux = { security_context: { namespace_options: { pid: 'POD' } } } as const;
+    const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
+    const id = await createContainer(containers, pod, containerConfig(['sleep', '3600']));
+    await containers.startContainer({ container_id: id });
+    test.match(await containers.execSync({ container_id: id, cmd: ['sh', '-c', orphanGoes], timeout: 30 }), {
+      exit_code: 0,
+    });
+    await test.resolves(bench.world.run('timeout 30 sh -c "$1"', [orphanGoes]));
+  },
+);
+
+await t.test(
   'a container finds neither the state of its node nor a key, a home or a log of the machine',
   whereAllowed,
   async (test) => {

@@ -1,6 +1,6 @@
 /**
  * The PID namespace that the containers of a pod share if the pod wants so (`shareProcessNamespace`). Its first process does nothing but hold it:
- * it ignores the end of its children, so that the kernel forgets orphans at once.
+ * a shell, which collects the ends of orphans while it waits for its own child. A container may kill that child.
  */
 import type { World } from './world.ts';
 
@@ -8,7 +8,7 @@ import type { World } from './world.ts';
 const openScript = `set -e
 mkdir -p /run/pids
 : > "/run/pids/$1"
-unshare --pid="/run/pids/$1" --fork --kill-child sh -c 'trap "" CHLD; echo ready; exec sleep infinity' </dev/null 2>/dev/null > "/run/pids/$1.ready" &
+unshare --pid="/run/pids/$1" --fork --kill-child sh -c 'trap "" INT; echo ready; while :; do sleep infinity; done' </dev/null 2>/dev/null > "/run/pids/$1.ready" &
 echo $! > "/run/pids/$1.holder"
 until [ -s "/run/pids/$1.ready" ]; do kill -0 $!; sleep 0.01; done`;
 

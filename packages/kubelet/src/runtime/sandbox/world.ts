@@ -51,16 +51,16 @@ export interface OwnWorld extends World {
 }
 
 /**
- * Orphans of the world become children of its first process, which ignores their end, so that the kernel forgets them at once. `ip netns`
+ * Orphans of the world become children of its first process, a shell that collects their ends while it waits for `cat`. `ip netns`
  * keeps its names below /run, which the world has for itself.
  */
 const firstProcess = `set -e
-trap '' CHLD
 mount -t tmpfs none /run
 mkdir /run/netns
 ip link set lo up
 echo ready
-exec cat`;
+cat
+exit`;
 
 export interface WorldOptions {
   /** For root only. Default: the world has a network of its own. */
