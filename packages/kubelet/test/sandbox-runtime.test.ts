@@ -141,6 +141,39 @@ await t.test(
 );
 
 await t.test(
+  'a link that comes and goes on the way to a mount point makes no file on the machine',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const place = (name: string): string => join(bench.directory, name);
+    for (const name of ['outer', 'inner', 'outside']) mkdirSync(place(name));
+    // The container may have made a directory in the link's place: that is moved away as the link is.
+    const swap = `const [way, target] = process.argv.slice(1);
+    console.log('swapping');
+    for (let n = 0; ; n++) {
+      try { fs.symlinkSync(target, way); fs.unlinkSync(way); } catch { fs.renameSync(way, way + n); }
+    }`;
+    const attacker = spawn(process.execPath, ['-e', swap, place('outer/way'), `/old${place('outside')}`]);
+    await once(attacker.stdout, 'data');
+    const mounts = [
+      { container_path: '/data', host_path: place('outer'), readonly: false },
+      ...Array.from({ length: 10 }, (_, n) => ({
+        container_path: `/data/way/${n}`,
+        host_path: place('inner'),
+        readonly: false,
+      })),
+    ];
+    // A start may fail or succeed, as the race goes.
+    await Promise.allSettled(
+      ['a', 'b', 'c', 'd'].map((name) => startPod(bench, name, containerConfig(['true'], { mounts }))),
+    );
+    attacker.kill();
+    await once(attacker, 'exit');
+    test.same(readdirSync(place('outside')), []);
+  },
+);
+
+await t.test(
   'a container finds neither the state of its node nor a key, a home or a log of the machine',
   whereAllowed,
   async (test) => {

@@ -13,6 +13,7 @@ import { rightsOf } from './rights.ts';
 import { begin } from './starter.ts';
 import { prepareSubPathPins } from './sub-path-pins.ts';
 import { toolEnvironment } from './tools.ts';
+import { mountVolumes } from './volume-mounts.ts';
 
 /**
  * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would wait for it too, but
@@ -40,16 +41,7 @@ mount -a -T "$table"
 ${follows ? 'mount --make-rprivate "$root"' : ''}
 ${image ? mountImage(image) : ''}cd "$root"
 pivot_root . old
-${completeImage}while [ "$volumes" -gt 0 ]; do
-  inside "$2"
-  if [ "$3" = file ]; then parent=\${target%/*}; else parent=$target; fi
-  [ -d "$parent" ] || mkdir -p "$parent"
-  [ -e "$target" ] || : > "$target"
-  [ "$3" = own ] || mount -o "$4" "/old$1" "$target"
-  shift 4
-  volumes=$((volumes - 1))
-done
-umount -l /old
+${completeImage}${mountVolumes}umount -l /old
 mount -o remount,bind,ro,nodev /
 ${isReadOnly ? 'mount -o remount,bind,ro,nodev /image\n' : ''}`;
 
