@@ -36,6 +36,7 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: San
     log_directory: logDirectory,
     ...(dns && { dns_config: dnsConfigOf(pod, dns) }),
     port_mappings: pod.spec.containers.flatMap(portMappings),
+    has_several_containers: containersOf(pod).length > 1,
     labels: { ...pod.metadata.labels, ...podLabels(identity) },
     annotations: pod.metadata.annotations ?? {},
     linux: {

@@ -61,6 +61,8 @@ export interface PodSandboxConfig {
   /** Absent: the runtime's own. */
   readonly dns_config?: DNSConfig;
   readonly port_mappings: readonly PortMapping[];
+  /** Not in CRI: the pod begins with more than one container. Default: a runtime may leave out what containers would share. */
+  readonly has_several_containers?: boolean;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
   readonly linux?: {

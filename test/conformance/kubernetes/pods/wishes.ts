@@ -66,6 +66,19 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
+    name: 'containers of a pod share IPC and /dev/shm',
+    on: ['sandbox', 'containerd'],
+    manifest: pod(
+      'initContainers: [{name: first, image: none, command: [sh, -c, "readlink /proc/self/ns/ipc > /dev/shm/first"]}]',
+      '',
+      'readlink /proc/self/ns/ipc; cat /dev/shm/first; exec sleep 3600',
+    ),
+    steps: [
+      ['kubectl logs target -c main', /^(ipc:\[\d+\]\n)\1$/],
+      ['kubectl delete pod target --timeout=20s', /deleted/],
+    ],
+  },
+  {
     name: 'a host port answers at the address of the node, and is not called ignored',
     on: ['sandbox'],
     manifest: pod(

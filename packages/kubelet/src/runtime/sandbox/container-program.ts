@@ -9,6 +9,7 @@ import { onTerminal, terminalType } from '../process/terminal.ts';
 import { defaultPath, prepareMachineRoot, readOnlyBind } from './container-root.ts';
 import { completeImage, imageOf, mountImage, prepareImageRoot, type KeptImage } from './image-root.ts';
 import { mountImageVolumes } from './image-volumes.ts';
+import { sharesIpc } from './pod-ipc.ts';
 import { rightsOf } from './rights.ts';
 import { begin } from './starter.ts';
 import { prepareSubPathPins } from './sub-path-pins.ts';
@@ -102,7 +103,7 @@ export function firstProgram(place: ContainerPlace, doorway: Doorway): Program {
       '--mount',
       `--propagation=${follows ? 'slave' : 'private'}`,
       '--uts',
-      '--ipc',
+      ...(sharesIpc(pod.config) ? [] : ['--ipc']),
       '--cgroup',
       ...namespaces,
       'sh',

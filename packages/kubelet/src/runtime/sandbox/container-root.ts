@@ -18,9 +18,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, isAbsolute, join, normalize } from 'node:path';
-import type { ContainerConfig, Mount } from '../cri.ts';
+import type { Mount } from '../cri.ts';
 import type { ContainerPlace } from '../process/isolation.ts';
 import { lockedOptions } from './machine-mounts.ts';
+import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from './pod-ipc.ts';
 
 /** Where the running Node is for containers, if it lies neither below /usr nor below /opt. */
 const nodeDirectory = '/node';
@@ -73,7 +74,7 @@ export function prepareOuterRoot(place: ContainerPlace): ContainerRoot {
   linkStandardStreams(path);
   writeSettings(path, place);
   const mountTable = join(directory, 'fstab');
-  const mounts = [...programMounts(toolFiles, { root: path, volumes: [] }), ...kernelMounts(path, place.config)];
+  const mounts = [...programMounts(toolFiles, { root: path, volumes: [] }), ...kernelMounts(path, place)];
   writeFileSync(mountTable, mounts.map(formatMount).join(''));
   return { path, mountTable };
 }
@@ -113,7 +114,7 @@ function programMounts(files: readonly string[], { root, volumes }: ContainerVol
 }
 
 /** The same for /dev and /proc. */
-function kernelMounts(root: string, { linux }: ContainerConfig): TableMount[] {
+function kernelMounts(root: string, { config: { linux }, pod }: ContainerPlace): TableMount[] {
   const isWhole = linux?.security_context?.unmasked_proc === true;
   const proc = join(root, 'proc');
   return [
@@ -124,12 +125,9 @@ function kernelMounts(root: string, { linux }: ContainerConfig): TableMount[] {
       type: 'devpts',
       options: 'newinstance,ptmxmode=0666,mode=0620,nosuid,noexec',
     },
-    {
-      source: 'shm',
-      target: join(root, '/dev/shm'),
-      type: 'tmpfs',
-      options: 'mode=1777,size=64m,nosuid,nodev,noexec',
-    },
+    sharesIpc(pod.config)
+      ? { source: sharedMemoryOf(pod.id), target: join(root, '/dev/shm'), options: 'bind' }
+      : { source: 'shm', target: join(root, '/dev/shm'), type: 'tmpfs', options: sharedMemoryOptions },
     { source: 'proc', target: proc, type: 'proc', options: 'nosuid,nodev,noexec' },
     ...(isWhole ? [] : hiddenOfProc).filter(existsSync).map((name) => ({
       source: '/dev/null',

@@ -6,12 +6,13 @@ import { containerCgroup } from '../process/container-cgroup.ts';
 import type { ContainerPlace, Isolation } from '../process/isolation.ts';
 import { firstOfNamespace } from '../process/process-table.ts';
 import { sendSignal, signalGroup } from '../process/signals.ts';
-import { OperatingError, endAfter } from '@flotilla/base';
+import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { Images } from '../../images/images.ts';
 import { firstProgram, followsMachine, programBeside } from './container-program.ts';
 import { keepImage } from './image-root.ts';
 import { prepareImageVolumes } from './image-volumes.ts';
 import { mountOf } from './machine-mounts.ts';
+import { closePodIpc, enterPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
 import type { PodLinks } from './pod-links.ts';
 import { closePodProcesses, enterPodProcesses, openPodProcesses } from './pod-processes.ts';
 import { userSpaceRemedy, type UserSpace } from './user-space.ts';
@@ -47,13 +48,17 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
     name: 'sandbox',
     epoch,
     async openPod(id, config) {
-      if (sharesProcesses(config)) await openPodProcesses(world, id);
+      const endings: EndStep[] = [];
       const ownAddress = config.linux?.security_context?.namespace_options?.network !== 'NODE';
       try {
+        for (const { open, close } of sharedBy(config)) {
+          await open(world, id);
+          endings.unshift(() => close(world, id));
+        }
         const [address, ...furtherAddresses] = ownAddress ? await links.add(id, config.metadata) : nodeAddresses;
         return { address, furtherAddresses, ownAddress };
       } catch (error) {
-        return await endAfter(error, sharesProcesses(config) ? [() => closePodProcesses(world, id)] : []);
+        return await endAfter(error, endings);
       }
     },
     holdPod({ address, ownAddress }) {
@@ -61,7 +66,7 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
     },
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
       warned.delete(id);
-      if (openedIn === epoch && sharesProcesses(config)) await closePodProcesses(world, id);
+      if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(world, id);
       if (ownAddress) await links.remove({ id, address, isInWorld: openedIn === epoch });
     },
     async prepare({ config: asked, directory, pod }) {
@@ -81,7 +86,8 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
     },
     firstProgram(place) {
       const network = place.pod.ownAddress ? podNetwork(world, place.pod.id) : world.network;
-      const enter = enterWorld({ ...world, network });
+      const ipc = sharesIpc(place.pod.config) ? [enterPodIpc(world, place.pod.id)] : [];
+      const enter = [...enterWorld({ ...world, network }), ...ipc];
       const shared = processesOf(place);
       // The last of several such arguments counts.
       return firstProgram(place, { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 });
@@ -102,6 +108,14 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
       else if (signal === 'SIGKILL') signalGroup(leader, signal);
     },
   };
+}
+
+/** The namespaces, beside the network, that are the pod's and not each container's. */
+function sharedBy(config: PodSandboxConfig) {
+  return [
+    ...(sharesProcesses(config) ? [{ open: openPodProcesses, close: closePodProcesses }] : []),
+    ...(sharesIpc(config) ? [{ open: openPodIpc, close: closePodIpc }] : []),
+  ];
 }
 
 function sharesProcesses({ linux }: PodSandboxConfig): boolean {
