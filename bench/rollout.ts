@@ -40,10 +40,11 @@ function killServer(podName: string): void {
   if (pid === undefined) throw new Error(`no process belongs to ${podName}`);
   process.kill(Number(pid), 'SIGKILL');
 }
-/** The second one shows what kubectl itself takes. */
+/** The last one is the floor: what kubectl takes with no server at all. Some builds ask for the server's version if they have a kubeconfig. */
 const commands = [
   { words: 'exec client -- true', goal: { of: 'median', is: 'at most', bound: 100 } },
   { words: 'get pod client' },
+  { words: 'version --client --kubeconfig=/dev/null' },
 ] as const;
 
 export const benchmark: Benchmark = {

@@ -15,10 +15,13 @@ export interface AgentTls {
   readonly key?: string | undefined;
   /** False: a server is trusted whose certificate can't be verified. Default: true. */
   readonly rejectUnauthorized?: boolean;
+  /** 0: no session is resumed. Default: 100. */
+  readonly maxCachedSessions?: number;
 }
 
-export function secureAgent({ ca, cert, key, rejectUnauthorized = true }: AgentTls, dial: ClusterDial): Agent {
-  const agent = new Agent({ keepAlive: true, timeout: idleMaxMs, rejectUnauthorized });
+export function secureAgent(tls: AgentTls, dial: ClusterDial): Agent {
+  const { ca, cert, key, rejectUnauthorized = true, maxCachedSessions = 100 } = tls;
+  const agent = new Agent({ keepAlive: true, timeout: idleMaxMs, rejectUnauthorized, maxCachedSessions });
   // Made once: to read keys and certificates costs more than the rest of a connection.
   const secureContext = createSecureContext({
     ...(ca !== undefined && { ca }),

@@ -22,6 +22,8 @@ export interface KubeletAccess {
   addressOf(nodeName: string, context: RequestContext): Promise<KubeletAddress>;
   /** Rejects with ApiError ServiceUnavailable when the kubelet can't be asked. */
   get(address: KubeletAddress, request: KubeletRequest): Promise<IncomingMessage>;
+  /** Leaves a connection to the kubelet with the agent, so that the next request needs no handshake. */
+  prepare(address: KubeletAddress): void;
   close(): void;
 }
 
@@ -43,13 +45,18 @@ export function createKubeletAccess(
   registry: Registry,
   { tls, dial }: { readonly tls: KubeletTls; readonly dial: ClusterDial },
 ): KubeletAccess {
-  const agent = secureAgent(tls, dial);
+  // Kubelets resume no sessions, and to offer one costs more than a millisecond.
+  const agent = secureAgent({ ...tls, maxCachedSessions: 0 }, dial);
+  let isClosed = false;
   return {
     agent,
     async addressOf(name, context) {
       const kind = registry.kinds.current.byResource({ group: '', version: 'v1', resource: 'nodes' });
       if (!kind) throw notFound({ group: '', resource: 'nodes' }, name);
-      return listeningAt((await registry.get({ kind, namespace: '', name }, '', '', context)) as Node);
+      const addressAt = async (resourceVersion: string): Promise<KubeletAddress> =>
+        listeningAt((await registry.get({ kind, namespace: '', name }, '', resourceVersion, context)) as Node);
+      // The cache answers without a question to the store. It may lack a node that is new.
+      return addressAt('0').catch(() => addressAt(''));
     },
     get: ({ host, port }, { path, signal, skipsVerification }) =>
       new Promise((resolve, reject) => {
@@ -60,7 +67,19 @@ export function createKubeletAccess(
         });
         request.end();
       }),
-    close: () => agent.destroy(),
+    prepare({ host, port }) {
+      if (isClosed) return;
+      const request = httpsRequest({ agent, host, port, path: '/healthz' }, (response) => response.resume());
+      // The next request finds out by itself what is wrong.
+      request
+        .on('error', () => request.destroy())
+        .on('timeout', () => request.destroy())
+        .end();
+    },
+    close() {
+      isClosed = true;
+      agent.destroy();
+    },
   };
 }
 

@@ -29,7 +29,10 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
     if (nodeName === '') throw badRequest(`pod ${target.name} does not have a host assigned`);
     if (!isTakenOver(exchange.request)) throw badRequest('Upgrade request required');
     const address = await kubelets.addressOf(nodeName, exchange);
-    return forward(exchange, { scheme: 'https', ...address, agent: kubelets.agent, path });
+    const answer = await forward(exchange, { scheme: 'https', ...address, agent: kubelets.agent, path });
+    // The change of protocol uses a connection up, and commands often come in a row.
+    if (answer.code === 101) exchange.request.socket.once('close', () => kubelets.prepare(address));
+    return answer;
   };
   const inContainer = (action: 'exec' | 'attach'): SubresourceHandler => ({
     connect: (target, exchange) =>

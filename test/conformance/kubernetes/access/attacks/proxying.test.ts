@@ -8,6 +8,7 @@ import { createAuthority } from '@flotilla/apiserver/test/support/certificates';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { configMap, configMaps, pod, pods } from '@flotilla/apiserver/test/support/objects';
 import t from 'tap';
+import { until } from '../../../../e2e/until.ts';
 
 const kubelets = await createAuthority();
 const cluster = await startCluster({
@@ -20,23 +21,29 @@ interface Machine {
   readonly port: number;
   /** Paths, in their order. */
   readonly asked: string[];
+  /** The client's port of each request. */
+  readonly from: (number | undefined)[];
 }
 
 /** A server that an attacker holds: it answers all requests, also those for another protocol, with this status and place. */
 async function captured(answer: { readonly code: number; readonly location?: string }): Promise<Machine> {
   const asked: string[] = [];
+  const from: Machine['from'] = [];
   const identity = await kubelets.server([{ type: 'ip', value: '127.0.0.1' }]);
   const server = createServer(identity, (request, response) => {
     asked.push(request.url ?? '');
+    from.push(request.socket.remotePort);
     response.writeHead(answer.code, answer.location === undefined ? {} : { location: answer.location }).end('captured');
   });
   server.on('upgrade', (request: IncomingMessage, socket) => {
     asked.push(request.url ?? '');
+    from.push(request.socket.remotePort);
+    socket.on('error', () => socket.destroy());
+    if (answer.code === 101) return void socket.end(`HTTP/1.1 101 Yes\r\n${upgrade}\r\n\r\n`);
     const place = answer.location === undefined ? '' : `location: ${answer.location}\r\n`;
     // It keeps the connection open.
     socket.write(`HTTP/1.1 ${answer.code} No\r\n${place}content-length: 0\r\n\r\n`);
     socket.on('data', (data: Buffer) => asked.push(data.toString()));
-    socket.on('error', () => socket.destroy());
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -44,7 +51,7 @@ async function captured(answer: { readonly code: number; readonly location?: str
     server.closeAllConnections();
     server.close();
   });
-  return { port: (server.address() as AddressInfo).port, asked };
+  return { port: (server.address() as AddressInfo).port, asked, from };
 }
 
 async function createNode(name: string, { address = '127.0.0.1', port }: { address?: string; port: number }) {
@@ -103,6 +110,19 @@ t.test('CVE-2018-1002105: after a refused upgrade nobody speaks to the kubelet a
   t.match(text, /^HTTP\/1.1 400/);
   t.equal(kubelet.asked.length, 1);
   t.match(kubelet.asked[0], /^\/exec\/default\/web\/main/);
+});
+
+t.test('the second command in a row finds a connection to the kubelet that no client has used', async (t) => {
+  const kubelet = await captured({ code: 101 });
+  await createNode('willing', kubelet);
+  await admin.create(pods, pod('twice', { nodeName: 'willing' }));
+  const exec = (): Promise<string> => onOneConnection([`POST ${pods}/twice/exec?command=sh HTTP/1.1\r\n${upgrade}`]);
+  await exec();
+  await until('a connection is prepared', () => kubelet.asked.includes('/healthz'));
+  t.match(await exec(), /^HTTP\/1.1 101/);
+  const [first, prepared, second] = kubelet.from;
+  t.not(prepared, first);
+  t.equal(second, prepared);
 });
 
 t.test('CVE-2018-1002102, CVE-2020-8559: a kubelet sends nobody to another machine', async (t) => {
