@@ -174,6 +174,36 @@ await t.test(
 );
 
 await t.test(
+  'an adopted container ends with its own exit code, also while no kubelet runs',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const volume = join(bench.directory, 'signs');
+    mkdirSync(volume);
+    const mounts = [{ container_path: '/signs', host_path: volume, readonly: false }];
+    const start = (name: string, code: number) =>
+      startPod(
+        bench,
+        name,
+        containerConfig(['sh', '-c', `until [ -e /signs/${name} ]; do sleep 0.05; done; exit ${code}`], { mounts }),
+      );
+    const [early, late] = [await start('early', 0), await start('late', 3)];
+    await bench.node.close();
+    writeFileSync(join(volume, 'early'), '');
+    await until(() => readFileSync(join(bench.directory, 'runtime/containers', early.id, 'exit-code'), 'utf8') !== '');
+    const { containers } = await bench.reopen();
+    writeFileSync(join(volume, 'late'), '');
+    const endOf = (id: string) =>
+      until(async () => {
+        const { status } = await containers.containerStatus({ container_id: id });
+        return status.state === 'CONTAINER_EXITED' && status;
+      });
+    test.match(await endOf(early.id), { exit_code: 0, reason: 'Completed' });
+    test.match(await endOf(late.id), { exit_code: 3, reason: 'Error' });
+  },
+);
+
+await t.test(
   'a container finds neither the state of its node nor a key, a home or a log of the machine',
   whereAllowed,
   async (test) => {

@@ -143,7 +143,7 @@ export class ContainerProcess {
     assert(phase.state === 'starting' || phase.state === 'running', 'only a started container is adopted');
     this.#collect();
     if (!leader) {
-      void this.#leaderEnded(unwatchedExit);
+      void this.#leaderEnded(this.#adoptedExit);
       return;
     }
     this.#enter({ state: 'running', startedAtMs: phase.startedAtMs, process: leader });
@@ -151,7 +151,7 @@ export class ContainerProcess {
     this.#poll = this.#surroundings.clock.every(
       adoptedPollMs,
       () => {
-        if (!isRunning(leader)) void this.#leaderEnded(unwatchedExit);
+        if (!isRunning(leader)) void this.#leaderEnded(this.#adoptedExit);
       },
       { unref: true },
     );
@@ -224,6 +224,11 @@ export class ContainerProcess {
         throw new OperatingError('CONTAINER_STOP_FAILED', `the processes of ${this.#record.id} do not end on SIGKILL`);
       }
     }
+  }
+
+  get #adoptedExit(): ContainerExit {
+    const code = this.#surroundings.isolation.notedExitCode?.(this.#place);
+    return code === undefined ? unwatchedExit : exitOf(code, null);
   }
 
   get #stopSignal(): NodeJS.Signals | number {

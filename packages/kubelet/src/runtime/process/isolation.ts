@@ -28,6 +28,8 @@ export interface Isolation {
   spawned?(pid: number, config: ContainerConfig): void;
   /** A command beside the container that `leader` leads. @throws OperatingError `INVALID_CONTAINER` */
   programBeside(place: ContainerPlace, command: Command, leader: ProcessIdentity): Program;
+  /** The exit code of a container that ended as the child of no kubelet. Absent or undefined: nobody has noted it. */
+  notedExitCode?(place: ContainerPlace): number | undefined;
   /** Absent or undefined: containers have no cgroups. */
   cgroupOf?(containerId: string): ContainerCgroup | undefined;
   /** Asks the container to end, or makes it (SIGKILL). */

@@ -1,7 +1,8 @@
 /** The commands that start a container's first program in namespaces of its own, and others beside it. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { readJson } from '../../durable-file.ts';
 import type { Mount } from '../cri.ts';
 import { markerVariable } from '../process/environment.ts';
 import type { Command, ContainerPlace, Program } from '../process/isolation.ts';
@@ -19,8 +20,18 @@ import { mountVolumes } from './volume-mounts.ts';
 /**
  * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would wait for it too, but
  * forgets the exit code of a child that was killed. What the shell itself says of that child ("Killed") is nobody's output.
+ * The first argument is a file for the exit code: a later kubelet is not the shell's parent, and finds the code there.
  */
-const awaitFirst = 'exec 5>&2 2>/dev/null; "$@" 2>&5 5>&-; exit $?';
+const awaitFirst = 'exec 7>"$1" 5>&2 2>/dev/null; shift; "$@" 2>&5 5>&- 7>&-; code=$?; echo $code >&7; exit $code';
+
+/** Undefined for a container that runs, that ended with its world, or that shares its processes with others. */
+export function notedExitCode(place: ContainerPlace): number | undefined {
+  return readJson(exitCodeFile(place), (value): value is number => Number.isInteger(value));
+}
+
+function exitCodeFile({ directory }: ContainerPlace): string {
+  return join(directory, 'exit-code');
+}
 
 interface RootWishes {
   readonly isReadOnly: boolean;
@@ -77,7 +88,7 @@ export function firstProgram(place: ContainerPlace, doorway: Doorway): Program {
   const beginning = beginProgram(place, { hasOtherUsers, isFirst: true, tty });
   const isReadOnly = config.linux?.security_context?.readonly_rootfs === true;
   // Only the first process of a namespace needs somebody who awaits it there.
-  const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh'];
+  const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh', exitCodeFile(place)];
   // Directories that the image wants are there as if they were its own. Later, none can be made in a file system that is read-only.
   const own = (path: string): string[] => ['', path, 'own', ''];
   const follows = config.mounts.some(followsMachine);

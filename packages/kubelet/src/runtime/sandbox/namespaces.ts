@@ -8,7 +8,7 @@ import { firstOfNamespace } from '../process/process-table.ts';
 import { sendSignal, signalGroup } from '../process/signals.ts';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { Images } from '../../images/images.ts';
-import { firstProgram, followsMachine, programBeside } from './container-program.ts';
+import { firstProgram, followsMachine, notedExitCode, programBeside } from './container-program.ts';
 import { keepImage } from './image-root.ts';
 import { prepareImageVolumes } from './image-volumes.ts';
 import { mountOf } from './machine-mounts.ts';
@@ -99,6 +99,7 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
       }
       return programBeside(place, command, { enter: enterContainer(world.identity, first), hasOtherUsers });
     },
+    notedExitCode,
     cgroupOf: (id) => (world.cgroup === undefined ? undefined : containerCgroup({ parent: world.cgroup, id })),
     signal(leader, signal) {
       // As in containerd, the first program alone is asked. When it ends, the kernel ends all others of the container, and only then do
