@@ -15,6 +15,8 @@ const structs = [
   'Container',
   'PodSecurityContext',
   'SecurityContext',
+  'SeccompProfile',
+  'AppArmorProfile',
   'ContainerPort',
   'VolumeMount',
   'Volume',
@@ -115,6 +117,10 @@ t.test('a pod that must not run without a field starts nothing, and its status n
   const cases: readonly (readonly [spec: object, named: RegExp])[] = [
     [{ hostUsers: false, initContainers: [main(['true'], { name: 'first' })] }, /: spec\.hostUsers$/],
     [{ securityContext: { supplementalGroupsPolicy: 'Strict' } }, /: spec\.securityContext\.supplementalGroupsPolicy$/],
+    [
+      { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: 'own.json' } } },
+      /\.localhostProfile$/,
+    ],
     [{ containers: [huge] }, /: hugepages-2Mi$/],
     [
       { resources: { limits: { memory: '100Mi' } }, containers: [main(['true']), main(['true'], { name: 'second' })] },

@@ -1,5 +1,5 @@
 /** Finds the fields by which a pod asks for something that its node's runtime lacks. */
-import type { Container, Pod, VolumeMount } from '@flotilla/api';
+import type { Container, Pod, SecurityContext, VolumeMount } from '@flotilla/api';
 import { isRecord } from '../durable-file.ts';
 
 type Path = readonly [struct: string, object: object | undefined, path: string];
@@ -48,6 +48,7 @@ function structsOf(pod: Pod): readonly Path[] {
   return [
     ['PodSpec', pod.spec, 'spec'],
     ['PodSecurityContext', securityContext, 'spec.securityContext'],
+    ...profilesOf(securityContext, 'spec.securityContext'),
     ...listed(initContainers, 'spec.initContainers'),
     ...listed(containers, 'spec.containers'),
     ...listed(ephemeralContainers, 'spec.ephemeralContainers'),
@@ -64,11 +65,22 @@ function structsOfContainer(pod: Pod, container: Container, path: string): Path[
   return [
     ['Container', container, path],
     ['SecurityContext', securityContext, `${path}.securityContext`],
+    ...profilesOf(securityContext, `${path}.securityContext`),
     ['ResourceRequirements', resources, `${path}.resources`],
     ...ports.map((port, index): Path => ['ContainerPort', port, `${path}.ports[${index}]`]),
     ...volumeMounts
       .map((mount, index): Path => ['VolumeMount', mount, `${path}.volumeMounts[${index}]`])
       .filter((_, index) => !isMadeOfObjects(pod, volumeMounts[index])),
+  ];
+}
+
+function profilesOf(
+  context: Pick<SecurityContext, 'seccompProfile' | 'appArmorProfile'> | undefined,
+  path: string,
+): Path[] {
+  return [
+    ['SeccompProfile', context?.seccompProfile, `${path}.seccompProfile`],
+    ['AppArmorProfile', context?.appArmorProfile, `${path}.appArmorProfile`],
   ];
 }
 

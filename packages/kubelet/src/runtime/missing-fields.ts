@@ -11,18 +11,19 @@ const refusedEverywhere: readonly string[] = [
   'ResourceRequirements.claims',
 ];
 
+const refusedWithoutContainerd: readonly string[] = [
+  ...refusedEverywhere,
+  'PodSecurityContext.sysctls',
+  'AppArmorProfile.localhostProfile',
+  'SeccompProfile.localhostProfile',
+];
+
 /** No container of a pod that asks for one of these is started. */
 export const refusedFieldsOf = {
   containerd: refusedEverywhere,
-  sandbox: [
-    ...refusedEverywhere,
-    'PodSecurityContext.sysctls',
-    'PodSpec.hostIPC',
-    'PodSpec.hostPID',
-    'VolumeMount.mountPropagation',
-  ],
+  sandbox: [...refusedWithoutContainerd, 'PodSpec.hostIPC', 'PodSpec.hostPID', 'VolumeMount.mountPropagation'],
   // Containers are processes of the machine, which have its processes and mounts anyway.
-  process: [...refusedEverywhere, 'PodSecurityContext.sysctls'],
+  process: refusedWithoutContainerd,
 } as const;
 
 /** Kubernetes ignores these too, on Linux without SELinux. */
