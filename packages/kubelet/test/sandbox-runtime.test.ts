@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -14,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import { remedyFor, type ContainerConfig } from '@flotilla/kubelet';
+import { findKeptWorld, keepWorld, openWorld, remedyFor, type ContainerConfig } from '@flotilla/kubelet';
 import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
@@ -336,4 +337,16 @@ await t.test('where a sandbox is forbidden, the setting that forbids it is named
     /--security-opt seccomp=unconfined/,
   );
   test.end();
+});
+
+await t.test('a kept world outlives its owner, and ends when its file is gone', whereAllowed, async (test) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));
+  const file = join(directory, 'world.json');
+  const world = await keepWorld({ world: await openWorld(), layout: 'plain' }, file);
+  await world.close();
+  const found = findKeptWorld(file);
+  test.match(found, { layout: 'plain', world: { identity: world.identity } });
+  await test.resolves(world.run('true', []));
+  rmSync(directory, { recursive: true });
+  await until(() => !existsSync(world.network));
 });
