@@ -1,5 +1,9 @@
 /** The addresses to which a server must not connect for its clients: they lead to its own machine, or to the metadata service of a cloud. */
-import { BlockList, isIP } from 'node:net';
+import { BlockList } from 'node:net';
+import { ipFamilyOf } from './ip-range.ts';
+
+/** The families as Node spells them. */
+const listTypes = { IPv4: 'ipv4', IPv6: 'ipv6' } as const;
 
 /** Addresses that no other machine has: they mean something else to each one. */
 const special = blockList([
@@ -29,14 +33,10 @@ export function isLoopbackAddress(address: string): boolean {
 
 function blockList(ranges: readonly (readonly [address: string, prefixLength: number])[]): BlockList {
   const list = new BlockList();
-  for (const [address, length] of ranges) list.addSubnet(address, length, familyOf(address));
+  for (const [address, length] of ranges) list.addSubnet(address, length, listTypes[ipFamilyOf(address)]);
   return list;
 }
 
 function includes(list: BlockList, address: string): boolean {
-  return list.check(address, familyOf(address));
-}
-
-function familyOf(address: string): 'ipv4' | 'ipv6' {
-  return isIP(address) === 6 ? 'ipv6' : 'ipv4';
+  return list.check(address, listTypes[ipFamilyOf(address)]);
 }
