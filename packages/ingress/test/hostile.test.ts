@@ -146,6 +146,27 @@ t.test(
   },
 );
 
+/** A pod that ends each connection at its second request, without an answer. */
+function forgetful(heard: string[]): RequestListener {
+  const used = new WeakSet<object>();
+  return ({ method = '', socket }, response) => {
+    heard.push(method);
+    if (used.has(socket)) return void socket.destroy();
+    used.add(socket);
+    response.end('fine');
+  };
+}
+
+t.test('after a kept connection has ended, a GET and a WebSocket are sent again, but no POST', async (t) => {
+  const heard: string[] = [];
+  const { send } = await open(t, { pod: forgetful(heard) });
+  for (let i = 0; i < 2; i++) t.match(await send(['GET /public HTTP/1.1']), 'fine');
+  t.match(await send(['GET /public HTTP/1.1', 'connection: upgrade', 'upgrade: websocket']), 'fine');
+  await send(['GET /public HTTP/1.1']);
+  t.match(await send(['POST /public HTTP/1.1', 'content-length: 0']), /^HTTP\/1.1 502 /u);
+  t.equal(heard.filter((method) => method === 'POST').length, 1);
+});
+
 t.test('a refusal of a WebSocket that breaks off ends the connection of its client', async (t) => {
   const { send } = await open(t, { pod: verbatim });
   const path = answeredWith('403 No\r\ncontent-length: 9', 'half');

@@ -1,6 +1,6 @@
 /**
  * Forwards requests to pods, and their answers to clients, as streams. If a pod accepts no connection, the next one gets the request. If a
- * pod closes a kept connection, a request without a body is sent again.
+ * pod closes a kept connection, an idempotent request without a body is sent again.
  */
 import {
   Agent,
@@ -23,8 +23,8 @@ type Response = ServerResponse | Http2ServerResponse;
 
 export interface HttpProxy {
   serve(request: Request, response: Response): void;
-  /** Forwards a request that changes the protocol of its connection, such as to a WebSocket. */
-  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void;
+  /** Forwards a request that changes the protocol of its connection, such as to a WebSocket. @returns false if it may not */
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): boolean;
   close(): void;
 }
 
@@ -78,7 +78,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       upstream.once('response', (answer) => resolve({ type: 'answered', answer }));
       upstream.on('error', (error) => {
         logger.debug('a pod did not answer', { pod: `${target.host}:${target.port}`, reason: messageOf(error) });
-        const isOutdated = upstream.reusedSocket && !hasBody(request);
+        const isOutdated = upstream.reusedSocket && mayRepeat(request);
         resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
       });
       // A pod that switches the protocol unasked causes neither an answer nor an error.
@@ -92,8 +92,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
     if (targets.length === 0) return refuse(response, 503, 'no pod of the service is ready');
     const left = new AbortController();
     response.once('close', () => left.abort());
-    // A kept connection may be closed at each endpoint. So each endpoint is tried twice.
-    for (const target of [...targets, ...targets]) {
+    for (const target of twice(targets)) {
       const outcome = await attempt(target, request, response);
       if (left.signal.aborted) return;
       if (outcome.type === 'answered') return passBack(outcome.answer, response);
@@ -139,10 +138,12 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       });
     },
     upgrade(request, socket, head) {
+      if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
       const targets = find(destinationOf(request));
-      if (!targets) return endWith(socket, '404 Not Found');
-      passUpgrade(targets, { request, socket, head });
+      if (targets) passUpgrade(twice(targets), { request, socket, head });
+      else endWith(socket, '404 Not Found');
+      return true;
     },
     close: () => agent.destroy(),
   };
@@ -153,6 +154,11 @@ interface Upgrade {
   readonly socket: Duplex;
   /** The bytes that the client has already sent after the request. */
   readonly head: Buffer;
+}
+
+/** A kept connection may be closed at each endpoint. So each endpoint is tried twice. */
+function twice(targets: readonly DialTarget[]): readonly DialTarget[] {
+  return [...targets, ...targets];
 }
 
 function endWith(socket: Duplex, status: string): void {
@@ -192,6 +198,11 @@ function framingOf(request: Request): OutgoingHttpHeaders {
  */
 export function mayUpgrade(request: IncomingMessage): boolean {
   return !hasBody(request) && !/\bh2c?\b/iu.test(request.headers.upgrade ?? '');
+}
+
+/** The pod may have acted on a request before it closed the connection. Only some methods may be repeated (RFC 9110, section 9.2.2). */
+function mayRepeat(request: Request): boolean {
+  return !hasBody(request) && ['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE'].includes(request.method ?? '');
 }
 
 function hasBody(request: Request): boolean {

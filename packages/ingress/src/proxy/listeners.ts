@@ -1,11 +1,12 @@
 /** The two doors: HTTP, and HTTPS with HTTP/2 for those who speak it. A port that this user may not have is served 8000 higher. */
 import { once } from 'node:events';
-import { type IncomingMessage, type Server as HttpServer, createServer } from 'node:http';
+import { type Server as HttpServer, createServer } from 'node:http';
 import { type Http2SecureServer, type ServerHttp2Session, createSecureServer } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { type Clock, type EndStep, codeOf, endAfter, endAll } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
+import { listenForUpgrades } from '@flotilla/wire';
 import { type HttpProxy, mayUpgrade } from './http-proxy.ts';
 
 export interface ListenOptions {
@@ -62,13 +63,13 @@ export async function listen({
     server.on('request', proxy.serve);
     // Newer versions of Node ask this function. Older ones take every request that names `upgrade` away from the server.
     Object.assign(server, { shouldUpgradeCallback: mayUpgrade });
-    server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-      if (mayUpgrade(request)) return proxy.upgrade(request, socket, head);
-      socket.unshift(Buffer.concat([headWithoutUpgrade(request), head]));
-      server.emit(server === secure ? 'secureConnection' : 'connection', socket);
-    });
+    listenForUpgrades(server, proxy.upgrade, (socket) =>
+      server.emit(server === secure ? 'secureConnection' : 'connection', socket),
+    );
     const sockets = new Set<Socket>();
     server.on('connection', (socket: Socket) => {
+      // A connection comes again after each upgrade that was declined.
+      if (sockets.has(socket)) return;
       sockets.add(socket);
       socket.once('close', () => sockets.delete(socket));
     });
@@ -101,15 +102,6 @@ function endWhenIdle(session: ServerHttp2Session, clock: Clock): void {
     });
   });
   session.once('close', () => idle.cancel());
-}
-
-/** The head of a request as a plain one, which is the last of its connection. */
-function headWithoutUpgrade({ method, url, httpVersion, headersDistinct }: IncomingMessage): Buffer {
-  const { upgrade: _, ...headers } = headersDistinct;
-  const lines = Object.entries({ ...headers, connection: ['close'] }).flatMap(([name, values]) =>
-    values.map((value) => `${name}: ${value}`),
-  );
-  return Buffer.from([`${method} ${url} HTTP/${httpVersion}`, ...lines, '', ''].join('\r\n'), 'latin1');
 }
 
 interface Place {

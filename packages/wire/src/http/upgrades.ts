@@ -1,5 +1,6 @@
 /** Requests that ask to go on in another protocol. */
 import type { IncomingMessage, Server } from 'node:http';
+import type { Http2SecureServer } from 'node:http2';
 import type { Duplex } from 'node:stream';
 
 /** Takes a request, with what has come of the next protocol; false to decline the offer. */
@@ -9,8 +10,12 @@ export type UpgradeListener = (request: IncomingMessage, socket: Duplex, head: B
  * Gives upgrades to `listener`. A request that it declines is served as if it had asked for no upgrade. @param serve serves a connection
  * from its first byte.
  */
-export function listenForUpgrades(server: Server, listener: UpgradeListener, serve: (socket: Duplex) => void): void {
-  server.on('upgrade', (request, socket, head) => {
+export function listenForUpgrades(
+  server: Server | Http2SecureServer,
+  listener: UpgradeListener,
+  serve: (socket: Duplex) => void,
+): void {
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     if (listener(request, socket, head)) return;
     socket.unshift(Buffer.concat([headWithoutUpgrade(request), head]));
     serve(socket);
