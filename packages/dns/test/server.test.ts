@@ -22,7 +22,7 @@ const responseCodes = new Map([
   ['broken', 2],
 ]);
 
-/** A name server that knows one address for every name but those that begin with `no` or `broken`. */
+/** A name server that knows one address for every name but those that begin with `no` or `broken`. Its answers for `cut` and `torn` end early. */
 async function startOutside(t: Test): Promise<Outside> {
   const asked: string[] = [];
   const socket: Socket = createSocket('udp4', (message, from) => {
@@ -31,7 +31,9 @@ async function startOutside(t: Test): Promise<Outside> {
     asked.push(`${name} ${type}`);
     const flags = responseCodes.get(name.split('.')[0] ?? '') ?? 0;
     const answers = type === 'A' && flags === 0 ? [{ type, name, ttl: 300, data: '192.0.2.1' }] : [];
-    socket.send(dnsPacket.encode({ type: 'response', id, flags, questions, answers }), from.port, from.address);
+    const cut = name.startsWith('cut.') ? dnsPacket.TRUNCATED_RESPONSE : 0;
+    const whole = dnsPacket.encode({ type: 'response', id, flags: flags | cut, questions, answers });
+    socket.send(/^(?:cut|torn)\./u.test(name) ? whole.subarray(0, -9) : whole, from.port, from.address);
   });
   socket.bind(0, '127.0.0.1');
   await once(socket, 'listening');
@@ -186,6 +188,16 @@ t.test('a name server to which there is no way is passed over', async (t) => {
   // The kernel refuses to connect to this address, as it does to any address on a machine that is offline.
   const { resolver } = await open(t, ['255.255.255.255', '127.0.0.1']);
   t.strictSame(await resolver.resolve4('example.com'), ['192.0.2.1']);
+});
+
+t.test('an answer that ends within a record is passed on if it says so, and is a failure otherwise', async (t) => {
+  const { dns } = await open(t);
+  const socket = createSocket('udp4');
+  t.teardown(() => socket.close());
+  socket.send(dnsPacket.encode(questionFor('cut.example.com')), dns.port, '127.0.0.1');
+  const [bytes] = (await once(socket, 'message')) as [Buffer];
+  t.ok(bytes.readUInt16BE(2) & dnsPacket.TRUNCATED_RESPONSE);
+  t.match(await askByDatagram(dns, questionFor('torn.example.com')), { rcode: 'SERVFAIL' });
 });
 
 t.test('a server that has not heard of the cluster yet does not deny its names', async (t) => {

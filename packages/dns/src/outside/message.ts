@@ -37,7 +37,7 @@ export function isSmallEnoughToKeep({ question, answer }: Readonly<Record<'quest
 /** How long the answer may be kept; 0: not at all. */
 export function lifetimeSeconds(answer: Buffer): number {
   const code = answer.readUInt8(3) & responseCodeBits;
-  if ((answer.readUInt8(2) & truncatedBit) !== 0 || (code !== 0 && code !== unknownName)) return 0;
+  if (isTruncated(answer) || (code !== 0 && code !== unknownName)) return 0;
   const records = lifetimes(answer);
   // That there is nothing lasts as long as the zone's own record says.
   const isEmpty = answer.readUInt16BE(6) === 0;
@@ -65,7 +65,13 @@ interface Lifetime {
   readonly seconds: number;
 }
 
-function lifetimes(message: Buffer): readonly Lifetime[] {
+function isTruncated(message: Buffer): boolean {
+  return (message.readUInt8(2) & truncatedBit) !== 0;
+}
+
+/** Finds none in a truncated message, which may end in the middle of a record. @throws RangeError for another message that ends too early */
+export function lifetimes(message: Buffer): readonly Lifetime[] {
+  if (isTruncated(message)) return [];
   const records = message.readUInt16BE(6) + message.readUInt16BE(8) + message.readUInt16BE(10);
   const found: Lifetime[] = [];
   let at = questionEnd(message);

@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram';
 import { type Clock, dialTcp } from '@flotilla/base';
 import type { Protocol } from '../server/responder.ts';
 import { readMessages, withLength } from '../server/tcp-messages.ts';
-import { questionText } from './message.ts';
+import { lifetimes, questionText, responseCodeBits } from './message.ts';
 
 export interface ServerPlace {
   readonly host: string;
@@ -26,10 +26,13 @@ export async function askServer(question: Buffer, { clock, ...place }: ServerPla
   try {
     const ask = place.protocol === 'udp' ? askDatagram : askStream;
     const answer = await ask(sent, place, over.signal);
-    const code = answer && answer.readUInt8(3) & 0x0f;
+    if (!answer) return undefined;
+    const code = answer.readUInt8(3) & responseCodeBits;
+    // An answer whose records cannot be read throws here, and counts as none.
+    lifetimes(answer);
     return code === failed || code === refused ? undefined : answer;
   } catch {
-    // Refused, unreachable or too late: the next server may be better.
+    // Refused, unreachable, unreadable or too late: the next server may be better.
     return undefined;
   } finally {
     timer.cancel();
