@@ -281,6 +281,16 @@ t.test('lifecycle hooks run after the start and before the end', async (t) => {
   t.ok(existsSync(mark('before-stop')));
 });
 
+t.test('the address of a pod is in its status while a hook of its start still runs', async (t) => {
+  const bench = await openKubelet(t);
+  const seen = join(bench.directory, 'seen');
+  const postStart = { exec: { command: sh(`until [ -e ${seen} ]; do sleep 0.05; done`) } };
+  await bench.createPod('early', { containers: [main(sh('exec sleep 3600'), { lifecycle: { postStart } })] });
+  await bench.podUntil('early', ({ status }) => status?.podIP !== undefined);
+  writeFileSync(seen, '');
+  await bench.podUntil('early', isReady);
+});
+
 t.test('a container that failed its liveness probe is stopped as any other: hook, grace, event', async (t) => {
   const bench = await openKubelet(t);
   const ran = join(bench.directory, 'prestop-ran');

@@ -36,6 +36,8 @@ export interface ContainerSyncOptions {
   readonly signal: AbortSignal;
   /** A container was stopped. */
   wake(): void;
+  /** The pod has got its address, and no container of this sandbox has started yet. */
+  sandboxMade(): Promise<void>;
 }
 
 /** Why a running container is replaced, in Kubernetes' words. */
@@ -51,7 +53,7 @@ const retryMs = 5_000;
 
 export function createContainerSync(surroundings: PodSurroundings, options: ContainerSyncOptions): ContainerSync {
   const { runtime, clock, logger } = surroundings;
-  const { prober, stops, volumes, resizer, signal, wake } = options;
+  const { prober, stops, volumes, resizer, signal, wake, sandboxMade } = options;
   const backoff = createRestartBackoff();
   const puller = createImagePuller(surroundings);
   const waiting = new Map<string, Waiting>();
@@ -150,8 +152,10 @@ export function createContainerSync(surroundings: PodSurroundings, options: Cont
     const paths = await prepareVolumes(pod, plan);
     if (!paths) return true;
     if (plan.starts.some(({ attempt }) => attempt === 0)) tellIgnoredFields(pod);
-    const sandbox = readySandbox(view) ?? (await runSandbox(pod, plan.newSandbox ?? 0));
+    const ready = readySandbox(view);
+    const sandbox = ready ?? (await runSandbox(pod, plan.newSandbox ?? 0));
     if (!sandbox) return true;
+    if (!ready) await sandboxMade();
     let blocked = false;
     for (const one of plan.starts) {
       if (signal.aborted) return false;

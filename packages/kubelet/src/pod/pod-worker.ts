@@ -86,6 +86,8 @@ export class PodWorker {
       resizer: this.#resizer,
       signal: AbortSignal.any([this.#stopped.signal, this.#unwanted.signal]),
       wake: () => this.wake(),
+      // Network policies keep an address closed until it is in a status, and a hook of the start may need the network.
+      sandboxMade: async () => this.#report(await this.#view()),
     });
     this.update(pod);
   }
