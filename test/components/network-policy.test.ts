@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import t from 'tap';
+import type { Pod } from '@flotilla/api';
 import { ipNumber } from '@flotilla/base';
 import { tryWorld } from '@flotilla/kubelet';
 import { type PodRules, podRules } from '@flotilla/proxy';
@@ -118,6 +119,24 @@ function guarded(drawn: Scene): Scene {
   return { ...drawn, policies: [policy] };
 }
 
+/** In the real scene, the first pod has no status and the policy selects no pod. In the other one, the policy closes that pod. */
+function withNewPod(drawn: Scene, type: string): Readonly<Record<'real' | 'alike', Scene>> {
+  const [first, ...others] = drawn.pods;
+  if (!first) throw new Error('the scene has no pods');
+  const labels = { age: 'new' };
+  const policy = {
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'NetworkPolicy',
+    metadata: { name: 'closing', namespace: first.metadata.namespace },
+    spec: { podSelector: { matchLabels: labels }, policyTypes: [type] },
+  } as const;
+  const sceneWith = (pod: Pod): Scene => ({ ...drawn, pods: [pod, ...others], policies: [policy] });
+  return {
+    real: sceneWith({ ...first, status: {} }),
+    alike: sceneWith({ ...first, metadata: { ...first.metadata, labels } }),
+  };
+}
+
 /** Sends one packet by a line of Python. @returns whether the receiver's kernel got it */
 async function arrives({ sender, receiver }: Pair, python: string): Promise<boolean> {
   const received = async (): Promise<string | undefined> => {
@@ -160,6 +179,11 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
         await actor.follow({ what: 'replace', ...objects });
       }),
     );
+  for (const [i, actor] of nodes.entries()) {
+    const spec = { podCIDRs: [`10.244.${i}.0/24`, `fd00:10:244:${i}::/64`] };
+    const own = { apiVersion: 'v1', kind: 'Node', metadata: { name: `n${i}` }, spec } as const;
+    await actor.follow({ what: 'apply', objects: { nodes: [own] } });
+  }
   await startProxies();
 
   // The same proxies go from one scene to the next, so the changes of the sets are tested too.
@@ -183,6 +207,19 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
     const send = `s.sendto(b'x', ('${receiverAddress}', 53))`;
     t.notOk(await arrives({ sender, receiver }, `${forged}; ${send}`), 'a packet from the address of another pod');
   });
+
+  await t.test(
+    'a pod whose address is not known yet is closed in the directions for which there are policies',
+    async (t) => {
+      const [drawn] = scenes;
+      if (!drawn) throw new Error('there is no scene');
+      for (const type of ['Ingress', 'Egress']) {
+        const { real, alike } = withNewPod(drawn, type);
+        await publish(real);
+        t.same(await wrongPackets(actors, alike), [], type);
+      }
+    },
+  );
 
   const closed = scenes.find((drawn) => packetsOf(drawn).some((packet) => !mayPass(drawn, packet)));
   if (!closed) throw new Error('no scene forbids anything');

@@ -41,6 +41,10 @@ export function isInRanges(address: string, cidrs: readonly string[]): boolean {
   const number = ipNumber(address);
   if (number === undefined) return false;
   const ranges = cidrs.flatMap((cidr) => addressRanges(cidr, ipFamilyOf(address)));
+  return includes(ranges, number);
+}
+
+export function includes(ranges: readonly Range[], number: bigint): boolean {
   return ranges.some(({ first, last }) => first <= number && number <= last);
 }
 

@@ -12,7 +12,7 @@ import {
   requirementsOf,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, ipNumber } from '@flotilla/base';
-import { type Range, addressRanges, without } from '../ranges.ts';
+import { type Range, addressRanges, includes, without } from '../ranges.ts';
 import { type Allowed, type Permission, type PortPermission, allowedBy } from './permissions.ts';
 
 export interface PolicyInput {
@@ -52,7 +52,7 @@ export function podRules({ policies, namespaces, pods, nodeName, family }: Polic
         );
       });
       const rulesOf = (type: 'Ingress' | 'Egress'): Allowed | undefined => {
-        const isolating = own.filter(({ spec }) => (spec.policyTypes ?? ['Ingress']).includes(type));
+        const isolating = own.filter((policy) => isolates(policy, type));
         return isolating.length === 0
           ? undefined
           : allowedBy(isolating.flatMap((policy) => permissionsOf(policy, type, place)));
@@ -75,11 +75,12 @@ export function podRules({ policies, namespaces, pods, nodeName, family }: Polic
       const ranges =
         peers.length === 0 ? everywhere : peers.flatMap(({ ipBlock }) => (ipBlock ? blockRanges(ipBlock, family) : []));
       // The name of a port means what the pod that is spoken to calls so: then pods count one by one, also those of ranges.
-      const inRanges = ({ number }: Place): boolean =>
-        ranges.some(({ first, last }) => first <= number && number <= last);
       const isNamed = !named && ports.some((one) => typeof one.port === 'string');
       const members = places.filter((other) => {
-        return peers.some((peer) => isPeer(other.pod, peer, metadata.namespace)) || (isNamed && inRanges(other));
+        return (
+          peers.some((peer) => isPeer(other.pod, peer, metadata.namespace)) ||
+          (isNamed && includes(ranges, other.number))
+        );
       });
       return [
         { peers: ranges, ports: portsOf(ports, named) },
@@ -104,11 +105,15 @@ export function podRules({ policies, namespaces, pods, nodeName, family }: Polic
   }
 }
 
+export function isolates({ spec: { policyTypes = ['Ingress'] } }: NetworkPolicy, type: 'Ingress' | 'Egress'): boolean {
+  return policyTypes.includes(type);
+}
+
 /**
  * One pod for each address. The status of a pod that ends may still name an address that a new pod has got. The rules of both would
  * overlap in the sets, and nftables would refuse the whole change.
  */
-function placesOf(pods: readonly Pod[], family: IpFamily): readonly Place[] {
+export function placesOf(pods: readonly Pod[], family: IpFamily): readonly Place[] {
   const leavingFirst = [...pods.filter(isTerminating), ...pods.filter((pod) => !isTerminating(pod))];
   const places = leavingFirst.flatMap((pod) => placeOf(pod, family));
   return [...new Map(places.map((place) => [place.number, place])).values()];

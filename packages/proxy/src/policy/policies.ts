@@ -1,9 +1,8 @@
 /** Keeps the network policies of a node. It looks at the cluster's pods only once there is a policy. */
-import { endpointSlices, namespaces, networkPolicies, pods } from '@flotilla/api';
+import { endpointSlices, namespaces, networkPolicies, nodes, pods } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, createInformer } from '@flotilla/api-client';
 import { type Clock, type IpFamily, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
 import { dnsServersAsPods, dnsSlices } from './dns-servers.ts';
-import { podRules } from './pod-rules.ts';
 import { createPolicyTable, createSourceTable, policyRuleset } from './policy-table.ts';
 
 export interface PoliciesOptions {
@@ -27,6 +26,7 @@ export function keepPolicies(
     createInformer(client, namespaces, { clock, logger }),
     createInformer(client, pods, { clock, logger }),
     createInformer(client, endpointSlices, { clock, logger, ...dnsSlices }),
+    createInformer(client, nodes, { clock, logger, fieldSelector: `metadata.name=${nodeName}` }),
   ] as const;
   const tables = families.map((family) => ({ family, table: createPolicyTable(family) }));
   let isFollowing = false;
@@ -52,10 +52,11 @@ export function keepPolicies(
     await Promise.all([begun, (checkingSources ??= checkSources())]);
     await Promise.all(others.map((informer) => informer.waitForSync(group.signal)));
     isScheduled = false;
-    const [spaces, all, dns] = others;
+    const [spaces, all, dns, own] = others;
+    const podCidrs = own.list().flatMap(({ spec }) => spec.podCIDRs ?? []);
     const peers = [...dnsServersAsPods(dns.list()), ...all.list()];
     const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
-    await Promise.all(tables.map(({ family, table }) => table.apply(policyRuleset(podRules({ ...input, family })))));
+    await Promise.all(tables.map(({ family, table }) => table.apply(policyRuleset({ ...input, family }, podCidrs))));
   };
   /** A burst of changes makes one table. */
   const schedule = (): void => {

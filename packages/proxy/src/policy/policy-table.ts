@@ -2,18 +2,22 @@
  * Network policies in nftables: pods that some policy isolates stand in a set for each direction, and what they may hear and say in others. What
  * the node itself says to its pods does not come this way: probes are always answered.
  */
-import { type IpFamily, ipFamilyOf } from '@flotilla/base';
+import type { IpFamily } from '@flotilla/base';
 import { type FamilyWords, familyWords } from '../nftables/family-words.ts';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import type { Part } from '../nftables/ruleset.ts';
 import { addressText, portText } from '../ranges.ts';
 import type { Allowed } from './permissions.ts';
-import type { PodRules } from './pod-rules.ts';
+import { type PolicyInput, podRules } from './pod-rules.ts';
+import { unknownPods } from './unknown-pods.ts';
 
 /** The last rule of a chain drops, because a rule that reads a port is skipped for a packet that is too short to have one. */
 function skeleton({ ip, address, protocol }: FamilyWords): string {
   const [from, to, service] = [`${ip} saddr`, `${ip} daddr`, `${protocol} . th dport`];
   return `
+set known { type ${address}; }
+set deaf-if-unknown { type ${address}; flags interval; }
+set mute-if-unknown { type ${address}; flags interval; }
 set hearing { type ${address}; }
 set speaking { type ${address}; }
 set hears-all { type ${address} . ${address}; flags interval; }
@@ -33,6 +37,8 @@ chain to-pod {
 chain forward {
   type filter hook forward priority 0
   ct state established,related accept
+  ${from} @mute-if-unknown ${from} != @known drop
+  ${to} @deaf-if-unknown ${to} != @known drop
   ${from} @speaking jump from-pod
   ${to} @hearing jump to-pod
 }`;
@@ -58,17 +64,19 @@ chain arriving {
   });
 }
 
-export function policyRuleset(rules: readonly PodRules[]): readonly Part[] {
+/** @param podCidrs the node's ranges for its pods */
+export function policyRuleset(input: PolicyInput, podCidrs: readonly string[]): readonly Part[] {
+  const { family } = input;
   const elements: [string, string, string][] = [];
   const add = (set: string, element: string): void => void elements.push([set, element, '']);
   const allow = (set: string, address: string, { all, some }: Allowed): void => {
-    for (const peers of all) add(`${set}-all`, `${address} . ${addressText(peers, ipFamilyOf(address))}`);
+    for (const peers of all) add(`${set}-all`, `${address} . ${addressText(peers, family)}`);
     for (const { peers, protocol, ports } of some) {
-      const place = `${address} . ${addressText(peers, ipFamilyOf(address))}`;
+      const place = `${address} . ${addressText(peers, family)}`;
       add(set, `${place} . ${protocol.toLowerCase()} . ${portText(ports)}`);
     }
   };
-  for (const { address, ingress, egress } of rules) {
+  for (const { address, ingress, egress } of podRules(input)) {
     if (ingress) {
       add('hearing', address);
       allow('hears', address, ingress);
@@ -78,5 +86,9 @@ export function policyRuleset(rules: readonly PodRules[]): readonly Part[] {
       allow('says', address, egress);
     }
   }
+  const unknown = unknownPods(input, podCidrs);
+  for (const range of unknown.ingress) add('deaf-if-unknown', addressText(range, family));
+  for (const range of unknown.egress) add('mute-if-unknown', addressText(range, family));
+  for (const address of unknown.known) add('known', address);
   return [{ sets: new Map(), chains: new Map(), elements }];
 }
