@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { endpointSlices, events, services } from '@flotilla/api';
-import { type Clock, silentLogger, systemClock } from '@flotilla/base';
+import { type Clock, type NetworkAccess, ownNetwork, silentLogger, systemClock } from '@flotilla/base';
 import { holdPort, startProxy } from '@flotilla/proxy';
 import { ask, call, closed, openProxy, startEndpoint, testAddress, testPort, until } from './support/proxy-bench.ts';
 
@@ -86,6 +86,17 @@ t.test(
     for (let i = 0; i < 3; i++) t.equal(await ask(clusterIP), second);
   },
 );
+
+t.test('an endpoint on the loopback is not reached where services have other addresses', async (t) => {
+  const node = testAddress(4);
+  const bench = await openProxy(t, { nodePortAddresses: [node] });
+  await startEndpoint(t, first);
+  await bench.setEndpoints('web', testPort, { [first]: ready });
+  const ports = [{ port: 80, nodePort: testPort, protocol: 'TCP' }];
+  await bench.createService('web', { type: 'NodePort', clusterIP: '192.0.2.7', ports });
+  await until(() => bench.proxy.routes().some(({ route, listening }) => route.includes(node) && listening));
+  await t.rejects(ask(node));
+});
 
 t.test('bytes arrive whole in both directions, also after one side has ended', async (t) => {
   const bench = await openProxy(t);
@@ -221,6 +232,28 @@ t.test('datagrams find an endpoint and the way back', async (t) => {
     return answer !== '';
   });
   t.equal(answer, 'echo hello');
+});
+
+t.test('a socket for datagrams is closed when there is no way to its endpoint', async (t) => {
+  const closings: Promise<unknown>[] = [];
+  const openDatagrams: NetworkAccess['openDatagrams'] = async (type) => {
+    const socket = await ownNetwork.openDatagrams(type);
+    closings.push(new Promise((resolve) => socket.once('close', resolve)));
+    return socket;
+  };
+  const node = testAddress(4);
+  const bench = await openProxy(t, { nodePortAddresses: [node], clusterNetwork: { ...ownNetwork, openDatagrams } });
+  // The kernel refuses to connect to an address for broadcasts.
+  await bench.setEndpoints('dns', testPort, { '127.255.255.255': ready }, 'UDP');
+  const ports = [{ port: 53, nodePort: testPort, protocol: 'UDP' }];
+  await bench.createService('dns', { type: 'NodePort', clusterIP, ports });
+  const client = createSocket('udp4');
+  t.teardown(() => client.close());
+  await until(() => {
+    client.send('hello', testPort, node);
+    return closings.length > 0;
+  });
+  await t.resolves(Promise.all(closings));
 });
 
 t.test('a client of UDP leaves an endpoint that is no longer ready', async (t) => {

@@ -1,5 +1,12 @@
 /** A forwarder serves one route: TCP or UDP. */
-import { type Clock, type Logger, type NetworkAccess, codeOf } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  type NetworkAccess,
+  codeOf,
+  isForbiddenTarget,
+  isLoopbackAddress,
+} from '@flotilla/base';
 import type { RouteNotices } from '../dataplane.ts';
 import { isInRanges } from '../ranges.ts';
 import type { Endpoint, Protocol, Route } from '../table/route.ts';
@@ -43,6 +50,19 @@ export async function listenOrMove(
     await listen(substitutePort);
     moved(route, substitutePort);
   }
+}
+
+/**
+ * Whether the proxy may connect to the endpoint. The writer of a slice must not reach the programs of the proxy's machine, or the metadata
+ * service of a cloud. Where services have loopback addresses, pods have such addresses too. The address of a host port is a kubelet's word.
+ */
+export function mayReach(
+  { protocol, owner }: Route,
+  endpoint: Endpoint,
+  { leadsBack }: ForwarderSurroundings,
+): boolean {
+  const onLoopback = 'containers' in owner.spec || isLoopbackAddress(owner.spec.clusterIP ?? '');
+  return !isForbiddenTarget(endpoint.address, { onLoopback }) && !leadsBack(protocol, endpoint);
 }
 
 /** Whether the route allows this client. */

@@ -10,6 +10,7 @@ import {
   isAdmitted,
   listenOrMove,
   maxClientsPerRoute,
+  mayReach,
   type Forwarder,
   type ForwarderSurroundings,
 } from './forwarder.ts';
@@ -52,7 +53,7 @@ export function createTcpForwarder(initial: Route, surroundings: ForwarderSurrou
     // Until it is piped, a client that goes away tells so by an error only.
     client.on('error', () => client.destroy());
     for (const endpoint of choice.order(address)) {
-      if (surroundings.leadsBack('TCP', endpoint)) continue;
+      if (!mayReach(route, endpoint, surroundings)) continue;
       const upstream = await connectTo(endpoint, client, surroundings);
       if (client.destroyed) return void upstream?.destroy();
       if (!upstream) continue;

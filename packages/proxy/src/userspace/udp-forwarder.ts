@@ -4,13 +4,14 @@
  */
 import { once } from 'node:events';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
-import { type Timer } from '@flotilla/base';
+import { type Timer, endAfter } from '@flotilla/base';
 import { type Route, endpointKey } from '../table/route.ts';
 import { createRouteChoice } from './endpoint-choice.ts';
 import {
   isAdmitted,
   listenOrMove,
   maxClientsPerRoute,
+  mayReach,
   type Forwarder,
   type ForwarderSurroundings,
 } from './forwarder.ts';
@@ -48,7 +49,7 @@ export function createUdpForwarder(initial: Route, surroundings: ForwarderSurrou
   update(initial);
 
   const open = (client: string, { address, port }: RemoteInfo): Session | undefined => {
-    const endpoint = choice.order(address).find((one) => !surroundings.leadsBack('UDP', one));
+    const endpoint = choice.order(address).find((one) => mayReach(route, one, surroundings));
     if (!endpoint || !isAdmitted(route, address) || sessions.size >= maxClientsPerRoute) return undefined;
     choice.chose(address, endpoint);
     const upstream = network.openDatagrams(endpoint.address.includes(':') ? 'udp6' : 'udp4').then(async (socket) => {
@@ -56,7 +57,7 @@ export function createUdpForwarder(initial: Route, surroundings: ForwarderSurrou
       // A refused datagram: the endpoint has no socket there. The client may be luckier with the next.
       socket.on('error', () => end(client));
       socket.connect(endpoint.port, endpoint.address);
-      await once(socket, 'connect');
+      await once(socket, 'connect').catch((error: unknown) => endAfter(error, [() => void socket.close()]));
       return socket;
     });
     upstream.catch(() => end(client));

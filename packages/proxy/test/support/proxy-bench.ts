@@ -31,7 +31,10 @@ export interface ProxyBench {
   ): Promise<void>;
 }
 
-export async function openProxy(t: Test, options: Pick<ProxyOptions, 'nodePortAddresses'> = {}): Promise<ProxyBench> {
+export async function openProxy(
+  t: Test,
+  options: Pick<ProxyOptions, 'nodePortAddresses' | 'clusterNetwork'> = {},
+): Promise<ProxyBench> {
   const client = createMemoryServer().client();
   const proxy = await startProxy({ nodeName: 'node-1', client, logger: silentLogger, ...options });
   t.teardown(() => bench.proxy.close());
