@@ -1,5 +1,6 @@
 /** The rules of services, each on both dataplanes: real networks, real sockets, and a proxy of ours on one of two nodes. */
-import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import type { ContainerPort, Endpoint, EndpointSlice, Pod, Service, ServicePort, ServiceSpec } from '@flotilla/api';
 import { tryWorld } from '@flotilla/kubelet';
@@ -82,8 +83,11 @@ async function answersOf(actor: Actor, host: string, port = 80): Promise<readonl
   return answers;
 }
 
-const hasSctp =
-  spawnSync('python3', ['-c', 'import socket; socket.socket(socket.AF_INET, socket.SOCK_STREAM, 132)']).status === 0;
+/** Returns the value of tap's `skip`. */
+function missingSctp(): string | false {
+  const isTracked = existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_closed');
+  return isTracked ? missingTools('python3') : 'the kernel does not track connections of SCTP';
+}
 
 type Rule = (t: Test, network: ServiceNetwork) => Promise<void>;
 
@@ -176,6 +180,40 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'ending', spec, endpoints: [ending(near, false)] });
       await node.askUntil(place('10.96.1.8'), isRefused);
     },
+    async 'a connection that an endpoint refuses gets another try, and is refused if all refuse'(t, { node }) {
+      const spec = { clusterIP: '10.96.1.20', ports: [tcp()] };
+      const ports = [{ name: '', protocol: 'TCP', port: 9092 }];
+      await node.follow({ what: 'serve', place: place(near, 9092) });
+      await make(node, { name: 'half-dead', spec, endpoints: [near, far[0]], ports });
+      await node.askUntil(place(spec.clusterIP), isFrom(near));
+      const order = { what: 'ask', place: place(spec.clusterIP), patienceMs: 60_000 } as const;
+      const askOften = (count: number) => Promise.all(Array.from({ length: count }, () => node.follow(order)));
+      // With one draw half of the connections are refused, with two draws a quarter. The bound is six deviations away from both.
+      const refused = (await askOften(500)).map(String).filter(isRefused);
+      t.ok(refused.length < 185, `${refused.length} of 500 are refused`);
+      await make(node, { name: 'dead', spec: { ...spec, clusterIP: '10.96.1.21' }, endpoints: far, ports });
+      await make(node, { name: 'after-dead', spec: { ...spec, clusterIP: '10.96.1.22' }, endpoints: [near] });
+      await node.askUntil(place('10.96.1.22'), isFrom(near));
+      t.ok(isRefused(String(await node.follow({ ...order, place: place('10.96.1.21') }))));
+    },
+    async 'a new connection from the port of one that was reset does not follow the old one'(t, { node, otherNode }) {
+      const spec = { clusterIP: '10.96.1.23', ports: [tcp()] };
+      const ports = [{ name: '', protocol: 'TCP', port: 9093 }];
+      const order = {
+        what: 'ask',
+        place: { ...place(spec.clusterIP), clientPort: 5_355 },
+        patienceMs: 60_000,
+      } as const;
+      await otherNode.follow({ what: 'reset', place: place(far[0], 9093) });
+      await make(node, { name: 'resetting', spec, endpoints: [far[0]], ports });
+      await node.askUntil(place(spec.clusterIP), (answer) => answer === 'ECONNRESET');
+      await node.follow(order);
+      await make(node, { name: 'resetting', spec, endpoints: [far[1]] });
+      await node.askUntil(place(spec.clusterIP), isFrom(far[1]));
+      // The kernel's clock cannot be advanced, and an earlier question would renew its memory.
+      if (mode === 'nftables') await sleep(1_100);
+      t.ok(isFrom(far[1])(String(await node.follow(order))));
+    },
     async 'ports are found by name, and each leads to its own'(_, { node }) {
       const ports = [tcp({ name: 'http' }), tcp({ name: '80-8080', port: 81 })];
       await node.follow({ what: 'serve', place: place(near, 9090) });
@@ -255,10 +293,15 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
         while (!((await node.follow({ what: 'events' })) as string[]).includes('ProtocolNotServed')) {
           await new Promise((resolve) => setTimeout(resolve, 20));
         }
-      } else if (hasSctp) {
+        return;
+      }
+      const listing = { what: 'run', command: ['nft', 'list', 'map', 'ip', 'flotilla-services', 'endpoints'] } as const;
+      const rule = /10\.96\.1\.11 \. (?:sctp|132) \. 9 \. \w+ : 10\.244\.1\.5 \. 8080/u;
+      while (!rule.test(String(await node.follow(listing)))) await sleep(20);
+      await t.test('packets find the endpoint and the way back', { skip: missingSctp() }, async () => {
         await otherNode.follow({ what: 'serve', place: { transport: 'SCTP', host: far[0], port: endpointPort } });
         await node.askUntil({ transport: 'SCTP', host: '10.96.1.11', port: 9 }, isFrom(far[0]));
-      } else t.comment('the kernel has no SCTP');
+      });
     },
     async 'a host port leads to its pod'(_, { node, outside }) {
       const ports = [{ containerPort: endpointPort, hostPort: 8081, protocol: 'TCP' }];

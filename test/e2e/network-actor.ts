@@ -5,7 +5,7 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { type RemoteInfo, createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { connect, createServer, isIPv6 } from 'node:net';
+import { type Socket, connect, createServer, isIPv6 } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import {
@@ -27,6 +27,7 @@ import {
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { type Logger, codeOf, silentLogger } from '@flotilla/base';
 import { type Proxy, type ProxyOptions, startProxy } from '@flotilla/proxy';
+import { sctpClient, sctpServer } from './sctp.ts';
 
 export type Transport = 'TCP' | 'UDP' | 'SCTP';
 
@@ -34,7 +35,7 @@ export interface Place {
   readonly transport: Transport;
   readonly host: string;
   readonly port: number;
-  /** The port from which a client of UDP asks. Default: a new one each time. */
+  /** The port from which a client of UDP or TCP asks. Default: a new one each time. */
   readonly clientPort?: number;
 }
 
@@ -60,6 +61,8 @@ export type Order =
   | { readonly what: 'serve'; readonly place: Place }
   /** @returns the answer, or the code of the error; `silence` when none came in time */
   | { readonly what: 'ask'; readonly place: Place; readonly from?: string; readonly patienceMs: number }
+  /** Resets each connection. */
+  | { readonly what: 'reset'; readonly place: Omit<Place, 'transport'> }
   /** Sends back what it hears. */
   | { readonly what: 'echo'; readonly place: Omit<Place, 'transport'> }
   /** @returns how many exchanges there were a second, and how long one took, in milliseconds */
@@ -112,13 +115,14 @@ async function replace<T extends KubeObject>(type: ResourceType<T>, objects: rea
   await put(type, objects);
 }
 
+async function listen({ host, port }: Omit<Place, 'transport'>, greet: (socket: Socket) => void): Promise<void> {
+  const server = createServer((socket) => greet(socket.on('error', () => socket.destroy())));
+  await once(server.listen(port, host), 'listening');
+}
+
 async function serve({ transport, host, port }: Place): Promise<void> {
   if (transport === 'TCP') {
-    const server = createServer((socket) => {
-      socket.on('error', () => socket.destroy());
-      socket.end(`${host} ${socket.remoteAddress}`);
-    });
-    await once(server.listen(port, host), 'listening');
+    await listen({ host, port }, (socket) => socket.end(`${host} ${socket.remoteAddress}`));
   } else if (transport === 'UDP') {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4', (_, from: RemoteInfo) => {
       if (from.port !== 0) socket.send(`${host} ${from.address}`, from.port, from.address);
@@ -131,22 +135,13 @@ async function serve({ transport, host, port }: Place): Promise<void> {
   }
 }
 
-/** Node has no sockets of SCTP. */
-const sctp =
-  'import socket, sys; s = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 132); at = (sys.argv[1], int(sys.argv[2]))';
-const sctpServer = `${sctp}
-s.bind(at); s.listen(); print('serving')
-while True:
-    c, a = s.accept(); c.send((at[0] + ' ' + a[0]).encode()); c.close()`;
-const sctpClient = `${sctp}; s.connect(at); print(s.recv(99).decode(), end='')`;
-
 async function ask(
   { transport, host, port, clientPort = 0 }: Place,
   { from, patienceMs }: { from?: string; patienceMs: number },
 ) {
   const silence = new Promise<string>((resolve) => setTimeout(resolve, patienceMs, 'silence'));
   if (transport === 'TCP') {
-    const socket = connect({ host, port, ...(from !== undefined && { localAddress: from }) });
+    const socket = connect({ host, port, localPort: clientPort, ...(from !== undefined && { localAddress: from }) });
     const answer = text(socket).catch((error: unknown) => codeOf(error) ?? String(error));
     return Promise.race([answer, silence]).finally(() => socket.destroy());
   }
@@ -170,11 +165,11 @@ async function startTimed(options: Extract<Order, { what: 'proxy' }>['options'])
 
 async function exchange({ place, clients, lastsMs }: Extract<Order, { what: 'exchange' }>) {
   const tookMs: number[] = [];
+  const sockets = Array.from({ length: clients }, () => connect({ ...place, noDelay: true }));
+  await Promise.all(sockets.map((socket) => once(socket, 'connect')));
   const startedMs = performance.now();
   await Promise.all(
-    Array.from({ length: clients }, async () => {
-      const socket = connect({ ...place, noDelay: true });
-      await once(socket, 'connect');
+    sockets.map(async (socket) => {
       for (let sentMs = startedMs; sentMs - startedMs < lastsMs; tookMs.push(performance.now() - sentMs)) {
         sentMs = performance.now();
         socket.write('a question of some forty bytes, and its end');
@@ -233,13 +228,9 @@ async function follow(order: Order): Promise<unknown> {
     case 'ask':
       return ask(order.place, order);
     case 'echo':
-      return once(
-        createServer((socket) => socket.on('error', () => socket.destroy()).pipe(socket)).listen(
-          order.place.port,
-          order.place.host,
-        ),
-        'listening',
-      );
+      return listen(order.place, (socket) => socket.pipe(socket));
+    case 'reset':
+      return listen(order.place, (socket) => socket.resetAndDestroy());
     case 'exchange':
       return exchange(order);
     case 'connect':

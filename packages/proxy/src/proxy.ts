@@ -81,7 +81,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const families = problem === undefined ? await usableFamilies() : [];
   const dataplane =
     problem === undefined
-      ? nftablesDataplane({ families, clusterRanges, notices })
+      ? nftablesDataplane({ families, clusterRanges, notices, logger })
       : userspaceDataplane({ notices, network: clusterNetwork ?? ownNetwork, clusterRanges, clock, logger });
 
   const common = { clock, logger };

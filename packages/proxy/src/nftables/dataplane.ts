@@ -1,7 +1,8 @@
 /** The dataplane in the kernel: connections go to their endpoints without passing any process, and the rules outlive this one. */
-import { type IpFamily, ipFamilyOf } from '@flotilla/base';
+import { type IpFamily, type Logger, ipFamilyOf, messageOf } from '@flotilla/base';
 import type { Dataplane, RouteNotices } from '../dataplane.ts';
 import type { RouteTable } from '../table/route.ts';
+import { createDeadEndpointTable } from './dead-endpoints.ts';
 import { createNftTable, nftProblem } from './nft-table.ts';
 import { serviceRuleset, serviceTableOptions } from './service-ruleset.ts';
 import { forgetStaleFlows } from './udp-flows.ts';
@@ -21,17 +22,21 @@ export interface NftablesOptions {
   /** Ranges of pods. */
   readonly clusterRanges: readonly string[];
   readonly notices: RouteNotices;
+  readonly logger: Logger;
 }
 
-export function nftablesDataplane({ families, clusterRanges, notices }: NftablesOptions): Dataplane {
+export function nftablesDataplane({ families, clusterRanges, notices, logger }: NftablesOptions): Dataplane {
   const tables = families.map((family) => ({ family, table: createNftTable(serviceTableOptions(family)) }));
+  const guarding = Promise.all(families.map((family) => createDeadEndpointTable(family).apply([]))).catch(
+    (error: unknown) => logger.warn('connections to a dead endpoint are not tried again', { reason: messageOf(error) }),
+  );
   let served: RouteTable = new Map();
   return {
     async apply(routes) {
       const rulesets = tables.map(({ family, table }) =>
         table.apply(serviceRuleset(routes, { family, clusterRanges })),
       );
-      await Promise.all(rulesets);
+      await Promise.all([...rulesets, guarding]);
       for (const [key, route] of routes) {
         if (served.has(key) || families.includes(ipFamilyOf(route.host))) continue;
         notices.denied(route, {

@@ -3,15 +3,16 @@
  * finds its address in a second map. So a packet costs the same with 10,000 services as with ten, and a service is a few elements of maps,
  * but no rules:
  *
- *     services    10.96.0.7 . tcp . 80      → goto choose-2-from-0
- *     endpoints   10.96.0.7 . tcp . 80 . 0  → 10.244.0.3 . 8080
- *                 10.96.0.7 . tcp . 80 . 1  → 10.244.1.5 . 8080
+ *     services    10.96.0.7 . tcp . 80          → goto choose-2-from-32768
+ *     endpoints   10.96.0.7 . tcp . 80 . 32768  → 10.244.0.3 . 8080
+ *                 10.96.0.7 . tcp . 80 . 32769  → 10.244.1.5 . 8080
  *
- * Services with session affinity have chains of their own, because each endpoint remembers its clients.
+ * The drawn number is the mark of the connection, and its high bits tell later rules about the route. Services with session affinity have chains of their own, because each endpoint remembers its clients.
  */
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { addressRanges, addressText, merged } from '../ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
+import { hasChoiceMark } from './dead-endpoints.ts';
 import { type FamilyWords, familyWords } from './family-words.ts';
 import type { NftTableOptions } from './nft-table.ts';
 import type { Part } from './ruleset.ts';
@@ -99,7 +100,7 @@ export function serviceRuleset(table: RouteTable, { family, clusterRanges }: Ser
 
 interface Affinity {
   readonly timeoutMs: number;
-  /** The mark of the connections, which also keeps the chains for clients inside and outside apart. */
+  /** The mark of the connections. */
   readonly mark: number;
 }
 
@@ -124,8 +125,8 @@ function partOf(route: Route): Part {
     return `goto ${name}`;
   };
   const remember = (among: readonly Endpoint[], { timeoutMs, mark }: Affinity): string => {
-    // A name takes no colons.
-    const name = `affine-${key.replaceAll(' . ', '-')}-${mark}`.replaceAll(':', '_');
+    // A name takes no colons. It keeps clients inside and outside apart, and stays when a second endpoint comes.
+    const name = `affine-${key.replaceAll(' . ', '-')}-${mark & ~hasChoiceMark}`.replaceAll(':', '_');
     const places = among.map(({ address, port: number }) => ({
       id: `${name}-${address.replaceAll(':', '_')}-${number}`,
       address,
@@ -146,10 +147,10 @@ function partOf(route: Route): Part {
     ]);
     return `goto ${name}`;
   };
-  const verdictFor = (places: readonly Endpoint[], firstNumber: number): string =>
-    affinityMs === undefined
-      ? choose(places, firstNumber)
-      : remember(places, { timeoutMs: affinityMs, mark: firstNumber });
+  const verdictFor = (places: readonly Endpoint[], firstNumber: number): string => {
+    const mark = places.length > 1 ? firstNumber | hasChoiceMark : firstNumber;
+    return affinityMs === undefined ? choose(places, mark) : remember(places, { timeoutMs: affinityMs, mark });
+  };
 
   if (sourceRanges) elements.push(['limited', key, '']);
   for (const range of merged((sourceRanges ?? []).flatMap((cidr) => addressRanges(cidr, family)))) {

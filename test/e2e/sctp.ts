@@ -1,0 +1,48 @@
+/**
+ * A server and a client of SCTP in Python, because Node has no such sockets. Arguments: an address and a port. Many kernels translate the
+ * addresses of SCTP but have no sockets for it. There the programs exchange the first two packets of an association through raw sockets.
+ */
+const common = `
+import socket, struct, sys
+at = (sys.argv[1], int(sys.argv[2]))
+try: s = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 132)
+except OSError: s = socket.socket(socket.AF_INET, socket.SOCK_RAW, 132)
+INIT, INIT_ACK, TAG = 1, 2, 7
+
+def crc32c(data):
+    crc = 0xffffffff
+    for byte in data:
+        crc ^= byte
+        for _ in range(8): crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+    return struct.pack('<I', crc ^ 0xffffffff)
+
+def send(kind, own_port, to, text):
+    head = struct.pack('!HHI', own_port, to[1], 0 if kind == INIT else TAG)
+    chunk = struct.pack('!BBHIIHHI', kind, 0, 20 + len(text), TAG, 1500, 1, 1, 1) + text + bytes(-len(text) % 4)
+    s.sendto(head + crc32c(head + bytes(4) + chunk) + chunk, (to[0], 0))
+
+def receive(kind, own_port):
+    while True:
+        packet, (address, _) = s.recvfrom(999)
+        port, to_port, its_kind = struct.unpack_from('!HH8xB', packet, 20)
+        if (its_kind, to_port) == (kind, own_port): return (address, port), packet[52:].rstrip(bytes(1))
+`;
+
+/** Prints a line when it listens, and answers with its own address and the client's. */
+export const sctpServer = `${common}
+s.bind(at)
+if s.type == socket.SOCK_STREAM: s.listen()
+print('serving')
+while s.type == socket.SOCK_STREAM:
+    c, client = s.accept(); c.send(f'{at[0]} {client[0]}'.encode()); c.close()
+while True:
+    client, _ = receive(INIT, at[1]); send(INIT_ACK, at[1], client, f'{at[0]} {client[0]}'.encode())`;
+
+/** Prints the answer, if the answer comes from the address and port that were asked. */
+export const sctpClient = `${common}
+if s.type == socket.SOCK_STREAM:
+    s.connect(at); server, text = at, s.recv(99)
+else:
+    import random; port = random.randrange(1024, 65536)
+    send(INIT, port, at, b''); server, text = receive(INIT_ACK, port)
+if server == at: print(text.decode(), end='')`;
