@@ -16,8 +16,8 @@ const lingering = {
 };
 
 const goals = {
-  /** The client aims at 1,000. */
-  rate: { of: 'median', is: 'at least', bound: 950 },
+  /** The client begins 1,000 a second, and counts its last pause too. */
+  rate: { of: 'median', is: 'at least', bound: 990 },
   lost: { of: 'max', is: 'at most', bound: 0 },
   resets: { of: 'median', is: 'at most', bound: 0 },
 } as const satisfies Record<string, Goal>;
@@ -40,6 +40,24 @@ function killServer(podName: string): void {
   if (pid === undefined) throw new Error(`no process belongs to ${podName}`);
   process.kill(Number(pid), 'SIGKILL');
 }
+
+function record(samples: Samples, change: string, counts: Counts): void {
+  const { perSecond, busyPercent, lost, unanswered, late, resets } = counts;
+  const count = (what: string) => ({ name: `${change}: ${what}`, side: 'flotilla', unit: 'times' }) as const;
+  samples.add({ ...count('new connections'), unit: '/s', goal: goals.rate }, perSecond);
+  samples.add({ ...count('CPU of the client'), unit: '% of a core' }, busyPercent);
+  samples.add({ ...count('new connections lost'), goal: goals.lost }, lost.length);
+  samples.add({ ...count('taken by a pod and not answered'), goal: goals.lost }, unanswered.length);
+  samples.add(count('made after a second or more'), late);
+  for (const side of ['flotilla', 'direct'] as const) {
+    samples.add({ ...count('kept connections reset'), side }, resets[side]);
+  }
+  samples.add(
+    { ...count('more resets than without the service'), goal: goals.resets },
+    resets.flotilla - resets.direct,
+  );
+}
+
 /** The last one is the floor: what kubectl takes with no server at all. Some builds ask for the server's version if they have a kubeconfig. */
 const commands = [
   { words: 'exec client -- true', goal: { of: 'median', is: 'at most', bound: 100 } },
@@ -94,21 +112,10 @@ export const benchmark: Benchmark = {
           await kubectl('rollout status deployment/web');
           await untilReady(cluster, 3);
           await kubectl('exec client -- touch /tmp/stop');
-          const { perSecond, lost, resets } = JSON.parse(await load) as Counts;
-          samples.add(
-            { name: `pods ${what}: new connections`, side: 'flotilla', unit: '/s', goal: goals.rate },
-            perSecond,
-          );
-          samples.add(
-            { name: `pods ${what}: new connections lost`, side: 'flotilla', unit: 'times', goal: goals.lost },
-            lost,
-          );
-          for (const side of ['flotilla', 'direct'] as const) {
-            samples.add({ name: `pods ${what}: kept connections reset`, side, unit: 'times' }, resets[side]);
-          }
-          const name = `pods ${what}: more resets than without the service`;
-          samples.add({ name, side: 'flotilla', unit: 'times', goal: goals.resets }, resets.flotilla - resets.direct);
-          say(`pods ${what}: ${lost} lost at ${Math.round(perSecond)}/s`);
+          const counts = JSON.parse(await load) as Counts;
+          record(samples, `pods ${what}`, counts);
+          const errors = [...new Set([...counts.lost, ...counts.unanswered])].join(', ');
+          say(`pods ${what}: ${counts.lost.length} lost, ${counts.unanswered.length} unanswered ${errors}`.trim());
         }
       }
       for (let run = 0; run < 3 * runs; run++) {
