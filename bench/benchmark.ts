@@ -12,9 +12,11 @@ export interface Row {
   readonly name: string;
   /** Which side was measured. Rows of the same name and different sides are compared, sample by sample. */
   readonly side: 'flotilla' | 'etcd' | 'containerd' | 'kube-apiserver' | 'direct' | '10 services';
-  readonly unit: 'ms' | 'times' | 's' | 'MiB' | '% of a core' | '/s';
+  readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '% of a core' | '/s';
   /** The goal of the row. Default: nothing. */
   readonly goal?: Goal;
+  /** A figure that others have published for the same, with its source. */
+  readonly published?: string;
   /** In the order in which they were taken. */
   readonly samples: readonly number[];
 }

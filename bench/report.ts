@@ -65,18 +65,22 @@ export function table(measured: readonly Measured[]): string {
   ]);
   const widths = head.map((_, column) => Math.max(...[head, ...lines].map((line) => line[column]?.length ?? 0)));
   const isNumber = (column: number): boolean => column >= 2 && column <= 5;
-  return [head, ...lines]
-    .map((line) =>
-      line
-        .map((cell, i) => (isNumber(i) ? cell.padStart(widths[i] ?? 0) : cell.padEnd(widths[i] ?? 0)))
-        .join('  ')
-        .trimEnd(),
-    )
-    .join('\n');
+  const aligned = [head, ...lines].map((line) =>
+    line
+      .map((cell, i) => (isNumber(i) ? cell.padStart(widths[i] ?? 0) : cell.padEnd(widths[i] ?? 0)))
+      .join('  ')
+      .trimEnd(),
+  );
+  const notes = measured.flatMap(({ rows }) =>
+    rows.flatMap(({ name, published }) => (published === undefined ? [] : [`  ${name}: ${published}`])),
+  );
+  return [...aligned, ...(notes.length > 0 ? ['', 'Published, from other machines and loads:', ...notes] : [])].join(
+    '\n',
+  );
 }
 
 function cellsOf({ side, samples, median, min, max, unit, ratio }: ReportedRow): readonly string[] {
-  const digits = { ms: 1, s: 2, MiB: 1, '% of a core': 1, '/s': 0, times: 0 }[unit];
+  const digits = { µs: 1, ms: 1, s: 2, MiB: 1, '% of a core': 1, '/s': 0, times: 0 }[unit];
   const numbers = [median, min, max].map((value) => value.toFixed(digits));
   const ratioText = ratio && `${ratio.median.toFixed(3)} (${ratio.min.toFixed(3)} to ${ratio.max.toFixed(3)})`;
   return [side, String(samples.length), ...numbers, unit, ratioText ?? ''];

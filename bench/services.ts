@@ -1,25 +1,37 @@
 /**
  * The cost of a service in the kernel: exchanges through its address and directly with its endpoint, in turns; new connections among 10,000
- * services and among 10; and how soon 10,000 services are in force. Client and endpoint are on two nodes, each with a network of its own.
+ * services and among 10; and how soon 10,000 services are in force. The client is a pod, and its endpoint is on another node.
  */
 import { tryWorld } from '@flotilla/kubelet';
 import { OperatingError } from '@flotilla/base';
 import type { Teardown } from '#e2e/cluster.js';
 import { withScope } from '#e2e/scope.js';
-import { type Actor, endpointPort, far, nodeAddress, openServiceNetwork, podRanges } from '#e2e/service-network.js';
-import type { Benchmark, Goal } from './benchmark.ts';
+import {
+  type Actor,
+  addPod,
+  endpointPort,
+  far,
+  nodeAddress,
+  openServiceNetwork,
+  podRanges,
+} from '#e2e/service-network.js';
+import type { Benchmark, Goal, Row } from './benchmark.ts';
+import { kubeProxy } from './kube-proxy.ts';
 import { Samples } from './samples.ts';
 
 const serviceCount = 10_000;
 const fewServices = 10;
 const port = 9000;
 const clusterIP = '10.96.0.7';
-const turnMs = 2_000;
+/** The speed of a shared machine changes within a second. So turns are short, and both sides meet the same changes. */
+const turnMs = 20;
+const turnsPerRun = 81;
 
 const goals = {
   inForce: { of: 'median', is: 'at most', bound: 2_000 },
   changed: { of: 'median', is: 'at most', bound: 100 },
   rate: { of: 'ratio', is: 'at least', bound: 0.97 },
+  latency: { of: 'ratio', is: 'at most', bound: 1 / 0.97 },
 } as const satisfies Record<string, Goal>;
 
 const options = {
@@ -35,13 +47,20 @@ export const benchmark: Benchmark = {
     withScope(async (scope) => {
       const samples = new Samples();
       const count = Math.max(runs + 1, Math.round(serviceCount * scale));
-      const lastsMs = turnMs * Math.min(1, scale);
-      const [node, small] = [await openNode(scope, count), await openNode(scope, fewServices)];
-      await small.follow({ what: 'proxy', options });
+      const turns = Math.ceil(turnsPerRun * Math.min(1, scale));
+      const [large, small] = [await openNode(scope, count), await openNode(scope, fewServices)];
+      const { node } = large;
+      await small.node.follow({ what: 'proxy', options });
       for (let run = 0; run < runs; run++) {
         const tookMs = Number(await node.follow({ what: 'proxy', options }));
         samples.add(
-          { name: `${count} services in force after`, side: 'flotilla', unit: 'ms', goal: goals.inForce },
+          {
+            name: `${count} services in force after`,
+            side: 'flotilla',
+            unit: 'ms',
+            goal: goals.inForce,
+            published: kubeProxy.inForce,
+          },
           tookMs,
         );
         say(`${count} services in force after ${Math.round(tookMs)} ms`);
@@ -52,44 +71,99 @@ export const benchmark: Benchmark = {
           side: 'flotilla',
           unit: 'ms',
           goal: goals.changed,
+          published: kubeProxy.changed,
         } as const;
         samples.add(row, await moveEndpoint(node, run + 1));
       }
-      for (let run = 0; run < runs; run++) {
-        for (const [side, host] of [
-          ['flotilla', clusterIP],
-          ['direct', far[0]],
-        ] as const) {
-          const order = { what: 'exchange', place: { host, port }, lastsMs } as const;
-          const { perSecond } = (await node.follow({ ...order, clients: 16 })) as Exchanged;
-          const { medianMs } = (await node.follow({ ...order, clients: 1 })) as Exchanged;
-          const goal = side === 'flotilla' && { goal: goals.rate };
-          samples.add({ name: 'exchanges by 16 clients', side, unit: '/s', ...goal }, perSecond);
-          samples.add({ name: 'an exchange', side, unit: 'ms' }, medianMs);
+      for (const comparison of comparisons({ pod: large.pod, small: small.pod, count })) {
+        const { row, peer, goal, published } = comparison;
+        // Neither process has served such a load yet.
+        await inTurns(comparison, turns);
+        for (let run = 0; run < runs; run++) {
+          const { ours, theirs } = await inTurns(comparison, turns);
+          samples.add({ ...row, side: 'flotilla', goal, published }, ours);
+          samples.add({ ...row, side: peer }, theirs);
         }
-        say(`turn ${run + 1} of ${runs}`);
-      }
-      // Only the first packet of a connection is looked up among the services. Neither process has served such a load yet.
-      const order = { what: 'connect', place: { host: clusterIP, port }, clients: 16, lastsMs } as const;
-      for (const actor of [node, small]) await actor.follow(order);
-      const row = { name: `new connections among ${count} services`, unit: '/s' } as const;
-      for (let run = 0; run < runs; run++) {
-        samples.add({ ...row, side: 'flotilla', goal: goals.rate }, Number(await node.follow(order)));
-        samples.add({ ...row, side: '10 services' }, Number(await small.follow(order)));
+        say(`${row.name}: ${runs * turns} turns`);
       }
       return samples.rows();
     }),
 };
 
-/** A world of its own with so many services, whose endpoint echoes. @returns the node for the proxy */
-async function openNode(scope: Teardown, count: number): Promise<Actor> {
+interface Comparison {
+  readonly row: Pick<Row, 'name' | 'unit'>;
+  readonly peer: Row['side'];
+  readonly goal: Goal;
+  readonly published: string;
+  /** Measures one turn of a side. */
+  turn(side: keyof Pair): Promise<number>;
+}
+
+interface Clients {
+  /** A pod of the node with `count` services. */
+  readonly pod: Actor;
+  /** A pod of the node with few services. */
+  readonly small: Actor;
+  readonly count: number;
+}
+
+function comparisons({ pod, small, count }: Clients): readonly Comparison[] {
+  const exchange = (side: keyof Pair, clients: number) => {
+    const place = { host: side === 'ours' ? clusterIP : far[0], port };
+    return pod.follow({ what: 'exchange', place, clients, lastsMs: turnMs }) as Promise<Exchanged>;
+  };
+  const direct = { peer: 'direct', published: kubeProxy.exchanges } as const;
+  // Only the first packet of a connection is looked up among the services.
+  const connect = { what: 'connect', place: { host: clusterIP, port }, clients: 16, lastsMs: turnMs } as const;
+  return [
+    // This comparison goes first, while Node has compiled as much in one pod as in the other.
+    {
+      row: { name: `new connections among ${count} services`, unit: '/s' },
+      peer: '10 services',
+      goal: goals.rate,
+      published: kubeProxy.connections,
+      turn: async (side) => Number(await (side === 'ours' ? pod : small).follow(connect)),
+    },
+    {
+      ...direct,
+      row: { name: 'throughput: exchanges by 16 clients', unit: '/s' },
+      goal: goals.rate,
+      turn: async (side) => (await exchange(side, 16)).perSecond,
+    },
+    {
+      ...direct,
+      row: { name: 'latency: an exchange by one client', unit: 'µs' },
+      goal: goals.latency,
+      turn: async (side) => 1_000 * (await exchange(side, 1)).medianMs,
+    },
+  ];
+}
+
+type Pair = Record<'ours' | 'theirs', number>;
+
+/** The sides go in the order A B B A, so that neither is always the first. @returns the pair of turns with the median ratio */
+async function inTurns({ turn }: Comparison, turns: number): Promise<Pair> {
+  const pairs: Pair[] = [];
+  for (let i = 0; i < turns; i++) {
+    const pair = { ours: 0, theirs: 0 };
+    const sides = i % 2 === 0 ? (['ours', 'theirs'] as const) : (['theirs', 'ours'] as const);
+    for (const side of sides) pair[side] = await turn(side);
+    pairs.push(pair);
+  }
+  pairs.sort((a, b) => a.ours / a.theirs - b.ours / b.theirs);
+  return pairs[Math.floor(turns / 2)] ?? { ours: NaN, theirs: NaN };
+}
+
+/** A world of its own with so many services, whose endpoint echoes. @returns the node for the proxy, and a pod on it */
+async function openNode(scope: Teardown, count: number): Promise<Record<'node' | 'pod', Actor>> {
   const trial = await tryWorld();
   if (!trial.works) throw new OperatingError('BENCH_PLATFORM', `${trial.reason}; ${trial.remedy}`);
   scope.teardown(() => trial.world.close());
   const { node, otherNode } = await openServiceNetwork(scope, trial.world);
   await otherNode.follow({ what: 'echo', place: { host: far[0], port } });
   await node.follow({ what: 'apply', objects: objectsOf(count) });
-  return node;
+  const addresses = { IPv4: '10.244.0.2', IPv6: 'fd00:10:244::2' };
+  return { node, pod: await addPod(scope, trial.world, { name: 'client', nodeName: 'n0', addresses }) };
 }
 
 /** Gives a service another endpoint. @returns milliseconds until that one answers */
