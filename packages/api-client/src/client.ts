@@ -2,7 +2,7 @@
  * The typed client. A `ResourceClient` is the verbs on one kind; an `ApiClient` gives them out and carries what all writes have
  * in common: the field manager and, for a leader, the fence of its term (`withFence`).
  */
-import type { DeleteOptions, Kind, KubeObject, Model } from '@flotilla/api';
+import { type DeleteOptions, type Kind, type KubeObject, type Model, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
 import { aggregatedTransport } from './aggregated-transport.ts';
 import { withGatheredCreations } from './gathered-creations.ts';
@@ -220,7 +220,7 @@ function resourceClient<T extends KubeObject>(
       as<T>(await transport.patch(at(name, subresource), patch, write(options))),
     async delete(name, body = {}, options) {
       const answer = await transport.delete(at(name), body, write(options));
-      return asStatus(answer) ? undefined : as<T>(answer);
+      return !asStatus(answer) && livesOn(asObject(answer)) ? as<T>(answer) : undefined;
     },
     subresource: (subresource) => ({
       get: async (name, options = {}) => asObject(await transport.get(at(name, subresource), options)),

@@ -117,7 +117,7 @@ export interface Transport {
   createMany?(creations: readonly Creation[], options: CallOptions): Promise<readonly PromiseSettledResult<unknown>[]>;
   update(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
   patch(ref: ResourceRef, patch: Patch, options: WriteOptions): Promise<unknown>;
-  /** The deleted object, or a Status when nothing was left. */
+  /** The deleted object. Most kinds answer with a Status when nothing was left. */
   delete(ref: ResourceRef, body: DeleteOptions, options: WriteOptions): Promise<unknown>;
   /** Ends all calls and closes the connections. */
   close(): void;

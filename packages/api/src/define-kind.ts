@@ -113,6 +113,8 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
     allowUnconditionalUpdate: true,
     allowCreateOnUpdate: false,
     ttlSeconds: undefined,
+    dependents: 'deleted',
+    deleteAnswer: 'status',
     gracePeriodSeconds: () => undefined,
     prepareForDelete: (object) => object,
     ...strategy,

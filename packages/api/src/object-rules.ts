@@ -50,3 +50,9 @@ export function changed<T extends KubeObject>(key: keyof T): (object: T, old: T)
 export function entryOf<T>(map: Readonly<Record<string, T>> | undefined, key: string): T | undefined {
   return map !== undefined && Object.hasOwn(map, key) ? map[key] : undefined;
 }
+
+/** A write to the status that can change no metadata: all of it is that of the old object, except `managedFields` and `resourceVersion`. */
+export function withOldMetadata<T extends KubeObject>(object: T, { metadata: old }: KubeObject): T {
+  const { managedFields, resourceVersion } = object.metadata;
+  return { ...object, metadata: { ...old, managedFields, resourceVersion } };
+}

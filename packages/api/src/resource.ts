@@ -7,7 +7,7 @@
  */
 import type { FieldError } from './field-error.ts';
 import type { GroupVersionKind, Kind } from './kind.ts';
-import type { KubeObject } from './object.ts';
+import type { DeleteOptions, KubeObject } from './object.ts';
 import type { Model } from './schema/schema.ts';
 
 export type Verb = 'create' | 'delete' | 'deletecollection' | 'get' | 'list' | 'patch' | 'update' | 'watch';
@@ -68,6 +68,12 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   readonly allowCreateOnUpdate: boolean;
   /** Objects vanish this long after their last write. */
   readonly ttlSeconds: number | undefined;
+  /** The fate of an object's dependents at a delete that names no propagation policy. `none`: no policy has an effect. */
+  readonly dependents: 'deleted' | 'orphaned' | 'none';
+  /** The answer to a delete that leaves nothing behind. Typed clients expect the one that Kubernetes gives. */
+  readonly deleteAnswer: 'status' | 'object';
+  /** Warnings for the caller of a delete. */
+  deleteWarnings?(options: DeleteOptions): readonly string[];
   /** Fills in the fields whose default is the time of the write. `now` is RFC 3339. */
   defaultTimes?(object: T, now: string): T;
   /** Clears what clients may not set and sets generation 1 where the resource counts generations. */

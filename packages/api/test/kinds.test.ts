@@ -1,5 +1,6 @@
 import {
   decodeObject,
+  deletion,
   endpointSlices,
   events,
   fieldErrorText,
@@ -143,5 +144,51 @@ void t.test('a lease lasts', (t) => {
     'spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0',
   ]);
   t.notOk(leases.resource.strategy.allowUnconditionalUpdate);
+  t.end();
+});
+
+const pluralsWith = (test: (strategy: Kind['resource']['strategy']) => boolean): string =>
+  [...new Set(kinds.filter(({ resource }) => test(resource.strategy)).map(({ plural }) => plural))]
+    .toSorted()
+    .join(' ');
+
+// The source of these lists is `pkg/registry` of Kubernetes: its strategies and its stores.
+void t.test('kinds are updated and deleted as their registries in Kubernetes say', (t) => {
+  t.equal(
+    pluralsWith(({ allowUnconditionalUpdate }) => !allowUnconditionalUpdate),
+    'apiservices csidrivers csinodes csistoragecapacities customresourcedefinitions leases mutatingadmissionpolicies mutatingadmissionpolicybindings mutatingwebhookconfigurations poddisruptionbudgets runtimeclasses validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations volumeattachments',
+  );
+  t.equal(
+    pluralsWith(({ allowCreateOnUpdate }) => allowCreateOnUpdate),
+    'clusterrolebindings clusterroles endpoints events leases limitranges rolebindings roles runtimeclasses services',
+  );
+  t.equal(
+    pluralsWith(({ deleteAnswer }) => deleteAnswer === 'object'),
+    'csidrivers csinodes deviceclasses namespaces persistentvolumeclaims persistentvolumes pods podtemplates resourceclaims resourceclaimtemplates resourcequotas resourceslices serviceaccounts services storageclasses volumeattachments volumeattributesclasses',
+  );
+  t.equal(
+    pluralsWith(({ dependents }) => dependents === 'orphaned'),
+    'jobs replicationcontrollers',
+  );
+  t.end();
+});
+
+void t.test('no finalizer holds an event for its dependents', (t) => {
+  const event = created(events, { involvedObject: {} });
+  t.equal(deletion(events.resource, event, { propagationPolicy: 'Foreground' }, 0).type, 'delete');
+  t.end();
+});
+
+void t.test('a write to the status of some kinds changes no metadata', (t) => {
+  for (const plural of ['resourceclaims', 'servicecidrs', 'validatingadmissionpolicies', 'volumeattachments']) {
+    const strategy = kinds.find((kind) => kind.plural === plural)?.resource.strategy;
+    const old = { apiVersion: '', kind: '', metadata: { name: 'x', finalizers: ['a/b'] } };
+    const sent = { ...old, metadata: { name: 'x', labels: { a: 'b' } } };
+    t.equal(
+      JSON.stringify(strategy?.prepareForStatusUpdate(sent, old, '').metadata),
+      JSON.stringify(old.metadata),
+      plural,
+    );
+  }
   t.end();
 });

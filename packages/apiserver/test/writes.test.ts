@@ -54,6 +54,22 @@ t.test('an update with an outdated version is a conflict, one without a version 
   });
 });
 
+t.test('some kinds need a version in an update, and some are created by one', async (t) => {
+  const put = (path: string, name: string) =>
+    client.send(`${path}/${name}`, { method: 'PUT', body: { metadata: { name } } });
+  const budgets = '/apis/policy/v1/namespaces/default/poddisruptionbudgets';
+  const accounts = '/api/v1/namespaces/default/serviceaccounts';
+  for (const path of [budgets, accounts]) await client.create(path, { metadata: { name: 'there' } });
+  t.match((await put(budgets, 'there')).json, {
+    code: 422,
+    message:
+      'poddisruptionbudgets.policy "there" is invalid: metadata.resourceVersion: Invalid value: 0: must be specified for an update',
+  });
+  t.equal((await put(accounts, 'there')).code, 200);
+  t.equal((await put(accounts, 'absent')).code, 404);
+  t.equal((await put('/apis/rbac.authorization.k8s.io/v1/namespaces/default/roles', 'absent')).code, 201);
+});
+
 t.test('a write that changes nothing does not move the version', async (t) => {
   const before = (await client.create(configMaps, configMap('still', { a: '1' }))).json;
   const { code, json } = await client.patch(`${configMaps}/still`, { data: { a: '1' } });
@@ -190,6 +206,43 @@ t.test('the propagation policy becomes a finalizer', async (t) => {
     t.strictSame(json.metadata.finalizers, [finalizer]);
     t.equal((await client.remove(`${configMaps}/owner?propagationPolicy=Background`)).json.status, 'Success');
   }
+});
+
+t.test('a delete with options that make no sense deletes nothing', async (t) => {
+  await client.create(configMaps, configMap('spared'));
+  const url = `${configMaps}/spared`;
+  const refusals = [
+    [{ dryRun: ['all'] }, 'dryRun: Unsupported value: ["all"]: supported values: "All"'],
+    [{ propagationPolicy: 'orphan' }, 'propagationPolicy: Unsupported value: "orphan"'],
+    [{ propagationPolicy: 'Orphan', orphanDependents: true }, 'cannot be both set'],
+  ] as const;
+  for (const [options, message] of refusals) t.match((await client.remove(url, options)).json, { code: 422, message });
+  t.equal((await client.get(url)).code, 200);
+});
+
+t.test('a grace period is at least a second where it is negative, and ends at a time that can be read', async (t) => {
+  await client.create(pods, pod('patient', { nodeName: 'n1' }));
+  const remove = async (gracePeriodSeconds: number) =>
+    (await client.remove(`${pods}/patient`, { gracePeriodSeconds })).json;
+  t.match((await remove(Number.MAX_SAFE_INTEGER)).metadata, { deletionTimestamp: /^2\d{3}-/u });
+  t.match((await remove(-1)).metadata, { deletionGracePeriodSeconds: 1 });
+  t.match(
+    await remove(0),
+    { kind: 'Pod', metadata: { deletionGracePeriodSeconds: 0 } },
+    'a pod is answered with itself',
+  );
+  t.equal((await client.get(`${pods}/patient`)).code, 404);
+});
+
+t.test('a job leaves its pods behind, and says so, unless the delete names a policy', async (t) => {
+  const jobs = '/apis/batch/v1/namespaces/default/jobs';
+  const template = { spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'none' }] } };
+  await client.create(jobs, { metadata: { name: 'plain' }, spec: { template } });
+  const plain = await client.remove(`${jobs}/plain`);
+  t.strictSame(plain.json.metadata.finalizers, ['orphan']);
+  t.match(plain.headers['warning'], 'child pods are preserved by default');
+  const told = await client.remove(`${jobs}/plain`, { propagationPolicy: 'Background' });
+  t.strictSame([told.json.kind, told.headers['warning']], ['Status', undefined]);
 });
 
 t.test('a pod without a node ends at once, one with a node when its kubelet says so', async (t) => {

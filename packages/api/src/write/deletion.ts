@@ -4,23 +4,25 @@
  * removes the object.
  */
 import type { DeleteOptions, KubeObject, NamedMeta } from '../object.ts';
-import type { Resource } from '../resource.ts';
-import { badRequest } from '../status.ts';
+import type { Resource, Strategy } from '../resource.ts';
 import { timestamp } from '../time.ts';
+import { askedPropagation, checkDeleteOptions } from './delete-options.ts';
 
 const orphanFinalizer = 'orphan';
 const foregroundFinalizer = 'foregroundDeletion';
+/** The longest duration that Go's clients can hold, some 292 years. A much longer one would end at a time that nobody can read. */
+const graceMaxSeconds = 9_223_372_036;
 
 type WithSpecFinalizers = KubeObject & { readonly spec?: { readonly finalizers?: readonly string[] } };
 
 /** Namespaces alone have finalizers in their spec too. */
-function isHeld(resource: Resource, object: KubeObject): boolean {
+function isHeld(object: KubeObject): boolean {
   if ((object.metadata.finalizers ?? []).length > 0) return true;
-  return isNamespace(resource) && ((object as WithSpecFinalizers).spec?.finalizers ?? []).length > 0;
+  return isNamespace(object) && ((object as WithSpecFinalizers).spec?.finalizers ?? []).length > 0;
 }
 
-function isNamespace({ group, plural }: Resource): boolean {
-  return group === '' && plural === 'namespaces';
+function isNamespace({ apiVersion, kind }: KubeObject): boolean {
+  return apiVersion === 'v1' && kind === 'Namespace';
 }
 
 export function isTerminating({ metadata }: KubeObject): boolean {
@@ -28,25 +30,30 @@ export function isTerminating({ metadata }: KubeObject): boolean {
 }
 
 /** Whether a write leaves an object that nothing holds any more. */
-export function isOver(resource: Resource, object: KubeObject): boolean {
-  return isTerminating(object) && !isHeld(resource, object) && (object.metadata.deletionGracePeriodSeconds ?? 0) === 0;
+export function isOver(object: KubeObject): boolean {
+  return isTerminating(object) && !isHeld(object) && (object.metadata.deletionGracePeriodSeconds ?? 0) === 0;
+}
+
+/** Whether an object that a delete has answered with is still there. */
+export function livesOn(object: KubeObject): boolean {
+  return isTerminating(object) && !isOver(object);
 }
 
 export type Deletion = { readonly type: 'delete' | 'keep' | 'put'; readonly object: KubeObject };
 
-/** Decides what a delete does to an object. @throws ApiError BadRequest for options that contradict each other. */
+/** Decides what a delete does to an object. @throws ApiError Invalid for options that make no sense. */
 export function deletion(resource: Resource, object: KubeObject, options: DeleteOptions, nowMs: number): Deletion {
+  checkDeleteOptions(options);
   const requested = options.gracePeriodSeconds;
-  if (requested !== undefined && requested < 0) throw badRequest('gracePeriodSeconds must not be negative');
-  const graceSeconds = resource.strategy.gracePeriodSeconds(object, requested) ?? 0;
-  const finalizers = finalizersAfter(object.metadata.finalizers ?? [], options);
+  const graceSeconds = Math.min(resource.strategy.gracePeriodSeconds(object, requested) ?? 0, graceMaxSeconds);
+  const finalizers = finalizersAfter(object.metadata.finalizers ?? [], options, resource.strategy);
   const asked: KubeObject = { ...object, metadata: withFinalizers(object.metadata, finalizers) };
   const held = isTerminating(object) ? asked : resource.strategy.prepareForDelete(asked, timestamp(nowMs));
   const marked = isTerminating(object)
     ? shortened(held, graceSeconds, requested, nowMs)
     : mark(held, graceSeconds, nowMs);
-  const next = isNamespace(resource) ? terminatingNamespace(marked) : marked;
-  if (isOver(resource, next)) return { type: 'delete', object };
+  const next = isNamespace(object) ? terminatingNamespace(marked) : marked;
+  if (isOver(next)) return { type: 'delete', object: isTerminating(object) ? next : object };
   return { type: 'put', object: next };
 }
 
@@ -89,16 +96,14 @@ function terminatingNamespace(object: KubeObject): KubeObject {
 }
 
 /** The garbage collector's finalizers follow from the propagation policy; all others stay. */
-function finalizersAfter(finalizers: readonly string[], options: DeleteOptions): readonly string[] {
-  const { propagationPolicy, orphanDependents } = options;
-  if (propagationPolicy !== undefined && orphanDependents !== undefined) {
-    throw badRequest('orphanDependents and deletionPropagation cannot be both set');
-  }
-  const policy =
-    propagationPolicy ?? (orphanDependents === true ? 'Orphan' : orphanDependents === false ? 'Background' : undefined);
-  if (policy === undefined) return finalizers;
+function finalizersAfter(
+  finalizers: readonly string[],
+  options: DeleteOptions,
+  { dependents }: Strategy,
+): readonly string[] {
+  if (dependents === 'none') return finalizers;
   const others = finalizers.filter((name) => name !== orphanFinalizer && name !== foregroundFinalizer);
-  switch (policy) {
+  switch (askedPropagation(options)) {
     case 'Background':
       return others;
     case 'Foreground':
@@ -106,6 +111,9 @@ function finalizersAfter(finalizers: readonly string[], options: DeleteOptions):
     case 'Orphan':
       return [...others, orphanFinalizer];
     default:
-      throw badRequest(`propagationPolicy must be Background, Foreground or Orphan, not ${JSON.stringify(policy)}`);
+      // One of the collector's finalizers on the object counts more than the default of its kind.
+      return dependents === 'orphaned' && others.length === finalizers.length
+        ? [...others, orphanFinalizer]
+        : finalizers;
   }
 }

@@ -1,7 +1,8 @@
 /** The rules of metadata that all writes share: what the server sets, and what nobody may change. */
 import type { Randomness } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
-import { badRequest, conflict } from '../status.ts';
+import { invalid } from '../field-error.ts';
+import { badRequest, conflict, invalidObject } from '../status.ts';
 import { type Target, resourceOf } from './target.ts';
 
 /** A random UUID (version 4, RFC 9562). */
@@ -86,13 +87,16 @@ export function checkPreconditions(preconditions: ObjectPreconditions, { metadat
   }
 }
 
-/** The version that a written object names must be the present one. @throws ApiError Conflict, BadRequest. */
+/** The version that a written object names must be the present one. @throws ApiError Conflict, Invalid. */
 export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target): void {
   const { uid, resourceVersion = '' } = sent.metadata;
   checkPreconditions({ uid }, stored, target);
   if (resourceVersion === stored.metadata.resourceVersion) return;
   if (resourceVersion !== '' && resourceVersion !== '0') throw conflict(resourceOf(target), target.name);
   if (!target.kind.resource.strategy.allowUnconditionalUpdate) {
-    throw badRequest('metadata.resourceVersion: Invalid value: 0x0: must be specified for an update');
+    const { group, resource } = resourceOf(target);
+    const error = invalid('metadata.resourceVersion', 0, 'must be specified for an update');
+    // Kubernetes names the resource here, not the kind.
+    throw invalidObject({ group, kind: resource }, target.name, [error]);
   }
 }

@@ -143,7 +143,7 @@ function replacement(request: WriteRequest, part: ServedPart, desired: Desired, 
       const object = prepared(defaulted(proposed), stored);
       check(target, stored, problems(object, stored));
       if (part.rules === 'object') for (const warning of resource.warnings(object, stored)) request.warn(warning);
-      return { type: isOver(resource, object) ? 'delete' : 'put', object };
+      return { type: isOver(object) ? 'delete' : 'put', object };
     },
   };
 

@@ -81,7 +81,7 @@ export interface Registry {
    * @throws ApiError of whatever refuses it.
    */
   admit<T extends KubeObject>(order: Order, context: WriteContext, complete: (object: KubeObject) => T): Promise<T>;
-  /** A Status when nothing is left, else the object that is still ending. */
+  /** Returns the object that is still ending. When nothing is left, the kind's strategy says whether a Status takes its place. */
   delete(
     target: Target,
     options: DeleteOptions,
@@ -130,6 +130,7 @@ export function createRegistry(options: RegistryOptions): Registry {
     const dryRun = context.dryRun || (deleteOptions.dryRun ?? []).includes('All');
     const write = { ...context, dryRun, options: deleteOptions };
     const { resource } = target.kind;
+    for (const warning of resource.strategy.deleteWarnings?.(deleteOptions) ?? []) context.warn(warning);
     const removed = await transact(target, write, {
       client,
       known: sources.known(target),
@@ -211,7 +212,8 @@ export function createRegistry(options: RegistryOptions): Registry {
 
     async delete(target, deleteOptions, context, request) {
       const { type, object } = await remove(target, deleteOptions, context, request);
-      if (type !== 'delete') return target.kind.fromStored(object);
+      if (type !== 'delete' || target.kind.resource.strategy.deleteAnswer === 'object')
+        return target.kind.fromStored(object);
       return deleted(resourceOf(target), target.name, object.metadata.uid ?? '');
     },
 

@@ -10,6 +10,7 @@ import {
   type Target,
   addressed,
   bodyType,
+  checkDeleteOptions,
   checkPreconditions,
   decodeBody,
   evictionModel,
@@ -112,6 +113,8 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
   };
 
   const evict = async (target: Target, options: DeleteOptions, context: WriteContext): Promise<void> => {
+    // The delete would refuse the options only after the budget was used.
+    checkDeleteOptions(options);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const pod = (await registry.get(target, '', '', context)) as Pod;
       checkPreconditions(options.preconditions ?? {}, pod, target);

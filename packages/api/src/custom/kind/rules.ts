@@ -2,7 +2,7 @@
 import type { FieldError } from '../../field-error.ts';
 import { invalid } from '../../field-error.ts';
 import type { CustomResourceDefinitionVersion, CustomResourceSubresourceScale, KubeObject } from '../../object.ts';
-import { deepEqual, freshMetadata, metadataFromOld, withMetadata } from '../../object-rules.ts';
+import { deepEqual, freshMetadata, metadataFromOld, withMetadata, withOldMetadata } from '../../object-rules.ts';
 import type { Strategy } from '../../resource.ts';
 import { validateMetadata, validateMetadataUpdate } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -32,6 +32,8 @@ export function customStrategy({ subresources }: CustomResourceDefinitionVersion
     allowUnconditionalUpdate: false,
     allowCreateOnUpdate: false,
     ttlSeconds: undefined,
+    dependents: 'deleted',
+    deleteAnswer: 'status',
     gracePeriodSeconds: () => undefined,
     prepareForDelete: (object) => object,
     prepareForCreate: (object) => freshMetadata(hasStatus ? withStatusOf(object, nothing) : object, 1),
@@ -40,11 +42,8 @@ export function customStrategy({ subresources }: CustomResourceDefinitionVersion
       const { generation = 1 } = old.metadata;
       return withMetadata(kept, { generation: sameContent(kept, old) ? generation : generation + 1 });
     },
-    // All metadata is that of the old object, except `managedFields` and `resourceVersion`.
-    prepareForStatusUpdate(object, old) {
-      const { managedFields, resourceVersion } = object.metadata;
-      return withMetadata(withStatusOf(old, object), { managedFields, resourceVersion });
-    },
+    prepareForStatusUpdate: (object, old) =>
+      withOldMetadata({ ...withStatusOf(old, object), metadata: object.metadata }, old),
   };
 }
 

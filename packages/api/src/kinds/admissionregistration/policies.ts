@@ -15,7 +15,7 @@ import type {
   Variable,
   admissionregistrationV1 as v1,
 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { changed, withOldMetadata } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, notEmpty, oneOf, optionalOneOf, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
@@ -198,6 +198,7 @@ export const policiesShared = {
   categories: ['api-extensions'],
   namespaced: false,
   nameRule: dnsSubdomainProblems,
+  strategy: { allowUnconditionalUpdate: false },
 } as const;
 
 function paramKindText({ paramKind }: Policy): string {
@@ -221,6 +222,7 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   defaults: (object) => ({ ...object, spec: defaultPolicy(object.spec) }),
   validate: validateValidating,
   raisesGeneration: changed('spec'),
+  strategy: { ...policiesShared.strategy, prepareForStatusUpdate: withOldMetadata },
 });
 
 export const mutatingAdmissionPolicies = defineKind<MutatingAdmissionPolicy>({

@@ -123,6 +123,7 @@ const shared = {
   namespaced: false,
   nameRule: dnsSubdomainProblems,
   validate,
+  strategy: { allowUnconditionalUpdate: false },
 } as const;
 
 export const mutatingWebhookConfigurations = defineKind<MutatingWebhookConfiguration>({

@@ -10,6 +10,7 @@ import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultJobSpec, withSelector } from './job-defaults.ts';
 import { holds, validateJobStatus } from './job-status.ts';
 import { validateJob, validateJobUpdate } from './job-validation.ts';
+import { askedPropagation } from '../../write/delete-options.ts';
 
 /** In the order in which kubectl looks for them. */
 const statuses = ['Complete', 'Failed', 'Suspended', 'FailureTarget', 'SuccessCriteriaMet'] as const;
@@ -33,6 +34,9 @@ function durationText({ status }: Job, nowMs: number): string {
   const endMs = status.completionTime === undefined ? nowMs : Date.parse(status.completionTime);
   return humanDuration(endMs - Date.parse(status.startTime));
 }
+
+const orphanWarning =
+  'child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning';
 
 export const jobs = defineKind<Job>({
   group: 'batch',
@@ -65,5 +69,9 @@ export const jobs = defineKind<Job>({
   validateUpdate: validateJobUpdate,
   validateStatusUpdate: validateJobStatus,
   raisesGeneration: changed('spec'),
-  strategy: { prepareForCreate: withSelector },
+  strategy: {
+    dependents: 'orphaned',
+    deleteWarnings: (options) => (askedPropagation(options) === undefined ? [orphanWarning] : []),
+    prepareForCreate: withSelector,
+  },
 });

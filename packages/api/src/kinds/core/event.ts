@@ -125,5 +125,5 @@ export const events = defineKind<Event>({
   },
   columns,
   validate: validateEvent,
-  strategy: { allowCreateOnUpdate: true, ttlSeconds },
+  strategy: { dependents: 'none', allowCreateOnUpdate: true, ttlSeconds },
 });

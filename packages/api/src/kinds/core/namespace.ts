@@ -63,6 +63,7 @@ export const namespaces = defineKind<Namespace>({
   validateUpdate: () => [],
   validateStatusUpdate: validateStatus,
   strategy: {
+    deleteAnswer: 'object',
     prepareForCreate: (object) => ({
       ...object,
       spec: { ...object.spec, finalizers: [...new Set([...(object.spec.finalizers ?? []), namespaceFinalizer])] },

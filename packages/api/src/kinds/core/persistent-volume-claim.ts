@@ -124,5 +124,5 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
           invalid(`status.${list}[${name}]`, quantityUnits(amount), 'must be a valid resource quantity'),
         ),
     ),
-  strategy: { prepareForCreate: (object) => ({ ...object, status: { phase: 'Pending' } }) },
+  strategy: { deleteAnswer: 'object', prepareForCreate: (object) => ({ ...object, status: { phase: 'Pending' } }) },
 });

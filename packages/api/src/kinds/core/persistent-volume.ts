@@ -181,6 +181,7 @@ export const persistentVolumes = defineKind<PersistentVolume>({
   validate: validateVolume,
   validateUpdate: (object, old) => [...validateVolume(object), ...changeErrors(object, old)],
   strategy: {
+    deleteAnswer: 'object',
     prepareForCreate: (object) => ({
       ...object,
       status: { phase: 'Pending', lastPhaseTransitionTime: object.metadata.creationTimestamp },

@@ -31,4 +31,5 @@ export const podTemplates = defineKind<PodTemplate>({
   defaults: (object) => (object.template ? { ...object, template: defaultPodTemplate(object.template) } : object),
   validate: ({ template }) => (template ? validatePodTemplate(template, 'template') : []),
   raisesGeneration: changed('template'),
+  strategy: { deleteAnswer: 'object' },
 });

@@ -128,6 +128,7 @@ export const pods = defineKind<Pod>({
   ],
   raisesGeneration: changed('spec'),
   strategy: {
+    deleteAnswer: 'object',
     prepareForCreate: (object) => ({ ...withSelectedLabels(object), status: firstStatus(object) }),
     // Owner references are not the kubelet's.
     prepareForStatusUpdate: (object, { metadata, status }) => ({

@@ -96,4 +96,5 @@ export const replicationControllers = defineKind<ReplicationController>({
   validate: validateController,
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   raisesGeneration: changed('spec'),
+  strategy: { dependents: 'orphaned' },
 });

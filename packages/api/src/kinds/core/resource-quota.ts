@@ -166,4 +166,5 @@ export const resourceQuotas = defineKind<ResourceQuota>({
     ...amountsErrors(status?.hard, 'status.hard'),
     ...amountsErrors(status?.used, 'status.used'),
   ],
+  strategy: { deleteAnswer: 'object' },
 });

@@ -22,5 +22,5 @@ export const serviceAccounts = defineKind<ServiceAccount>({
       model: tokenRequestModel,
     },
   ],
-  strategy: { allowUnconditionalUpdate: false },
+  strategy: { deleteAnswer: 'object' },
 });

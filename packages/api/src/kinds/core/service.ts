@@ -58,6 +58,7 @@ export const services = defineKind<Service>({
   validateUpdate: validateServiceUpdate,
   validateStatusUpdate: validateServiceStatus,
   strategy: {
+    deleteAnswer: 'object',
     allowCreateOnUpdate: true,
     prepareForCreate: (object) => ({ ...withSameAddresses(object), status: { loadBalancer: {} } }),
     prepareForUpdate: prepareServiceUpdate,

@@ -39,4 +39,5 @@ export const runtimeClasses = defineKind<RuntimeClass>({
     ];
   },
   validateUpdate: (object, old) => immutable('handler', object.handler, old.handler),
+  strategy: { allowCreateOnUpdate: true, allowUnconditionalUpdate: false },
 });

@@ -62,4 +62,5 @@ export const podDisruptionBudgets = defineKind<PodDisruptionBudget>({
     ),
   ],
   raisesGeneration: changed('spec'),
+  strategy: { allowUnconditionalUpdate: false },
 });

@@ -34,6 +34,7 @@ const shared = {
   group: 'rbac.authorization.k8s.io',
   version: 'v1',
   nameRule: pathSegmentProblems,
+  strategy: { allowCreateOnUpdate: true },
 } as const;
 
 export const roleBindings = defineKind<RoleBinding>({

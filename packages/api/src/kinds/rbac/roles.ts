@@ -14,6 +14,7 @@ const shared = {
   version: 'v1',
   nameRule: pathSegmentProblems,
   columns: [nameColumn, createdColumn],
+  strategy: { allowCreateOnUpdate: true },
 } as const;
 
 export const roles = defineKind<Role>({

@@ -3,7 +3,7 @@ import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { changed, withOldMetadata } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, notEmpty, repeated } from '../../validation/checks.ts';
@@ -86,6 +86,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   validate: ({ spec }) => claimErrors(spec, 'spec'),
   validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
   validateStatusUpdate: statusErrors,
+  strategy: { prepareForStatusUpdate: withOldMetadata, deleteAnswer: 'object' },
 });
 
 export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
@@ -101,6 +102,7 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
     ...claimErrors(spec.spec, 'spec.spec'),
   ],
   validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
+  strategy: { deleteAnswer: 'object' },
 });
 
 /** `example.com/gpu`, as containers ask for it; the domains of Kubernetes are its own. */
@@ -125,4 +127,5 @@ export const deviceClasses = defineKind<v1.DeviceClass>({
       : [invalid('spec.extendedResourceName', name, 'must be a valid extended resource name')]),
   ],
   raisesGeneration: changed('spec'),
+  strategy: { deleteAnswer: 'object' },
 });

@@ -206,5 +206,5 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
     ...immutable('spec.nodeName', object.spec.nodeName, old.spec.nodeName),
   ],
   raisesGeneration: changed('spec'),
-  strategy: { defaultTimes },
+  strategy: { deleteAnswer: 'object', defaultTimes },
 });

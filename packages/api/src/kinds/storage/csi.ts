@@ -10,7 +10,7 @@ import type {
   VolumeAttachment,
   VolumeAttributesClass,
 } from '../../object.ts';
-import { deepEqual, withMetadata } from '../../object-rules.ts';
+import { deepEqual, withMetadata, withOldMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, knownValue, nonNegative, notEmpty, repeated, within } from '../../validation/checks.ts';
@@ -110,6 +110,8 @@ export const csiDrivers = defineKind<CSIDriver>({
     ...immutable('spec.volumeLifecycleModes', object.spec.volumeLifecycleModes, old.spec.volumeLifecycleModes),
   ],
   strategy: {
+    allowUnconditionalUpdate: false,
+    deleteAnswer: 'object',
     // Unlike other kinds, a driver has no generation before its first change.
     prepareForUpdate: (object, old) =>
       deepEqual(object.spec, old.spec)
@@ -167,6 +169,7 @@ export const csiNodes = defineKind<CSINode>({
   ],
   validate: validateCsiNode,
   validateUpdate: (object, old) => [...validateCsiNode(object), ...driverChanges(object, old)],
+  strategy: { allowUnconditionalUpdate: false, deleteAnswer: 'object' },
 });
 
 function validateAttachment({ spec }: VolumeAttachment): readonly FieldError[] {
@@ -224,6 +227,7 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   validate: validateAttachment,
   validateUpdate: (object, old) => [...validateAttachment(object), ...immutable('spec', object.spec, old.spec)],
   validateStatusUpdate: validateAttachmentStatus,
+  strategy: { prepareForStatusUpdate: withOldMetadata, allowUnconditionalUpdate: false, deleteAnswer: 'object' },
 });
 
 export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
@@ -250,6 +254,7 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
     ...immutable('storageClassName', object.storageClassName, old.storageClassName),
     ...immutable('nodeTopology', object.nodeTopology, old.nodeTopology),
   ],
+  strategy: { allowUnconditionalUpdate: false },
 });
 
 function validateAttributes({ driverName, parameters }: VolumeAttributesClass): readonly FieldError[] {
@@ -277,4 +282,5 @@ export const volumeAttributesClasses = defineKind<VolumeAttributesClass>({
       : [forbidden('parameters', 'updates to parameters are forbidden.')]),
     ...validateAttributes(object),
   ],
+  strategy: { deleteAnswer: 'object' },
 });

@@ -91,4 +91,5 @@ export const storageClasses = defineKind<StorageClass>({
     ...immutable('reclaimPolicy', object.reclaimPolicy, old.reclaimPolicy),
     ...immutable('volumeBindingMode', object.volumeBindingMode, old.volumeBindingMode),
   ],
+  strategy: { deleteAnswer: 'object' },
 });
