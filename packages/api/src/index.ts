@@ -215,7 +215,7 @@ export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from '.
 export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
-export { isStorageVersion, servedSubresources, servesVerb } from './served-version.ts';
+export { servedColumns, isStorageVersion, servedSubresources, servesVerb } from './served-version.ts';
 export { portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';
 export { statusCodes } from './status-reasons.ts';

@@ -6,7 +6,7 @@
  * function that is not here does not depend on the resource (see object-rules.ts for metadata, which all share).
  */
 import type { FieldError } from './field-error.ts';
-import type { GroupVersionKind, Kind } from './kind.ts';
+import type { Column, GroupVersionKind, Kind } from './kind.ts';
 import type { DeleteOptions, KubeObject } from './object.ts';
 import type { Model } from './schema/schema.ts';
 
@@ -56,6 +56,8 @@ export interface Subresource {
   readonly verbs: readonly Verb[];
   /** The model of the body; absent where the body is no object, as for logs. */
   readonly model?: Model;
+  /** The columns of an answer that has another kind than the resource. Default: name and age. */
+  readonly columns?: readonly Column[];
   /** Absent where a server does more than write the object, as for logs and evictions. */
   readonly part?: Part;
 }

@@ -1,5 +1,6 @@
 /** The view that a served version has of its resource. */
-import type { Kind } from './kind.ts';
+import { ageColumn, nameColumn } from './columns.ts';
+import type { Column, Kind } from './kind.ts';
 import type { Subresource } from './resource.ts';
 
 /** Whether objects of this kind lie in the store as they are served. */
@@ -25,4 +26,11 @@ export function servedSubresources(kind: Kind): readonly Subresource[] {
       ? { ...row, model, responseKind: { group, version, kind: kind.kind } }
       : row,
   );
+}
+
+/** The columns of a table of what an endpoint answers. @param subresource empty for the objects themselves. */
+export function servedColumns(kind: Kind, subresource: string): readonly Column[] {
+  const row = kind.resource.subresources.find(({ name }) => name === subresource);
+  if (row?.columns) return row.columns;
+  return !row || row.responseKind.kind === kind.kind ? kind.columns : [nameColumn, ageColumn];
 }

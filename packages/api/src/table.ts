@@ -1,6 +1,5 @@
 /** Tables: what `kubectl get` prints, computed here from the columns of the kind (`meta.k8s.io/v1 Table`). */
-import { ageColumn, integer, nameColumn } from './columns.ts';
-import type { KubeObject, ListMeta, Scale } from './object.ts';
+import type { KubeObject, ListMeta } from './object.ts';
 import type { Cell, Column, Kind } from './kind.ts';
 
 /** The part of the object that each row carries beside its cells: the query parameter `includeObject`. */
@@ -41,25 +40,6 @@ function rowObject(object: KubeObject, include: IncludeObject): unknown {
   return { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata: object.metadata };
 }
 
-const scaleColumns: readonly Column[] = [
-  nameColumn,
-  integer(
-    { name: 'Desired', description: 'The number of replicas that is asked for.' },
-    (scale) => (scale as Scale).spec.replicas ?? 0,
-  ),
-  integer(
-    { name: 'Available', description: 'The number of replicas that exist.' },
-    (scale) => (scale as Scale).status?.replicas ?? 0,
-  ),
-  ageColumn,
-];
-
-/** A subresource may answer with another kind than that of its resource. */
-function columnsFor(kind: Kind, [first]: readonly KubeObject[]): readonly Column[] {
-  if (!first || first.kind === kind.kind) return kind.columns;
-  return first.kind === 'Scale' ? scaleColumns : [nameColumn, ageColumn];
-}
-
 function columnDefinitions(columns: readonly Column[]): readonly ColumnDefinition[] {
   return columns.map(({ name, type, format, description, priority }) => ({
     name,
@@ -70,9 +50,12 @@ function columnDefinitions(columns: readonly Column[]): readonly ColumnDefinitio
   }));
 }
 
-export function tableOf(kind: Kind, objects: readonly KubeObject[], options: TableOptions): Table {
+export function tableOf(
+  { columns }: Pick<Kind, 'columns'>,
+  objects: readonly KubeObject[],
+  options: TableOptions,
+): Table {
   const { metadata, nowMs, includeObject, withDefinitions } = options;
-  const columns = columnsFor(kind, objects);
   return {
     kind: 'Table',
     apiVersion: 'meta.k8s.io/v1',

@@ -391,7 +391,11 @@ function watchResponse({ kind }: Target, outputs: readonly WatchOutput[]): Encod
 
 function encodedOutput(kind: Kind, output: WatchOutput): Buffer {
   if (output.type === 'BOOKMARK') {
-    const object = bookmarkObject({ kind, shape: 'object', includeObject: 'None', nowMs: () => 0 }, output, false);
+    const object = bookmarkObject(
+      { kind, shape: 'object', subresource: '', includeObject: 'None', nowMs: () => 0 },
+      output,
+      false,
+    );
     return encodedEvent('BOOKMARK', Buffer.from(JSON.stringify(object)));
   }
   const { type, version } = output;

@@ -1,5 +1,5 @@
 /** Objects, lists and watch events as bytes, in the shape and the encoding that were negotiated. */
-import { type IncludeObject, type Kind, type KubeObject, type ListMeta, tableOf } from '@flotilla/api';
+import { type IncludeObject, type Kind, type KubeObject, type ListMeta, servedColumns, tableOf } from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import type { Version } from '../cache/version.ts';
@@ -12,6 +12,8 @@ import type { Negotiated } from './negotiate.ts';
 
 export interface Rendering extends Negotiated {
   readonly kind: Kind;
+  /** Empty for the objects themselves. */
+  readonly subresource: string;
   readonly includeObject: IncludeObject;
   /** Tells the time for the ages in tables: a watch may last for hours. */
   readonly nowMs: () => number;
@@ -124,10 +126,11 @@ function metadataOnly({ metadata }: KubeObject): KubeObject {
 }
 
 function table(
-  { kind, includeObject, nowMs }: Omit<Rendering, 'format' | 'shape'>,
+  { kind, subresource, includeObject, nowMs }: Omit<Rendering, 'format' | 'shape'>,
   objects: readonly KubeObject[],
   metadata: ListMeta,
   withDefinitions: boolean,
 ): Typed {
-  return tableOf(kind, objects, { metadata, includeObject, nowMs: nowMs(), withDefinitions });
+  const columns = servedColumns(kind, subresource);
+  return tableOf({ columns }, objects, { metadata, includeObject, nowMs: nowMs(), withDefinitions });
 }

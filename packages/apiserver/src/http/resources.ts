@@ -227,6 +227,7 @@ class ResourceRequest {
     const include = this.#query.get('includeObject');
     return {
       kind: this.target.kind,
+      subresource: this.#subresource,
       ...negotiate(this.#exchange.request.headers.accept, this.target.kind),
       includeObject: include === 'None' || include === 'Object' ? include : ('Metadata' satisfies IncludeObject),
       nowMs: () => this.#options.clock.wallMs(),

@@ -1,4 +1,5 @@
 /** `scale`: the replicas of an object that has them, in one shape for all kinds. */
+import { ageColumn, integer, nameColumn } from '../../columns.ts';
 import type { KubeObject, LabelSelector, ReplicationController, Scale } from '../../object.ts';
 import type { Part, Subresource } from '../../resource.ts';
 import { modelOf } from '../../schema/model-of.ts';
@@ -52,5 +53,17 @@ export const scaleSubresource: Subresource = {
   responseKind: { group: 'autoscaling', version: 'v1', kind: 'Scale' },
   verbs: ['get', 'patch', 'update'],
   model: modelOf('autoscaling/v1', 'Scale'),
+  columns: [
+    nameColumn,
+    integer<Scale>(
+      { name: 'Desired', description: 'The number of replicas that is asked for.' },
+      ({ spec }) => spec.replicas ?? 0,
+    ),
+    integer<Scale>(
+      { name: 'Available', description: 'The number of replicas that exist.' },
+      ({ status }) => status?.replicas ?? 0,
+    ),
+    ageColumn,
+  ],
   part: scalePart,
 };
