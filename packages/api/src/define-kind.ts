@@ -20,6 +20,8 @@ export interface VersionDefinition<T extends KubeObject, Stored extends KubeObje
   readonly model: Model<T>;
   /** That of a type of Kubernetes itself by default. */
   readonly codec?: Codec<T>;
+  /** As in `Kind`. */
+  readonly fieldLabels?: Kind['fieldLabels'];
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
 }
@@ -206,6 +208,7 @@ export function defineKind<T extends KubeObject>(definition: KindDefinition<T>):
         ...column,
         cell: (object, context) => column.cell(other.toStored(object), context),
       })),
+      fieldLabels: other.fieldLabels,
       deprecation: undefined,
       toStored: (object) => other.toStored(object),
       fromStored: (object) => other.fromStored(object as T),

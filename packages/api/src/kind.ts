@@ -69,6 +69,8 @@ export interface Kind<T extends KubeObject = KubeObject, Stored extends KubeObje
   readonly model: Model<T>;
   readonly codec: Codec<T>;
   readonly columns: readonly Column<T>[];
+  /** For a version with its own words: each label that its field selectors may name, and the resource's label for that field. */
+  readonly fieldLabels?: Readonly<Record<string, string>> | undefined;
   /** Since when clients should use another kind, told with each answer in a warning. */
   readonly deprecation: string | undefined;
   readonly resource: Resource<Stored>;

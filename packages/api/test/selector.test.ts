@@ -131,20 +131,19 @@ void t.test('fields select by the labels that the kind lists', (t) => {
     spec: { nodeName: 'node-1', containers: [] },
     status: { phase: 'Running' },
   };
-  const selectsPod = (text: string): boolean =>
-    matchesFields(parseFieldSelector(text, pods.resource), pods.resource, pod);
+  const selectsPod = (text: string): boolean => matchesFields(parseFieldSelector(text, pods), pods.resource, pod);
   t.ok(selectsPod(''));
   t.ok(selectsPod('spec.nodeName=node-1,status.phase!=Succeeded,status.phase!=Failed'));
   t.ok(selectsPod('metadata.name==a,metadata.namespace=n,status.podIP='));
   t.notOk(selectsPod('metadata.name=b'));
   t.throws(() => selectsPod('spec.foo=1'), { message: 'field label not supported: spec.foo', code: 400 });
-  t.throws(() => parseFieldSelector('data=1', configMaps.resource), {
+  t.throws(() => parseFieldSelector('data=1', configMaps), {
     message: '"data" is not a known field selector: only "metadata.name", "metadata.namespace"',
   });
   t.throws(() => selectsPod('metadata.name'), {
     message: "invalid selector: 'metadata.name'; can't understand 'metadata.name'",
   });
-  const escaped = parseFieldSelector('metadata.name=a\\,b', pods.resource);
+  const escaped = parseFieldSelector('metadata.name=a\\,b', pods);
   t.ok(matchesFields(escaped, pods.resource, { ...pod, metadata: { name: 'a,b' } }));
   t.end();
 });

@@ -141,3 +141,17 @@ function matches(selector: string, labels: Readonly<Record<string, string>>): bo
   if (selector === '') return true;
   return selector.includes('%21') ? labels['l'] !== 'x' : labels['l'] === 'x';
 }
+
+t.test('each API of events has its own words for the fields that select', async (t) => {
+  const [core, newer] = ['/api/v1', '/apis/events.k8s.io/v1'].map((root) => `${root}/namespaces/default/events`);
+  for (const name of ['one', 'two']) {
+    await client.create(`${core}`, { metadata: { name }, involvedObject: { kind: 'Node', name } });
+  }
+  const { json } = await client.get(`${newer}?fieldSelector=regarding.name%3Dtwo`);
+  t.strictSame(
+    json.items.map(({ metadata }) => metadata.name),
+    ['two'],
+  );
+  t.equal((await client.get(`${newer}?fieldSelector=involvedObject.name%3Dtwo`)).code, 400);
+  t.equal((await client.get(`${core}?fieldSelector=regarding.name%3Dtwo`)).code, 400);
+});

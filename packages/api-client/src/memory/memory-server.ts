@@ -176,7 +176,7 @@ type Selected = (object: KubeObject) => boolean;
 
 function selectorOf(kind: Kind, selectors: Selectors & { readonly namespace: string }): Selected {
   const labels = parseLabelSelector(selectors.labelSelector ?? '');
-  const fields = parseFieldSelector(selectors.fieldSelector ?? '', kind.resource);
+  const fields = parseFieldSelector(selectors.fieldSelector ?? '', kind);
   const { namespace } = selectors;
   return (object) =>
     (namespace === '' || object.metadata.namespace === namespace) &&

@@ -1,4 +1,5 @@
 /** Field selectors: `spec.nodeName=a,status.phase!=Failed`. Only labels that the kind lists may be asked for. */
+import type { Kind } from '../kind.ts';
 import type { Resource } from '../resource.ts';
 import type { KubeObject } from '../object.ts';
 import { badRequest } from '../status.ts';
@@ -35,19 +36,21 @@ function parseTerm(term: string, whole: string): FieldRequirement {
   return { label, equal: operator !== '!=', value: unescaped(value) };
 }
 
-/** Throws BadRequest on bad syntax and on labels that the kind does not know, with Kubernetes' text. */
-export function parseFieldSelector(
-  text: string,
-  { fieldSelectors }: Pick<Resource, 'fieldSelectors'>,
-): FieldRequirements {
-  const requirements = termsOf(text).map((term) => parseTerm(term, text));
-  for (const { label } of requirements)
-    if (!Object.hasOwn(fieldSelectors, label)) throw unknownLabel(label, fieldSelectors);
-  return requirements;
+/**
+ * Returns the requirements under the labels of the kind's resource.
+ * @throws ApiError BadRequest on bad syntax and on labels that the kind does not know, with Kubernetes' text.
+ */
+export function parseFieldSelector(text: string, { resource, fieldLabels }: Kind): FieldRequirements {
+  const known = fieldLabels ?? resource.fieldSelectors;
+  return termsOf(text).map((term) => {
+    const { label, ...requirement } = parseTerm(term, text);
+    if (!Object.hasOwn(known, label)) throw unknownLabel(label, known);
+    return { label: fieldLabels?.[label] ?? label, ...requirement };
+  });
 }
 
 /** Kinds that have nothing but name and namespace answer differently. */
-function unknownLabel(label: string, known: Resource['fieldSelectors']): Error {
+function unknownLabel(label: string, known: object): Error {
   const own = Object.keys(known).some((name) => name !== 'metadata.name' && name !== 'metadata.namespace');
   if (own) return badRequest(`field label not supported: ${label}`);
   return badRequest(

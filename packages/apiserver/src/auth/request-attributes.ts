@@ -25,7 +25,7 @@ export function requestAttributes(
 ): RequestAttributes {
   const { kind, namespace, name } = target;
   const selects = selecting.has(verb);
-  const fields = selects ? understood(() => parseFieldSelector(fieldSelector, kind.resource)) : [];
+  const fields = selects ? understood(() => parseFieldSelector(fieldSelector, kind)) : [];
   const labels = selects ? understood(() => parseLabelSelector(labelSelector)) : [];
   // To read by a selector for the name of one object counts as a request for that object.
   const selected = fields.find(({ label, equal }) => label === 'metadata.name' && equal)?.value;

@@ -53,7 +53,7 @@ export async function listObjects(
   context: RequestContext,
 ): Promise<ListResult> {
   checkListOptions(options);
-  const selected = selection(target.kind.resource, options.labelSelector, options.fieldSelector);
+  const selected = selection(target.kind, options.labelSelector, options.fieldSelector);
   const revision = parseResourceVersion(options.resourceVersion);
   const { limit } = options;
   if (options.continue !== '')

@@ -1,7 +1,7 @@
 /** The selectors of a list or watch, compiled to one function over cached versions. */
 import {
   type FieldRequirements,
-  type Resource,
+  type Kind,
   type LabelRequirements,
   badRequest,
   matchesLabels,
@@ -23,12 +23,12 @@ export interface Selection {
 const selectorMaxLength = 16 * 1024;
 
 /** @throws ApiError BadRequest on bad syntax, on field labels that the kind does not know, and on selectors that are too long. */
-export function selection(resource: Resource, labelSelector: string, fieldSelector: string): Selection {
+export function selection(kind: Kind, labelSelector: string, fieldSelector: string): Selection {
   if (labelSelector.length + fieldSelector.length > selectorMaxLength) {
     throw badRequest(`selectors must be no more than ${selectorMaxLength} characters`);
   }
   const labels: LabelRequirements = parseLabelSelector(labelSelector);
-  const fields: FieldRequirements = parseFieldSelector(fieldSelector, resource);
+  const fields: FieldRequirements = parseFieldSelector(fieldSelector, kind);
   return {
     isEverything: labels.length === 0 && fields.length === 0,
     name: fields.find(({ label, equal }) => label === 'metadata.name' && equal)?.value,

@@ -36,7 +36,7 @@ export async function watchObjects(
   context: RequestContext,
 ): Promise<AsyncIterable<readonly WatchOutput[]>> {
   checkWatchOptions(options);
-  const { selects } = selection(target.kind.resource, options.labelSelector, options.fieldSelector);
+  const { selects } = selection(target.kind, options.labelSelector, options.fieldSelector);
   const revision = parseResourceVersion(options.resourceVersion);
   const { cache, freshness } = sources;
   const fromPresent = revision === undefined || revision === 0 || options.sendInitialEvents === true;

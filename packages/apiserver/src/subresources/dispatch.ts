@@ -64,7 +64,7 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
       if (!handler?.list) return registry.list(target, options, context);
       checkListOptions(options);
       const { resource } = target.kind;
-      const { selects } = selection(resource, options.labelSelector, options.fieldSelector);
+      const { selects } = selection(target.kind, options.labelSelector, options.fieldSelector);
       const versions = (await handler.list(target, context))
         .map((object) => answeredVersion(resource, object))
         .filter(selects);
