@@ -59,7 +59,7 @@ t.test('a server that missed changes which were compacted loads anew and ends it
     ['comes', 'seen', 'stays'],
   );
   const resumed = await farPatiently(`${configMaps}?watch=1&resourceVersion=${version}`);
-  t.equal(resumed.code, 410, 'and a client that resumes it is told to list again');
+  t.equal(resumed.json.object.code, 410, 'and a client that resumes it is told to list again');
 });
 
 t.test('a write whose answer from the store was lost is answered truly', async (t) => {

@@ -69,7 +69,7 @@ t.test('what a window keeps is bounded in bytes', async (t) => {
   await grow(15);
   await steady.create(configMaps, configMap('after-large'));
   t.equal((await eventsUntil(narrow, `resourceVersion=${recent}`, 'after-large')).length, 2);
-  t.equal((await narrow.get(`${configMaps}?watch=1&resourceVersion=${start}`)).code, 410);
+  t.equal((await narrow.get(`${configMaps}?watch=1&resourceVersion=${start}`)).json.object.code, 410);
 });
 
 t.test('what a window keeps is bounded in age', async (t) => {
@@ -91,5 +91,5 @@ t.test('what a window keeps is bounded in age', async (t) => {
   laterMs = 3_600_000;
   const next = await steady.create(configMaps, configMap('new'));
   await client.get(`${configMaps}?resourceVersion=${next.json.metadata.resourceVersion}`);
-  t.equal((await client.get(`${configMaps}?watch=1&resourceVersion=${start}`)).code, 410);
+  t.equal((await client.get(`${configMaps}?watch=1&resourceVersion=${start}`)).json.object.code, 410);
 });

@@ -42,6 +42,29 @@ t.test('a watch without a version begins with what is there', async (t) => {
   stream.stop();
 });
 
+t.test('a path may ask for a watch, as in old clients', async (t) => {
+  const paths = ['configmaps?fieldSelector=metadata.name%3Dbefore', 'namespaces/default/configmaps/before'];
+  for (const path of paths) {
+    const stream = client.watch(`/api/v1/watch/${path}`);
+    t.equal(said(await stream.next()), 'ADDED before');
+    stream.stop();
+  }
+  t.equal((await client.remove('/api/v1/watch/namespaces/default/configmaps/before')).code, 405);
+  t.equal((await client.get('/api/v1/watch/namespaces/default/pods/p/exec')).code, 404);
+});
+
+t.test('an object is watched by its path, whatever its name holds', async (t) => {
+  const roles = '/apis/rbac.authorization.k8s.io/v1/clusterroles';
+  await client.create(roles, { metadata: { name: 'a=b,c' } });
+  const stream = client.watch(`${roles}/a=b,c?watch=1`);
+  t.equal(said(await stream.next()), 'ADDED a=b,c');
+  stream.stop();
+});
+
+t.test("Python's `False` is false", async (t) => {
+  t.equal((await client.get(`${pods}?watch=False&timeoutSeconds=1`)).json.kind, 'PodList');
+});
+
 t.test('an object that enters or leaves the selection is ADDED or DELETED', async (t) => {
   const { json } = await client.get(configMaps);
   const stream = client.watch(
@@ -101,11 +124,12 @@ t.test('a watch ends when its time is over, with a bookmark before', async (t) =
 t.test('a version that the window has lost is expired', async (t) => {
   const { json } = await client.create(configMaps, configMap('spinner'));
   for (let turn = 0; turn < 60; turn++) await client.patch(`${configMaps}/spinner`, { data: { turn: String(turn) } });
-  const { code, json: status } = await client.get(
+  const { code, json: event } = await client.get(
     `${configMaps}?watch=1&resourceVersion=${json.metadata.resourceVersion}`,
   );
-  t.equal(code, 410);
-  t.match(status, { reason: 'Expired', message: /^too old resource version: \d+ \(\d+\)$/ });
+  t.equal(code, 200);
+  const object = { code: 410, reason: 'Expired', message: /^too old resource version: \d+ \(\d+\)$/ };
+  t.match(event, { type: 'ERROR', object });
 });
 
 t.test('a watch with Table events names its columns once', async (t) => {

@@ -297,6 +297,11 @@ t.test('a collection is deleted by selector', async (t) => {
   t.equal((await client.get(`${configMaps}/c1`)).code, 404);
 });
 
+t.test('nothing is written across all namespaces', async (t) => {
+  t.equal((await client.remove('/api/v1/configmaps')).code, 405);
+  t.equal((await client.create('/api/v1/configmaps', configMap('nowhere'))).code, 405);
+});
+
 t.test('nothing is created in a namespace that is absent or ends', async (t) => {
   const absent = await client.create('/api/v1/namespaces/nowhere/configmaps', configMap('x'));
   t.equal(absent.code, 404);

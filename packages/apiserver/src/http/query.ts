@@ -22,8 +22,8 @@ function integer(query: URLSearchParams, name: string): number | undefined {
 function boolean(query: URLSearchParams, name: string): boolean | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
-  // Go's own reading: everything but these is true, also the empty string.
-  return text !== 'false' && text !== '0';
+  // Go's own reading: everything but these is true, also the empty string. Python's clients write `False`.
+  return text.toLowerCase() !== 'false' && text !== '0';
 }
 
 export function isWatch(query: URLSearchParams): boolean {
@@ -45,7 +45,7 @@ export function listOptionsOf(query: URLSearchParams): ListOptions {
 /** @param name of an object that is watched by its own path. */
 export function watchOptionsOf(query: URLSearchParams, name: string): WatchOptions {
   const { limit: _, continue: __, ...options } = listOptionsOf(query);
-  const selectors = [options.fieldSelector, name === '' ? '' : `metadata.name=${name}`];
+  const selectors = [options.fieldSelector, name === '' ? '' : `metadata.name=${name.replaceAll(/[\\,=]/gu, '\\$&')}`];
   return {
     ...options,
     fieldSelector: selectors.filter((selector) => selector !== '').join(','),

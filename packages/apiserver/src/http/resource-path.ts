@@ -4,6 +4,7 @@
  *     /api/v1/pods                          /apis/apps/v1/namespaces/a/deployments/web/scale
  *     /api/v1/namespaces/a/pods/web-1/log   /api/v1/namespaces/a          (the namespace itself)
  *     /api/v1/nodes/n/proxy/metrics         (what follows `proxy` is another server's)
+ *     /api/v1/watch/namespaces/a/pods       (the old form of `?watch=true`)
  */
 import type { Kind, KindRegistry } from '@flotilla/api';
 
@@ -13,6 +14,8 @@ export interface ResourcePath {
   readonly name: string;
   /** Empty for the object or collection itself. */
   readonly subresource: string;
+  /** Whether the path itself asks for a watch. */
+  readonly isOldWatch: boolean;
 }
 
 /** Words that follow a namespace's name without being a resource in it. */
@@ -23,6 +26,8 @@ export function parseResourcePath(kinds: KindRegistry, path: string): ResourcePa
   const [root, ...parts] = path.split('/').slice(1).map(decodePart);
   const group = root === 'api' ? '' : root === 'apis' ? parts.shift() : undefined;
   const version = parts.shift();
+  const isOldWatch = parts.length > 1 && parts[0] === 'watch';
+  if (isOldWatch) parts.shift();
   if (group === undefined || version === undefined || parts.length === 0) return undefined;
 
   const [first, second, third] = parts;
@@ -34,8 +39,9 @@ export function parseResourcePath(kinds: KindRegistry, path: string): ResourcePa
   if (!kind || own.includes('') || (rest.length > 0 && subresource !== 'proxy')) return undefined;
   // Objects of a kind with namespaces are only reached through one; lists go without.
   if (kind.namespaced ? name !== '' && !isInNamespace : isInNamespace) return undefined;
-  if (subresource !== '' && !kind.resource.subresources.some((known) => known.name === subresource)) return undefined;
-  return { kind, namespace, name, subresource };
+  const subresources = isOldWatch ? [] : kind.resource.subresources;
+  if (subresource !== '' && !subresources.some((known) => known.name === subresource)) return undefined;
+  return { kind, namespace, name, subresource, isOldWatch };
 }
 
 export function decodePart(part: string): string {

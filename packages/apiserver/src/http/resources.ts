@@ -7,6 +7,7 @@ import {
   type KubeObject,
   type Status,
   type Target,
+  isReason,
   methodNotAllowed,
   resourceOf,
   servesVerb,
@@ -56,12 +57,14 @@ export function resourceAttributes(path: ResourcePath, method: string, query: UR
 /** The subresources whose requests always count as `create`: clients that use a websocket must send GET. */
 const doneByAsking: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward']);
 
-function verbOf({ kind, name, subresource }: ResourcePath, method: string, query: URLSearchParams): RequestVerb {
+function verbOf(path: ResourcePath, method: string, query: URLSearchParams): RequestVerb {
+  const { name, subresource, isOldWatch } = path;
   if (doneByAsking.has(subresource)) return 'create';
+  if (isOldWatch && method !== 'GET') throw methodNotAllowed(resourceOf(path), method);
   switch (method) {
     case 'GET':
     case 'HEAD':
-      if (isWatch(query)) return 'watch';
+      if (isOldWatch || isWatch(query)) return 'watch';
       return name === '' ? 'list' : 'get';
     case 'POST':
       return 'create';
@@ -72,7 +75,7 @@ function verbOf({ kind, name, subresource }: ResourcePath, method: string, query
     case 'DELETE':
       return name === '' ? 'deletecollection' : 'delete';
     default:
-      throw methodNotAllowed({ group: kind.group, resource: kind.plural }, method);
+      throw methodNotAllowed(resourceOf(path), method);
   }
 }
 
@@ -84,13 +87,19 @@ export function isLongRunning({ verb, subresource }: RequestAttributes): boolean
   return verb === 'watch' || connections.has(subresource);
 }
 
+/** Across all namespaces, objects can only be read. */
+function isServed({ kind, namespace, subresource }: ResourcePath, verb: RequestVerb): boolean {
+  if (kind.namespaced && namespace === '' && verb !== 'list' && verb !== 'watch') return false;
+  return servesVerb(kind, subresource, verb);
+}
+
 export function createResources(options: ResourcesOptions): {
   answer(path: ResourcePath, attributes: RequestAttributes, exchange: Exchange): Promise<Answer | StreamAnswer>;
 } {
   return {
     answer(path, { verb }, exchange) {
       const { kind, subresource } = path;
-      if (!servesVerb(kind, subresource, verb)) throw methodNotAllowed(resourceOf(path), verb);
+      if (!isServed(path, verb)) throw methodNotAllowed(resourceOf(path), verb);
       const connection = options.dispatch.connection(path, subresource);
       if (connection) return connection({ kind, namespace: path.namespace, name: path.name }, exchange);
       const request = new ResourceRequest(options, path, exchange);
@@ -152,7 +161,9 @@ class ResourceRequest {
   async watch(): Promise<StreamAnswer> {
     const rendering = this.#rendering();
     const options = watchOptionsOf(this.#query, this.target.name);
-    const outputs = await this.#options.registry.watch({ ...this.target, name: '' }, options, this.#exchange);
+    const outputs = await this.#options.registry
+      .watch({ ...this.target, name: '' }, options, this.#exchange)
+      .catch(expiryInStream);
     const headers = { 'content-type': rendering.format.streamType, ...warningHeaders(this.#warnings) };
     return { code: 200, headers, chunks: lines(outputs, rendering) };
   }
@@ -256,6 +267,12 @@ function isStatus(value: KubeObject | Status): value is Status {
   return value.kind === 'Status';
 }
 
+/** Kubernetes tells of a version that is too old within the stream, and some clients list again only when they read it there. */
+function expiryInStream(error: unknown): AsyncIterable<never> {
+  if (!isReason(error, 'Expired')) throw error;
+  return { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(error) }) };
+}
+
 async function* lines(
   batches: AsyncIterable<readonly WatchOutput[]>,
   rendering: Rendering,
@@ -269,7 +286,7 @@ async function* lines(
     }
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    // A conversion webhook can fail after the head of the answer has left, so the last event tells the failure.
+    // The head of the answer has left, as when a conversion webhook fails, so the last event tells the failure.
     yield [rendering.format.frame('ERROR', error.status)];
   }
 }

@@ -8,12 +8,14 @@ import { type Upgrade, beginRefusal } from './refusal.ts';
 
 /** Clients have nothing to say. */
 const maxPayload = 1024;
+const oldWatchPath = /^\/(?:api|apis\/[^/]+)\/[^/]+\/watch\//u;
 
 export function watchesOverWebSockets(handler: HttpHandler): UpgradeListener {
   const server = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload });
   return (request, socket, head) => {
-    const query = new URLSearchParams(request.url?.split('?')[1]);
-    if (!asksForWebSocket(request) || !isWatch(query)) return false;
+    const [path = '', query] = (request.url ?? '').split('?');
+    const asksForWatch = oldWatchPath.test(path) || isWatch(new URLSearchParams(query));
+    if (!asksForWebSocket(request) || !asksForWatch) return false;
     socket.on('error', () => socket.destroy());
     handler(request, new WebSocketResponse(server, { request, socket, head }));
     return true;
