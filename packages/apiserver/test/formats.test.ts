@@ -26,6 +26,31 @@ t.test('a client that takes nothing but protobuf is served', async (t) => {
   });
 });
 
+t.test('a client that takes nothing but protobuf gets its failures in protobuf', async (t) => {
+  const { code, bytes } = await client.send(`${pods}/absent`, accept(protobufType));
+  t.match([code, decodeProtobuf(bytes)], [404, { kind: 'Status', reason: 'NotFound' }]);
+});
+
+t.test('a write whose answer the client would not take is not done', async (t) => {
+  const { code } = await client.send(configMaps, { method: 'POST', body: configMap('unseen'), ...accept('text/html') });
+  t.equal(code, 406);
+  t.equal((await client.get(`${configMaps}/unseen`)).code, 404);
+});
+
+t.test('weights decide among the types that a client takes', async (t) => {
+  const typeFor = async (header: string) => (await client.send(pods, accept(header))).headers['content-type'];
+  t.equal(await typeFor(`${protobufType};q=0.5,application/json`), 'application/json');
+  t.equal(await typeFor('*/*;q=0.1,application/yaml'), 'application/yaml');
+  t.equal(await typeFor(''), 'application/json');
+});
+
+t.test('a deleted collection is answered in the shape that was asked for', async (t) => {
+  await client.create(configMaps, configMap('swept', {}, { swept: 'yes' }));
+  const headers = accept('application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1');
+  const { json } = await client.send(`${configMaps}?labelSelector=swept`, { method: 'DELETE', ...headers });
+  t.match(json, { kind: 'PartialObjectMetadataList', items: [{ metadata: { name: 'swept' } }] });
+});
+
 t.test('objects may come and go as protobuf', async (t) => {
   const body = encodeProtobuf({ apiVersion: 'apps/v1', kind: 'Deployment', ...deployment('binary') });
   const created = await sendBytes('POST', deployments, protobufType, body);

@@ -11,10 +11,8 @@ import {
 import type { HttpRequest } from '@flotilla/wire';
 
 import { type Exchange, jsonType } from './exchange.ts';
-import { protobuf } from './format.ts';
+import { protobuf, yaml } from './format.ts';
 import { jsonOfYaml } from './yaml.ts';
-
-const yamlType = 'application/yaml';
 
 /** As in kube-apiserver. */
 const bodyMaxBytes = 3 * 1024 * 1024;
@@ -48,12 +46,12 @@ export async function readObject(
     case '':
     case jsonType:
       return (await read()).toString();
-    case yamlType:
+    case yaml.contentType:
       return jsonOfYaml((await read()).toString(), bodyMaxBytes);
     case protobuf.contentType:
       if (isCompiled) return protobufText(await read());
   }
-  throw unsupportedMediaType([jsonType, yamlType, ...(isCompiled ? [protobuf.contentType] : [])]);
+  throw unsupportedMediaType([jsonType, yaml.contentType, ...(isCompiled ? [protobuf.contentType] : [])]);
 }
 
 /** The JSON text of a patch. An applied configuration may come as YAML. @throws ApiError BadRequest. */

@@ -29,6 +29,9 @@ export const json: Format = {
   frame: (type, object) => Buffer.from(`${JSON.stringify({ type, object })}\n`),
 };
 
+/** JSON is YAML. */
+export const yaml: Format = { ...json, contentType: 'application/yaml' };
+
 export const protobuf: Format = {
   contentType: protobufType,
   streamType: `${protobufType};stream=watch`,

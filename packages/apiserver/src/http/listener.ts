@@ -18,9 +18,10 @@ import type { Seat } from '../flow-control/seat.ts';
 import { readBody } from './body.ts';
 import { compressed } from './compress.ts';
 import { failureOf, plainFailure } from './errors.ts';
-import { type Answer, type Exchange, type Headers, type StreamAnswer, jsonAnswer } from './exchange.ts';
+import type { Answer, Exchange, Headers, StreamAnswer } from './exchange.ts';
 import type { KnownHosts } from './known-hosts.ts';
 import type { RequestMetrics } from './metrics.ts';
+import { failureFormat } from './negotiate.ts';
 import type { Asked, Route } from './router.ts';
 import { ownBytes, sendStream, sendWhole } from './send.ts';
 import { isTakenOver } from './taken-over.ts';
@@ -227,5 +228,10 @@ function failureAnswer(
   if (isBug) logger.error('a request failed unexpectedly', { method: request.method, path: request.url, err: thrown });
   const retryAfter = error.status.details?.retryAfterSeconds;
   const headers: Headers = retryAfter === undefined ? {} : { 'retry-after': String(retryAfter) };
-  return { answer: jsonAnswer(error.code, error.status, headers), failure: error.status };
+  const format = failureFormat(request.headers.accept);
+  const body = format.encode(error.status);
+  return {
+    answer: { code: error.code, headers: { 'content-type': format.contentType, ...headers }, body },
+    failure: error.status,
+  };
 }

@@ -1,6 +1,6 @@
 /** The `Accept` header: in which shape and which encoding the client wants objects. */
 import { type Kind, notAcceptable } from '@flotilla/api';
-import { type Format, json, protobuf } from './format.ts';
+import { type Format, json, protobuf, yaml } from './format.ts';
 
 /** `metadata`: PartialObjectMetadata instead of whole objects. */
 export type Shape = 'object' | 'table' | 'metadata';
@@ -15,12 +15,17 @@ export interface MediaType {
   readonly parameters: Readonly<Record<string, string>>;
 }
 
-/** In the client's order, weights aside: Kubernetes' clients list what they like best first. */
+/** By weight, and then in the client's order. A client that says nothing takes anything. */
 export function parseAccept(header: string | undefined): readonly MediaType[] {
-  return (header ?? '*/*').split(',').map((entry) => {
+  const accepted = (header || '*/*').split(',').map((entry) => {
     const [type = '', ...parameters] = entry.split(';').map((part) => part.trim());
     return { type, parameters: Object.fromEntries(parameters.map(parameterOf)) };
   });
+  return accepted.length === 1 ? accepted : accepted.toSorted((a, b) => weightOf(b) - weightOf(a));
+}
+
+function weightOf({ parameters: { q = '1' } }: MediaType): number {
+  return Number(q) || 0;
 }
 
 function parameterOf(text: string): [string, string] {
@@ -40,13 +45,19 @@ export function negotiate(header: string | undefined, kind: Kind): Negotiated {
     if (format && shape && isWritten(format, shape, kind)) return { shape, format };
   }
   throw notAcceptable(
-    [json, protobuf].filter((format) => isWritten(format, 'object', kind)).map(({ contentType }) => contentType),
+    [json, yaml, protobuf].filter((format) => isWritten(format, 'object', kind)).map(({ contentType }) => contentType),
   );
+}
+
+/** A failure is told in JSON, which all of Kubernetes' clients read, unless the client takes protobuf and no JSON. */
+export function failureFormat(header: string | undefined): Format {
+  const formats = parseAccept(header).map(formatOf);
+  return formats.includes(protobuf) && !formats.includes(json) ? protobuf : json;
 }
 
 function formatOf(accepted: MediaType): Format | undefined {
   if (isJson(accepted)) return json;
-  return accepted.type === protobuf.contentType ? protobuf : undefined;
+  return [protobuf, yaml].find(({ contentType }) => contentType === accepted.type);
 }
 
 const metaVersion = 'meta.k8s.io/v1';
@@ -54,7 +65,7 @@ const shapeKinds = { table: 'Table', metadata: 'PartialObjectMetadata' } as cons
 
 /** Whether objects of a kind have such an encoding in a shape. */
 function isWritten(format: Format, shape: Shape, kind: Kind): boolean {
-  if (shape === 'object') return format === json || (kind.codec.isCompiled && format.has(kind));
+  if (shape === 'object') return format !== protobuf || (kind.codec.isCompiled && format.has(kind));
   return format.has({ apiVersion: metaVersion, kind: shapeKinds[shape] });
 }
 

@@ -2,6 +2,7 @@
 import {
   type DeleteOptions,
   type FieldValidation,
+  type IncludeObject,
   applyPatchType,
   badRequest,
   invalidField,
@@ -52,6 +53,11 @@ export function watchOptionsOf(query: URLSearchParams, name: string): WatchOptio
     allowWatchBookmarks: boolean(query, 'allowWatchBookmarks') ?? false,
     timeoutSeconds: Math.max(0, integer(query, 'timeoutSeconds') ?? 0),
   };
+}
+
+export function includeObjectOf(query: URLSearchParams): IncludeObject {
+  const text = query.get('includeObject');
+  return text === 'None' || text === 'Object' ? text : 'Metadata';
 }
 
 export function fieldValidationOf(text: string | null): FieldValidation {

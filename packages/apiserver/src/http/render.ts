@@ -29,14 +29,14 @@ export function renderObject(rendering: Rendering, object: KubeObject): Body {
 export function renderList(rendering: Rendering, list: ListResult): Body {
   const { kind, shape, format } = rendering;
   const metadata = listMeta(list);
-  const objects = (): readonly KubeObject[] => list.versions.map((version) => objectIn(kind, version));
-  if (shape === 'table') return format.encode(table(rendering, objects(), metadata, true));
-  if (shape === 'metadata') {
-    const items = list.versions.map((version) => metadataOnly(parseVersion(version)));
-    return format.encode(listOf({ kind: 'PartialObjectMetadataList', apiVersion: 'meta.k8s.io/v1' }, metadata, items));
+  if (shape !== 'object' || format !== json) {
+    return renderObjects(
+      rendering,
+      list.versions.map((version) => objectIn(kind, version)),
+      metadata,
+    );
   }
   const type = { kind: kind.listKind, apiVersion: kind.apiVersion };
-  if (format !== json) return format.encode(listOf(type, metadata, objects()));
   const head = JSON.stringify({ ...type, metadata });
   const parts: Buffer[] = [Buffer.from(`${head.slice(0, -1)},"items":[`)];
   for (const version of list.versions) {
@@ -47,9 +47,15 @@ export function renderList(rendering: Rendering, list: ListResult): Body {
   return parts;
 }
 
-function listOf(type: Typed, metadata: ListMeta, items: readonly unknown[]): Typed {
-  const list = { ...type, metadata, items };
-  return list;
+/** A list of objects of the rendering's kind. */
+export function renderObjects(rendering: Rendering, objects: readonly KubeObject[], metadata: ListMeta): Body {
+  const { kind, shape, format } = rendering;
+  if (shape === 'table') return format.encode(table(rendering, objects, metadata, true));
+  const list =
+    shape === 'metadata'
+      ? { kind: 'PartialObjectMetadataList', apiVersion: 'meta.k8s.io/v1', metadata, items: objects.map(metadataOnly) }
+      : { kind: kind.listKind, apiVersion: kind.apiVersion, metadata, items: objects };
+  return format.encode(list);
 }
 
 function listMeta({ revision, continue: token, remainingItemCount }: ListResult): ListMeta {

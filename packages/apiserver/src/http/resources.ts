@@ -3,7 +3,6 @@ import type { Clock } from '@flotilla/base';
 import {
   ApiError,
   type Codec,
-  type IncludeObject,
   type KubeObject,
   type Status,
   type Target,
@@ -23,18 +22,18 @@ import type { Dispatch } from '../subresources/dispatch.ts';
 import { readObject, readPatch } from './body.ts';
 import type { Answer, Body, Exchange, StreamAnswer } from './exchange.ts';
 import { fenceOf } from './fence-headers.ts';
-import type { Format, Typed } from './format.ts';
 import { negotiate } from './negotiate.ts';
 import {
   deleteOptionsOf,
   dryRunOf,
   fieldManagementOf,
   fieldValidationOf,
+  includeObjectOf,
   isWatch,
   listOptionsOf,
   watchOptionsOf,
 } from './query.ts';
-import { type Rendering, renderList, renderObject, renderWatchOutput } from './render.ts';
+import { type Rendering, renderList, renderObject, renderObjects, renderWatchOutput } from './render.ts';
 import type { ResourcePath } from './resource-path.ts';
 import { warningHeaders } from './warnings.ts';
 
@@ -129,13 +128,22 @@ class ResourceRequest {
   readonly #options: ResourcesOptions;
   readonly #subresource: string;
   readonly #exchange: Exchange;
+  readonly #rendering: Rendering;
   readonly #warnings: string[] = [];
 
+  /** @throws ApiError NotAcceptable, before anything is written. */
   constructor(options: ResourcesOptions, { kind, namespace, name, subresource }: ResourcePath, exchange: Exchange) {
     this.#options = options;
     this.#exchange = exchange;
     this.#subresource = subresource;
     this.target = { kind, namespace, name };
+    this.#rendering = {
+      kind,
+      subresource,
+      ...negotiate(exchange.request.headers.accept, kind),
+      includeObject: includeObjectOf(this.#query),
+      nowMs: () => options.clock.wallMs(),
+    };
     if (kind.deprecation !== undefined) this.#warnings.push(kind.deprecation);
   }
 
@@ -146,7 +154,6 @@ class ResourceRequest {
   }
 
   async list(): Promise<Answer> {
-    const rendering = this.#rendering();
     const list = await this.#options.dispatch.list(this.target, listOptionsOf(this.#query), this.#exchange);
     const unreadable = this.#options.registry.countUnreadable(this.target);
     if (unreadable > 0) {
@@ -155,17 +162,16 @@ class ResourceRequest {
       this.#warnings.push(`${unreadable} of the ${this.target.kind.plural} are left out: ${why}`);
     }
     this.#exchange.audited?.answered(() => listObject(this.target.kind, list));
-    return this.#answer(200, renderList(rendering, list), rendering.format);
+    return this.#answer(200, renderList(this.#rendering, list));
   }
 
   async watch(): Promise<StreamAnswer> {
-    const rendering = this.#rendering();
     const options = watchOptionsOf(this.#query, this.target.name);
     const outputs = await this.#options.registry
       .watch({ ...this.target, name: '' }, options, this.#exchange)
       .catch(expiryInStream);
-    const headers = { 'content-type': rendering.format.streamType, ...warningHeaders(this.#warnings) };
-    return { code: 200, headers, chunks: lines(outputs, rendering) };
+    const headers = { 'content-type': this.#rendering.format.streamType, ...warningHeaders(this.#warnings) };
+    return { code: 200, headers, chunks: lines(outputs, this.#rendering) };
   }
 
   async write(operation: 'create' | 'update' | 'patch'): Promise<Answer> {
@@ -181,10 +187,10 @@ class ResourceRequest {
     try {
       const { answer, isNew } = await this.#options.dispatch.write(write, this.#write());
       const code = isNew ? 201 : 200;
-      return isStatus(answer) ? this.#plain(code, answer) : this.#object(code, answer);
+      return isStatus(answer) ? this.#status(code, answer) : this.#object(code, answer);
     } catch (error) {
       // The warnings that came before a refusal are sent with it.
-      if (error instanceof ApiError && this.#warnings.length > 0) return this.#plain(error.code, error.status);
+      if (error instanceof ApiError && this.#warnings.length > 0) return this.#status(error.code, error.status);
       throw error;
     }
   }
@@ -192,7 +198,7 @@ class ResourceRequest {
   async delete(): Promise<Answer> {
     const body = parseDeleteOptions(await this.#objectBody());
     const left = await this.#options.registry.delete(this.target, deleteOptionsOf(this.#query, body), this.#write());
-    return isStatus(left) ? this.#plain(200, left) : this.#object(200, left);
+    return isStatus(left) ? this.#status(200, left) : this.#object(200, left);
   }
 
   async deleteCollection(): Promise<Answer> {
@@ -204,8 +210,8 @@ class ResourceRequest {
       this.#write(),
     );
     const { listKind, apiVersion } = this.target.kind;
-    const list = { kind: listKind, apiVersion, metadata: {}, items };
-    return this.#plain(200, list);
+    this.#exchange.audited?.answered(() => ({ kind: listKind, apiVersion, metadata: {}, items }));
+    return this.#answer(200, renderObjects(this.#rendering, items, {}));
   }
 
   get #query(): URLSearchParams {
@@ -234,31 +240,19 @@ class ResourceRequest {
     return readObject(this.#exchange.request.headers['content-type'], () => this.#exchange.readBody(), codec);
   }
 
-  #rendering(): Rendering {
-    const include = this.#query.get('includeObject');
-    return {
-      kind: this.target.kind,
-      subresource: this.#subresource,
-      ...negotiate(this.#exchange.request.headers.accept, this.target.kind),
-      includeObject: include === 'None' || include === 'Object' ? include : ('Metadata' satisfies IncludeObject),
-      nowMs: () => this.#options.clock.wallMs(),
-    };
-  }
-
   #object(code: number, object: KubeObject): Answer {
     this.#exchange.audited?.answered(() => object);
-    const rendering = this.#rendering();
-    return this.#answer(code, renderObject(rendering, object), rendering.format);
+    return this.#answer(code, renderObject(this.#rendering, object));
   }
 
-  /** Answers with a value that has one shape only. */
-  #plain(code: number, value: Typed): Answer {
+  /** A Status has one shape only. */
+  #status(code: number, value: Status): Answer {
     this.#exchange.audited?.answered(() => value);
-    const { format } = this.#rendering();
-    return this.#answer(code, format.encode(value), format);
+    return this.#answer(code, this.#rendering.format.encode(value));
   }
 
-  #answer(code: number, body: Body, { contentType }: Format): Answer {
+  #answer(code: number, body: Body): Answer {
+    const { contentType } = this.#rendering.format;
     return { code, headers: { 'content-type': contentType, ...warningHeaders(this.#warnings) }, body };
   }
 }
