@@ -112,6 +112,17 @@ t.test('an object may be written as YAML', async (t) => {
   t.match({ code: bad.code, json: bad.json }, { code: 400, json: { reason: 'BadRequest' } });
 });
 
+t.test('YAML is read as Kubernetes reads it', async (t) => {
+  const volumes = '[{name: v, secret: {secretName: s, defaultMode: 0644, optional: yes}}]';
+  const containers = '[&first {name: a, image: none}, {<<: *first, name: b}]';
+  const body = `{metadata: {name: old-yaml}, spec: {volumes: ${volumes}, containers: ${containers}}}`;
+  const { json } = await client.send(`${pods}?dryRun=All`, { method: 'POST', type: 'application/yaml', body });
+  t.match(json.spec, {
+    volumes: [{ secret: { defaultMode: 420, optional: true } }],
+    containers: [{ name: 'a' }, { name: 'b', image: 'none' }],
+  });
+});
+
 t.test('aliases of YAML stand for what they name, up to the size of a body', async (t) => {
   const send = (body: string) => client.send(configMaps, { method: 'POST', type: 'application/yaml', body });
   const { code, json } = await send('metadata: {name: aliased}\ndata: {a: &text b, c: *text}\n');

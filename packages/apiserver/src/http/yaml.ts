@@ -4,6 +4,7 @@
  */
 import { messageOf } from '@flotilla/base';
 import { badRequest, jsonMaxDepth } from '@flotilla/api';
+import type * as Yaml from 'js-yaml';
 
 /**
  * JSON is YAML, and is left as it is.
@@ -11,15 +12,32 @@ import { badRequest, jsonMaxDepth } from '@flotilla/api';
  * @throws ApiError BadRequest for what is no YAML, or says what JSON can't.
  */
 export async function jsonOfYaml(text: string, maxLength: number): Promise<string> {
-  if (/^\s*(?:\{|$)/u.test(text)) return text;
-  const { CORE_SCHEMA, load } = await import('js-yaml');
+  if (/^\s*(?:\{\s*["}]|$)/u.test(text)) return text;
+  const library = await import('js-yaml');
   try {
-    const value = load(text, { schema: CORE_SCHEMA });
+    const value = library.load(text, { schema: schemaOf(library) });
     checkWritten(value, { left: maxLength }, jsonMaxDepth);
     return JSON.stringify(value) ?? 'null';
   } catch (error) {
     throw badRequest(`error decoding YAML: ${messageOf(error)}`, error);
   }
+}
+
+const yes = /^(?:[yY]|[yY]es|YES|[oO]n|ON)$/u;
+const no = /^(?:[nN]|[nN]o|NO|[oO]ff|OFF)$/u;
+
+/** Kubernetes reads YAML 1.1: `0644` is octal, `yes` and `off` are booleans, and `<<` merges maps. */
+function schemaOf({ CORE_SCHEMA, FAILSAFE_SCHEMA, Type }: typeof Yaml): Yaml.Schema {
+  const scalar = (name: string, pattern: RegExp, construct: (text: string) => unknown): Yaml.Type =>
+    new Type(`tag:yaml.org,2002:${name}`, { kind: 'scalar', resolve: (text: string) => pattern.test(text), construct });
+  // The first type that fits counts, so these stand before those of YAML 1.2.
+  const implicit = [
+    scalar('octal', /^[-+]?0[0-7]+$/u, (text) => Number.parseInt(text, 8)),
+    scalar('yes', yes, () => true),
+    scalar('no', no, () => false),
+    scalar('merge', /^<<$/u, (text) => text),
+  ];
+  return FAILSAFE_SCHEMA.extend({ implicit }).extend(CORE_SCHEMA as Yaml.SchemaDefinition);
 }
 
 /** Counts what JSON needs at least, and ends as soon as that is too much. */
