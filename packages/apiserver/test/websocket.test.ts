@@ -1,18 +1,18 @@
 /** Watches over a websocket, as Java's fabric8 and browsers begin them. */
 import { on, once } from 'node:events';
+import { decodeProtobuf } from '@flotilla/api';
 import t from 'tap';
-import { WebSocket } from 'ws';
-import type { Identity } from './support/certificates.ts';
+import { type ClientOptions, WebSocket } from 'ws';
 import { type Json, parseJson, startCluster } from './support/cluster.ts';
 import { configMap, configMaps } from './support/objects.ts';
 
-const cluster = await startCluster();
+const cluster = await startCluster({ tokenFile: { path: 'tokens.csv', text: 'secret,root,1,system:masters\n' } });
 t.teardown(() => cluster.stop());
 const client = cluster.client();
 
-function open(path: string, identity: Identity | undefined = cluster.admin): WebSocket {
+function open(path: string, options: ClientOptions = cluster.admin, protocols: string[] = []): WebSocket {
   const url = `wss://${cluster.server.address}${path}`;
-  const socket = new WebSocket(url, [], { ca: cluster.authority.ca, ...identity });
+  const socket = new WebSocket(url, protocols, { ca: cluster.authority.ca, ...options });
   t.teardown(() => socket.terminate());
   return socket;
 }
@@ -33,6 +33,27 @@ t.test('each change is a message', async (t) => {
   socket.close();
   const [code] = (await once(socket, 'close')) as [number];
   t.equal(code, 1005, 'the client may end it');
+});
+
+t.test('a change in protobuf is one binary message', async (t) => {
+  const headers = { accept: 'application/vnd.kubernetes.protobuf' };
+  const socket = open('/api/v1/watch/namespaces/default/configmaps/here', { ...cluster.admin, headers });
+  const [message, isBinary] = (await once(socket, 'message')) as [Buffer, boolean];
+  t.ok(isBinary);
+  t.equal(message.subarray(0, 7).toString(), '\n\u0005ADDED');
+  t.match(decodeProtobuf(message.subarray(message.indexOf('k8s\0'))), { data: { text: 'two\nlines' } });
+});
+
+t.test('a browser names its token as a protocol, and the answer does not repeat the token', async (t) => {
+  const protocols = (token: string): string[] => [
+    `base64url.bearer.authorization.k8s.io.${Buffer.from(token).toString('base64url')}`,
+    'base64.binary.k8s.io',
+  ];
+  const socket = open(`${configMaps}?watch=true`, {}, protocols('secret'));
+  t.match(await messagesOf(socket)(), { type: 'ADDED' });
+  t.equal(socket.protocol, 'base64.binary.k8s.io');
+  const [error] = (await once(open(`${configMaps}?watch=true`, {}, protocols('wrong')), 'error')) as [Error];
+  t.match(error.message, /401/);
 });
 
 t.test('a watch that is over ends its websocket in good order', async (t) => {

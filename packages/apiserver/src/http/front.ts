@@ -11,6 +11,7 @@ import {
   listenForUpgrades,
   oneHandshake,
 } from '@flotilla/wire';
+import { moveProtocolToken } from './protocol-token.ts';
 import { connectionsTakenOver } from './taken-over.ts';
 import { watchesOverWebSockets } from './websocket.ts';
 
@@ -72,7 +73,10 @@ export async function openFront(options: FrontOptions): Promise<Front> {
   });
   const takeOver = connectionsTakenOver(options.listener, options.isElsewhere);
   const watch = watchesOverWebSockets(options.listener);
-  const upgrade: UpgradeListener = (...offer) => takeOver(...offer) || watch(...offer);
+  const upgrade: UpgradeListener = (request, ...rest) => {
+    moveProtocolToken(request.headers);
+    return takeOver(request, ...rest) || watch(request, ...rest);
+  };
   listenForUpgrades(server, upgrade, (socket) => {
     server.emit('secureConnection', socket);
   });

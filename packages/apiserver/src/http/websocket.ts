@@ -3,11 +3,13 @@ import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
 import { type HttpHandler, type HttpResponse, type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
 import { type WebSocket, WebSocketServer } from 'ws';
+import { protobuf } from './format.ts';
 import { isWatch } from './query.ts';
 import { type Upgrade, beginRefusal } from './refusal.ts';
 
 /** Clients have nothing to say. */
 const maxPayload = 1024;
+const lengthBytes = 4;
 const oldWatchPath = /^\/(?:api|apis\/[^/]+)\/[^/]+\/watch\//u;
 
 export function watchesOverWebSockets(handler: HttpHandler): UpgradeListener {
@@ -34,6 +36,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
   readonly #upgrade: WebSocketUpgrade;
   #webSocket: WebSocket | undefined;
   #refusal: ServerResponse | undefined;
+  #isBinary = false;
   /** The start of a line whose end has not come. */
   #line: Buffer[] = [];
 
@@ -46,6 +49,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
 
   writeHead(code: number, headers: Readonly<Record<string, string | number | string[]>>): this {
     if (code === 200) {
+      this.#isBinary = headers['content-type'] === protobuf.streamType;
       const { request, socket, head } = this.#upgrade;
       this.#server.handleUpgrade(request, socket, head, (webSocket) => {
         webSocket.on('error', () => webSocket.terminate());
@@ -68,6 +72,14 @@ class WebSocketResponse extends Writable implements HttpResponse {
 
   override _write(chunk: Buffer, _encoding: string, done: Done): void {
     if (this.#refusal) return void this.#refusal.write(chunk, done);
+    if (this.#isBinary) this.#sendFrames(chunk);
+    else this.#sendLines(chunk);
+    // A client that does not read holds the watch up.
+    if ((this.#webSocket?.bufferedAmount ?? 0) < this.writableHighWaterMark) done();
+    else this.#upgrade.socket.once('drain', () => done());
+  }
+
+  #sendLines(chunk: Buffer): void {
     let start = 0;
     for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
       this.#webSocket?.send(Buffer.concat([...this.#line, chunk.subarray(start, end)]), { binary: false });
@@ -75,9 +87,15 @@ class WebSocketResponse extends Writable implements HttpResponse {
       start = end + 1;
     }
     if (start < chunk.length) this.#line.push(chunk.subarray(start));
-    // A client that does not read holds the watch up.
-    if ((this.#webSocket?.bufferedAmount ?? 0) < this.writableHighWaterMark) done();
-    else this.#upgrade.socket.once('drain', () => done());
+  }
+
+  /** A chunk holds whole frames, each behind its length. A message has its own length, so it goes without that one. */
+  #sendFrames(chunk: Buffer): void {
+    for (let start = 0; start < chunk.length;) {
+      const end = start + lengthBytes + chunk.readUInt32BE(start);
+      this.#webSocket?.send(chunk.subarray(start + lengthBytes, end), { binary: true });
+      start = end;
+    }
   }
 
   override _final(done: Done): void {
