@@ -55,9 +55,7 @@ function faultOf({ method }: ForgedRequest, { status, text }: Answer): string | 
   if (status === undefined) return 'no answer';
   // Something was waited for in vain: a version that is still to come, as in Kubernetes, or the store of a busy machine.
   if (status === 504) return undefined;
-  // Kubernetes answers an applied object that its schema does not know with 500, too.
-  const isKnown = text.includes('failed to create typed patch object');
-  if (status >= 500 && !isKnown) return `${status} ${text}`;
+  if (status >= 500) return `${status} ${text}`;
   return status >= 400 && method !== 'HEAD' && !text.includes('"kind":"Status"')
     ? `${status} without a Status: ${text}`
     : undefined;

@@ -97,7 +97,7 @@ t.test('a configuration may be YAML; one that can not be meant is refused', asyn
   t.match(await refused({ ...good, kind: 'Secret' }), /^400 /);
   t.match(
     await refused({ ...good, foo: 1 }),
-    /^500 failed to create typed patch object \(\/yaml; v1, Kind=ConfigMap\): \.foo: field not declared in schema/,
+    /^400 failed to create typed patch object \(\/yaml; v1, Kind=ConfigMap\): \.foo: field not declared in schema/,
   );
   t.match(await refused({ ...good, metadata: { name: 'other' } }), /^400 /);
   t.match(await refused('a: &a [1]\nb: [*a, *a]'), /^400 /);

@@ -8,7 +8,7 @@ import type { KubeObject } from '../object.ts';
 import { parseJson } from '../parse-json.ts';
 import { patchObject } from '../patch/patch-object.ts';
 import type { Decoded } from '../schema/decode.ts';
-import { badRequest, invalidObject, notFound, statusWithoutReason } from '../status.ts';
+import { badRequest, invalidObject, notFound } from '../status.ts';
 import { isApply, resetFieldsOf, writerOf } from './managed-fields-after.ts';
 import { addressed } from './metadata.ts';
 import type { Surroundings, WriteRequest } from './object-write.ts';
@@ -63,7 +63,8 @@ function desiredByApply(
     }
     const { name, namespace = '' } = object.metadata;
     const what = `${namespace}/${name}; ${type.apiVersion}, Kind=${type.kind}`;
-    throw statusWithoutReason(`failed to create typed patch object (${what}): ${problem}`);
+    // Kubernetes answers with 500, although the mistake is the client's.
+    throw badRequest(`failed to create typed patch object (${what}): ${problem}`);
   }
   const writer = writerOf(request, clock.wallMs());
   const { kind } = target;

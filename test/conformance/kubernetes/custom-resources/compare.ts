@@ -43,10 +43,13 @@ function plain({ code, json }: Answer): unknown {
   const { reason, message = '', details } = json;
   const causes = (details as { readonly causes?: readonly Json[] } | undefined)?.causes;
   // If there are several errors, Go reports those that it finds first, in no fixed order.
-  if (!causes) return { code, reason, message: String(message).replace(/: errors:.*/su, '') };
+  const text = String(message).replace(/: errors:.*/su, '');
+  // An applied configuration that does not fit its schema gets 500 from Kubernetes, and 400 from ours.
+  if (text.startsWith('failed to create typed patch object')) return { message: text };
+  if (!causes) return { code, reason, message: text };
   const texts = causes.map((cause) => JSON.stringify(withoutPatched(cause), Object.keys(cause).sort()));
   // Only some releases report when a field was set.
-  return { code, reason, causes: texts.map((text) => text.replace(/ at \d{4}-[\d:TZ-]+/u, '')).sort() };
+  return { code, reason, causes: texts.map((cause) => cause.replace(/ at \d{4}-[\d:TZ-]+/u, '')).sort() };
 }
 
 /** For a patch that does not fit, Kubernetes shows the patched object, and ours the patch. */
