@@ -54,3 +54,13 @@ export function patternWeight(source: string): number {
   const wideRanges = /\(\?[msU]*i/u.test(source) ? occurrences(source, /-(?:\\x\{|\P{ASCII})/gu) : 0;
   return source.length + weight + wideRanges * foldedRangeWeight;
 }
+
+/**
+ * Whether a search ends soon behind its match, at most as many characters later as the pattern has instructions. That is so for a pattern
+ * without alternatives in which only the last part repeats without limit, such as `[a-z][a-z0-9]*`. In `aaaa`, `a*b|a` reads to the end for each `a`.
+ */
+export function stopsNearMatch(source: string): boolean {
+  const tokens = Array.from(source.matchAll(token), ([text]) => text);
+  const last = tokens.findLastIndex((text) => text !== ')');
+  return tokens.every((text, index) => text !== '|' && (index === last || !/^(?:[*+]|\{\d+,\})$/u.test(text)));
+}

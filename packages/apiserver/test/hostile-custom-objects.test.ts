@@ -171,3 +171,13 @@ t.test('a number beyond all doubles is refused, and not stored as null', (t) => 
   t.throws(() => codec.decode(widget(JSON.parse('{"b":1e400}'))), /a\.b is an integer beyond/u);
   t.end();
 });
+
+t.test('all words of a long text are found, and a pattern that reads far behind each match is stopped', (t) => {
+  const problems = (pattern: string, value: string): unknown =>
+    problemsOf(withRule({ type: 'string' }, `self.findAll('${pattern}').size() > 0`), value);
+  for (const pattern of ['[a-z]+', '([a-z][a-z0-9]*)', '[a-z*|]{2,}'])
+    t.same(problems(pattern, 'word '.repeat(6000)), [], pattern);
+  for (const pattern of ['a*b|a', 'a(a*b)?', 'a(a{1,}b)?'])
+    t.match(problems(pattern, 'a'.repeat(30_000)), [/cost limit exceeded/u], pattern);
+  t.end();
+});

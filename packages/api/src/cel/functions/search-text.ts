@@ -1,4 +1,5 @@
 /** Looks for texts and patterns in texts. Places count code points. */
+import { stopsNearMatch } from '../../pattern-weight.ts';
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, finding, matching, reading, scan, searching } from '../cost/model.ts';
 import { type Functions, member, type Overload, plain } from '../types/function.ts';
@@ -45,9 +46,13 @@ function findAll([text, pattern, limit]: readonly [string, string, bigint], mete
   if ('message' in ready) return failure(`Illegal regex: ${ready.message}`);
   const found: string[] = [];
   const matcher = ready.matcher(text);
+  const size = ready.programSize();
+  meter.touchText(pattern.length);
+  const readAheadMax = limit !== 1n && stopsNearMatch(pattern) ? size : Infinity;
   while ((limit < 0n || BigInt(found.length) < limit) && matcher.find()) {
-    // Each further search may read the whole rest of the text, as `a*b|a` does in `aaaa`.
-    if (found.length > 0) meter.touchText((text.length - matcher.start()) * ready.programSize());
+    // The text is counted once. The characters that a search has read behind its match are read again by the next search.
+    if (found.length > 0) meter.touchText(Math.min(text.length - matcher.start(), readAheadMax) * size);
+    meter.touch(1);
     found.push(matcher.group() ?? '');
   }
   return listOf(found);
