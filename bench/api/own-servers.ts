@@ -1,12 +1,11 @@
 /** A cluster of our API servers with no other clients, and the ways to reach each of them. */
-import { readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { type Subject, makeCertificate } from '@flotilla/base/certificate';
+import type { Subject } from '@flotilla/base/certificate';
 import { type Cluster, type Teardown, startCluster } from '#e2e/cluster.js';
+import { type Tls, tlsOf } from './client-tls.ts';
 import { Connection } from './connection.ts';
 
 export interface Caller {
-  readonly tls: Readonly<Record<'ca' | 'cert' | 'key', string>>;
+  readonly tls: Tls;
   /** @param endpoint `host:port`. Default: the first server. */
   readonly connect: (endpoint?: string) => Promise<Connection>;
 }
@@ -22,12 +21,8 @@ export interface OwnServers {
 export async function startOwnServers(scope: Teardown, apiServers: number): Promise<OwnServers> {
   const cluster = await startCluster(scope, { apiServers, schedulers: 0, controllers: 0, kubelets: 0 });
   const endpoints = cluster.running().apiServers.map(({ endpoint }) => endpoint);
-  const read = (name: string): string => readFileSync(join(dirname(cluster.kubeconfig), 'pki', name), 'utf8');
-  const authority = { certificate: read('ca.crt'), key: read('ca.key') };
   const callerAs = async (subject: Subject): Promise<Caller> => {
-    const time = { notBefore: new Date(0), notAfter: new Date(Date.now() + 86_400_000) };
-    const { certificate, key } = await makeCertificate({ subject, purpose: { type: 'client' }, ...time }, authority);
-    const tls = { ca: authority.certificate, cert: certificate, key };
+    const tls = await tlsOf(subject, cluster);
     return {
       tls,
       connect(endpoint = endpoints[0]) {

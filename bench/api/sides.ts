@@ -3,15 +3,15 @@
  * custom resources that look like them, and `apiextensions-apiserver`, the code that kube-apiserver runs on, on etcd 3.7, with the same
  * custom resources. Ours speaks TLS to its store, as `flotilla up` sets it up; theirs speaks clear text, which costs less.
  */
-import { readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { loadKubeconfig } from '@flotilla/api-client';
-import { type Subject, makeCertificate } from '@flotilla/base/certificate';
+import type { Subject } from '@flotilla/base/certificate';
 import { type Cluster, type Teardown, startCluster } from '#e2e/cluster.js';
 import { until } from '#e2e/until.js';
 import { startExtensionServer } from '#tools/extension-server.js';
 import { programPath } from '#tools/programs.js';
 import { etcd, startMembers } from '../members.ts';
+import { type Tls, tlsOf } from './client-tls.ts';
 import { Connection, openWatch } from './connection.ts';
 
 export interface ApiSide {
@@ -26,8 +26,6 @@ export interface ApiSide {
   /** A watch on the collection from a revision on. */
   watch(resourceVersion: string, onEvent: () => void): Promise<{ close(): void }>;
 }
-
-type Tls = Readonly<Record<'ca' | 'cert' | 'key', Buffer>>;
 
 export interface Sides {
   /** Ours, with config maps. */
@@ -54,14 +52,6 @@ export async function startSides(scope: Teardown): Promise<Sides> {
     custom,
     real: await startReal(scope, cluster, tls),
   };
-}
-
-async function tlsOf(subject: Subject, { kubeconfig }: Cluster): Promise<Tls> {
-  const read = (name: string): string => readFileSync(join(dirname(kubeconfig), 'pki', name), 'utf8');
-  const authority = { certificate: read('ca.crt'), key: read('ca.key') };
-  const time = { notBefore: new Date(0), notAfter: new Date(Date.now() + 86_400_000) };
-  const { certificate, key } = await makeCertificate({ subject, purpose: { type: 'client' }, ...time }, authority);
-  return { ca: Buffer.from(authority.certificate), cert: Buffer.from(certificate), key: Buffer.from(key) };
 }
 
 const configMap = { apiVersion: 'v1', kind: 'ConfigMap', path: '/api/v1/namespaces/default/configmaps' };

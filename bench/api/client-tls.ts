@@ -1,0 +1,15 @@
+/** Credentials for a caller of a cluster, signed by the cluster's own authority. */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type Subject, makeCertificate } from '@flotilla/base/certificate';
+import type { Cluster } from '#e2e/cluster.js';
+
+export type Tls = Readonly<Record<'ca' | 'cert' | 'key', Buffer>>;
+
+export async function tlsOf(subject: Subject, { kubeconfig }: Cluster): Promise<Tls> {
+  const read = (name: string): string => readFileSync(join(dirname(kubeconfig), 'pki', name), 'utf8');
+  const authority = { certificate: read('ca.crt'), key: read('ca.key') };
+  const time = { notBefore: new Date(0), notAfter: new Date(Date.now() + 86_400_000) };
+  const { certificate, key } = await makeCertificate({ subject, purpose: { type: 'client' }, ...time }, authority);
+  return { ca: Buffer.from(authority.certificate), cert: Buffer.from(certificate), key: Buffer.from(key) };
+}
