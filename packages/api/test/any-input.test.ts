@@ -109,6 +109,7 @@ function live(kind: Kind, object: KubeObject, old: KubeObject): void {
   const created = strategy.prepareForCreate(kind.resource.defaults(object));
   const before = strategy.prepareForCreate(kind.resource.defaults(old));
   kind.resource.validate(created);
+  kind.resource.warnings(created, undefined);
   kind.resource.validateUpdate(strategy.prepareForUpdate(created, before), before);
   kind.resource.validateStatusUpdate(strategy.prepareForStatusUpdate(object, before, '2026-01-01T00:00:00Z'), before);
   strategy.gracePeriodSeconds(object, undefined);

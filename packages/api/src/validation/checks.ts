@@ -117,12 +117,12 @@ export function wildcardAlone(
   return [invalid(field, values, `if '*' is present, must not specify other ${what}`)];
 }
 
-/** Errors of each item of a list, with its path. */
-export function each<T>(
+/** Errors or warnings of each item of a list, with its path. */
+export function each<T, Told = FieldError>(
   items: readonly T[] | undefined,
   path: string,
-  check: (item: T, path: string, index: number) => readonly FieldError[],
-): readonly FieldError[] {
+  check: (item: T, path: string, index: number) => readonly Told[],
+): readonly Told[] {
   return (items ?? []).flatMap((item, index) => check(item, `${path}[${index}]`, index));
 }
 

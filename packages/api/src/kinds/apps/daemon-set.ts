@@ -13,6 +13,7 @@ import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { collisionErrors } from './replica-counts.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 /** How often the template has changed, as clients knew it before there was `observedGeneration`. */
 const templateGeneration = 'deprecated.daemonset.template.generation';
@@ -133,6 +134,7 @@ export const daemonSets = defineKind<DaemonSet>({
     ...counts.flatMap((key) => nonNegative(`status.${key}`, status?.[key])),
     ...collisionErrors(status ?? {}, old.status ?? {}),
   ],
+  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
   raisesGeneration: changed('spec'),
   strategy: {
     prepareForCreate: (object) => withTemplateGeneration(object, 1),

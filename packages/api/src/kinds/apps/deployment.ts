@@ -14,6 +14,7 @@ import { scaleSubresource } from '../autoscaling/scale-part.ts';
 import { defineKind } from '../../define-kind.ts';
 import { replicaCountErrors } from './replica-counts.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 const quarter = '25%';
 
@@ -107,6 +108,7 @@ export const deployments = defineKind<Deployment>({
     ...immutable('spec.selector', object.spec.selector, old.spec.selector),
   ],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
+  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   // Annotations of a deployment are copied to its replica sets, so their change is work too.
   raisesGeneration: (object, old) =>
     !deepEqual(object.spec, old.spec) || !deepEqual(object.metadata.annotations, old.metadata.annotations),

@@ -13,6 +13,7 @@ import { scaleSubresource } from '../autoscaling/scale-part.ts';
 import { replicaCountErrors } from './replica-counts.ts';
 import { defineKind } from '../../define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 function validateReplicaSet({ spec }: ReplicaSet): readonly FieldError[] {
   return [
@@ -52,6 +53,7 @@ export const replicaSets = defineKind<ReplicaSet>({
     ...immutable('spec.selector', object.spec.selector, old.spec.selector),
   ],
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
+  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: changed('spec'),
   strategy: { prepareForCreate: (object) => ({ ...object, status: { replicas: 0 } }) },
 });

@@ -21,6 +21,7 @@ import { dnsLabelProblems } from '../../validation/names.ts';
 import { validateClaimSpec } from '../../volume/claim-spec.ts';
 import { scaleSubresource } from '../autoscaling/scale-part.ts';
 import { replicaCountErrors } from './replica-counts.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 function defaultClaim(claim: PersistentVolumeClaim): PersistentVolumeClaim {
   const spec = withDefaults({ volumeMode: 'Filesystem' }, claim.spec);
@@ -159,5 +160,6 @@ export const statefulSets = defineKind<StatefulSet>({
     ...(deepEqual(fixed(object.spec), fixed(old.spec)) ? [] : [forbidden('spec', changeText)]),
   ],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
+  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
   raisesGeneration: changed('spec'),
 });

@@ -12,6 +12,7 @@ import { nonNegative, oneOf } from '../../validation/checks.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { validateJobSpec } from './job-validation.ts';
 import { parseSchedule } from './schedule.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 function scheduleErrors(schedule: string): readonly FieldError[] {
   const field = 'spec.schedule';
@@ -117,5 +118,8 @@ export const cronJobs = defineKind<CronJob>({
   defaults: defaultCronJob,
   validate: (object) => [...validateCronJob(object), ...nameErrors(object)],
   validateUpdate: validateCronJob,
+  warnings: workloadWarnings('spec.jobTemplate.spec.template', ({ spec }) => spec.jobTemplate.spec?.template, {
+    namesPods: true,
+  }),
   raisesGeneration: changed('spec'),
 });

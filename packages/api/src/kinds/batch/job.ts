@@ -11,6 +11,7 @@ import { defaultJobSpec, withSelector } from './job-defaults.ts';
 import { holds, validateJobStatus } from './job-status.ts';
 import { validateJob, validateJobUpdate } from './job-validation.ts';
 import { askedPropagation } from '../../write/delete-options.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 /** In the order in which kubectl looks for them. */
 const statuses = ['Complete', 'Failed', 'Suspended', 'FailureTarget', 'SuccessCriteriaMet'] as const;
@@ -68,6 +69,7 @@ export const jobs = defineKind<Job>({
   validate: validateJob,
   validateUpdate: validateJobUpdate,
   validateStatusUpdate: validateJobStatus,
+  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: changed('spec'),
   strategy: {
     dependents: 'orphaned',

@@ -11,6 +11,7 @@ import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { accessModesText } from '../../volume/access-modes.ts';
 import { validateClaimSpec } from '../../volume/claim-spec.ts';
+import { fractionalByteWarnings, hasAnnotation, warnedOf } from '../../validation/warnings.ts';
 
 /** The old field for what a volume is filled with knows these only. */
 function isOldSource({ apiGroup = '', kind }: TypedLocalObjectReference): boolean {
@@ -125,4 +126,12 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
         ),
     ),
   strategy: { deleteAnswer: 'object', prepareForCreate: (object) => ({ ...object, status: { phase: 'Pending' } }) },
+  warnings: (claim) => [
+    ...warnedOf([
+      hasAnnotation(claim, 'volume.beta.kubernetes.io/storage-class'),
+      'metadata.annotations[volume.beta.kubernetes.io/storage-class]: deprecated since v1.8; use "storageClassName" attribute instead',
+    ]),
+    ...fractionalByteWarnings('spec.resources.requests', claim.spec.resources?.requests),
+    ...fractionalByteWarnings('spec.resources.limits', claim.spec.resources?.limits),
+  ],
 });

@@ -9,7 +9,7 @@ import { staysInside } from '../../pod/paths.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { formatted, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
+import { each, formatted, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
 import { fieldIsImmutable, immutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { positiveAmountErrors } from '../../validation/resource-names.ts';
@@ -24,6 +24,7 @@ import {
   sourceErrors,
   type SourceChecks,
 } from '../../volume/sources.ts';
+import { nodeTermWarnings, warnedOf } from '../../validation/warnings.ts';
 
 /** A secret, and where it is. */
 function secretErrors(secret: SecretReference | undefined, path: string): readonly FieldError[] {
@@ -187,4 +188,15 @@ export const persistentVolumes = defineKind<PersistentVolume>({
       status: { phase: 'Pending', lastPhaseTransitionTime: object.metadata.creationTimestamp },
     }),
   },
+  warnings: ({ spec }) => [
+    ...warnedOf([
+      spec.persistentVolumeReclaimPolicy === 'Recycle',
+      'spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning.',
+    ]),
+    ...each(
+      spec.nodeAffinity?.required?.nodeSelectorTerms,
+      'spec.nodeAffinity.required.nodeSelectorTerms',
+      nodeTermWarnings,
+    ),
+  ],
 });

@@ -7,6 +7,7 @@ import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 export const podTemplates = defineKind<PodTemplate>({
   group: '',
@@ -30,6 +31,7 @@ export const podTemplates = defineKind<PodTemplate>({
   ],
   defaults: (object) => (object.template ? { ...object, template: defaultPodTemplate(object.template) } : object),
   validate: ({ template }) => (template ? validatePodTemplate(template, 'template') : []),
+  warnings: workloadWarnings('template', ({ template }) => template, { namesPods: false }),
   raisesGeneration: changed('template'),
   strategy: { deleteAnswer: 'object' },
 });

@@ -19,6 +19,8 @@ import type { Part, Subresource } from '../../resource.ts';
 import { defineKind } from '../../define-kind.ts';
 import { fixedAnnotationErrors } from '../../pod/annotations.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { hostNameWarnings } from '../../validation/warnings.ts';
+import { podWarnings } from '../../pod/warnings.ts';
 
 /** Returns the requested grace period, or else the pod's own. A pod that does not run goes at once. */
 function gracePeriodSeconds(pod: Pod, requestedSeconds: number | undefined): number {
@@ -138,4 +140,6 @@ export const pods = defineKind<Pod>({
     }),
     gracePeriodSeconds,
   },
+  warnings: (object, old) =>
+    old ? [] : [...hostNameWarnings(object, "the Pod's hostname"), ...podWarnings(object, '')],
 });

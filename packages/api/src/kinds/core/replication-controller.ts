@@ -12,6 +12,7 @@ import { nonNegative } from '../../validation/checks.ts';
 import { replicaCountErrors } from '../apps/replica-counts.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { scaleSubresource } from '../autoscaling/scale-part.ts';
+import { workloadWarnings } from '../../pod/warnings.ts';
 
 function validateController({ spec }: ReplicationController): readonly FieldError[] {
   const { selector = {}, template } = spec;
@@ -95,6 +96,7 @@ export const replicationControllers = defineKind<ReplicationController>({
   },
   validate: validateController,
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
+  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: changed('spec'),
   strategy: { dependents: 'orphaned' },
 });

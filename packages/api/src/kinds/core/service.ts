@@ -8,6 +8,7 @@ import { validateService, validateServiceStatus, validateServiceUpdate } from '.
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../define-kind.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
+import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
 
 function externalText({ spec, status }: Service): string {
   const { type, externalIPs = [], externalName = '' } = spec;
@@ -35,6 +36,33 @@ const columns: readonly Column<Service>[] = [
   ageColumn,
   wide(text({ name: 'Selector', description: 'Which pods answer.' }, ({ spec }) => labelsText(spec.selector))),
 ];
+
+function serviceWarnings(service: Service): readonly string[] {
+  const { type, clusterIP, loadBalancerIP = '', externalIPs = [], externalName = '', ...spec } = service.spec;
+  const isHeadless = type === 'ClusterIP' && clusterIP === 'None';
+  const isName = type === 'ExternalName';
+  const hasExternalIps = externalIPs.length > 0;
+  const hints = 'service.kubernetes.io/topology-aware-hints';
+  return warnedOf(
+    [
+      hasAnnotation(service, hints),
+      `annotation ${hints} is deprecated, please use service.kubernetes.io/topology-mode instead`,
+    ],
+    [isHeadless && loadBalancerIP !== '', 'spec.loadBalancerIP is ignored for headless services'],
+    [isHeadless && hasExternalIps, 'spec.externalIPs is ignored for headless services'],
+    [isHeadless && spec.sessionAffinity !== 'None', 'spec.SessionAffinity is ignored for headless services'],
+    [
+      hasExternalIps && !isHeadless && !isName,
+      'spec.externalIPs is deprecated and may no longer be implemented in some clusters',
+    ],
+    [hasExternalIps && isName, 'spec.externalIPs is ignored when spec.type is "ExternalName"'],
+    [!isName && externalName !== '', 'spec.externalName is ignored when spec.type is not "ExternalName"'],
+    [
+      spec.trafficDistribution === 'PreferClose',
+      'spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"',
+    ],
+  );
+}
 
 export const services = defineKind<Service>({
   group: '',
@@ -64,4 +92,5 @@ export const services = defineKind<Service>({
     prepareForUpdate: prepareServiceUpdate,
     prepareForStatusUpdate: defaultServiceStatus,
   },
+  warnings: serviceWarnings,
 });

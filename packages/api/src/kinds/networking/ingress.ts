@@ -17,6 +17,7 @@ import {
   portNumberProblems,
   wildcardHostProblems,
 } from '../../validation/names.ts';
+import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
 
 function backendErrors({ service, resource }: IngressBackend, path: string): readonly FieldError[] {
   if (service && resource) return [invalid(path, '', 'cannot set both resource and service backends')];
@@ -150,4 +151,9 @@ export const ingresses = defineKind<Ingress>({
   validateUpdate: validateIngress,
   validateStatusUpdate: validateStatus,
   raisesGeneration: changed('spec'),
+  warnings: (object, old) =>
+    warnedOf([
+      !old && hasAnnotation(object, 'kubernetes.io/ingress.class') && object.spec.ingressClassName === undefined,
+      `annotation "kubernetes.io/ingress.class" is deprecated, please use 'spec.ingressClassName' instead`,
+    ]),
 });

@@ -1,0 +1,176 @@
+/** Warnings for the writer of a pod or of a template of pods. */
+import type { Container, KubeObject, PodSpec, PodTemplateSpec } from '../object.ts';
+import { entryOf } from '../object-rules.ts';
+import { each, repeated } from '../validation/checks.ts';
+import {
+  fractionalByteWarnings,
+  hostNameWarnings,
+  nodeLabelWarnings,
+  nodeLabelsWarnings,
+  nodeTermWarnings,
+  warnedOf,
+} from '../validation/warnings.ts';
+
+const required = 'requiredDuringSchedulingIgnoredDuringExecution';
+const preferred = 'preferredDuringSchedulingIgnoredDuringExecution';
+
+const deadAnnotations: Readonly<Record<string, string>> = {
+  'scheduler.alpha.kubernetes.io/critical-pod': 'non-functional in v1.16+; use the "priorityClassName" field instead',
+  'security.alpha.kubernetes.io/sysctls': 'non-functional in v1.11+; use the "sysctls" field instead',
+  'security.alpha.kubernetes.io/unsafe-sysctls': 'non-functional in v1.11+; use the "sysctls" field instead',
+};
+
+/** @param prefix the path of the template with a dot behind it; empty for a pod. */
+export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string): readonly string[] {
+  if (!spec) return [];
+  const path = `${prefix}spec`;
+  const containers = [
+    ...each(spec.initContainers, `${path}.initContainers`, placed),
+    ...each(spec.containers, `${path}.containers`, placed),
+  ];
+  const ports = containers.flatMap(({ item, at }) => each(item.ports, `${at}.ports`, placed));
+  return [
+    ...placementWarnings(spec, path),
+    ...Object.keys(metadata?.annotations ?? {}).flatMap((key) => {
+      const advice = entryOf(deadAnnotations, key);
+      return advice === undefined ? [] : [`${prefix}metadata.annotations[${key}]: ${advice}`];
+    }),
+    ...listWarnings(spec, path),
+    ...fractionalByteWarnings(`${path}.overhead`, spec.overhead),
+    ...containers.flatMap(({ item, at }) => containerWarnings(item, at)),
+    ...portNumberWarnings(ports),
+    ...portNameWarnings(ports),
+  ];
+}
+
+/**
+ * The `warnings` of a kind that makes pods. They are told when the object is new, or its spec has changed.
+ * @param path of the template.
+ */
+export function workloadWarnings<T extends KubeObject>(
+  path: string,
+  templateOf: (object: T) => PodTemplateSpec | undefined,
+  { namesPods }: { readonly namesPods: boolean },
+): (object: T, old: T | undefined) => readonly string[] {
+  return (object, old) => {
+    if (old && old.metadata.generation === object.metadata.generation) return [];
+    const template = templateOf(object);
+    return [
+      ...(namesPods && !old ? hostNameWarnings(object, 'Pod names and hostnames') : []),
+      ...(template ? podWarnings(template, `${path}.`) : []),
+    ];
+  };
+}
+
+interface Placed<T> {
+  readonly item: T;
+  readonly at: string;
+}
+
+function placed<T>(item: T, at: string): readonly Placed<T>[] {
+  return [{ item, at }];
+}
+
+function placementWarnings(
+  { nodeSelector, affinity = {}, topologySpreadConstraints }: PodSpec,
+  path: string,
+): readonly string[] {
+  const { nodeAffinity: ofNodes } = affinity;
+  const atNodes = `${path}.affinity.nodeAffinity`;
+  return [
+    ...nodeLabelsWarnings(`${path}.nodeSelector`, nodeSelector),
+    ...each(ofNodes?.[required]?.nodeSelectorTerms, `${atNodes}.${required}.nodeSelectorTerms`, nodeTermWarnings),
+    ...each(ofNodes?.[preferred], `${atNodes}.${preferred}`, ({ preference }, at) =>
+      nodeTermWarnings(preference, `${at}.preference`),
+    ),
+    ...each(topologySpreadConstraints, `${path}.topologySpreadConstraints`, (constraint, at) => [
+      ...nodeLabelWarnings(`${at}.topologyKey`, constraint.topologyKey),
+      ...selectorWarnings(constraint, at),
+    ]),
+    ...(['podAffinity', 'podAntiAffinity'] as const).flatMap((name) => [
+      ...each(affinity[name]?.[required], `${path}.affinity.${name}.${required}`, selectorWarnings),
+      ...each(affinity[name]?.[preferred], `${path}.affinity.${name}.${preferred}`, ({ podAffinityTerm }, at) =>
+        selectorWarnings(podAffinityTerm, `${at}.podAffinityTerm`),
+      ),
+    ]),
+  ];
+}
+
+function selectorWarnings(
+  { labelSelector }: { readonly labelSelector?: object | undefined },
+  path: string,
+): readonly string[] {
+  return labelSelector ? [] : [`${path}.labelSelector: a null labelSelector results in matching no pod`];
+}
+
+function listWarnings({ hostAliases, imagePullSecrets }: PodSpec, path: string): readonly string[] {
+  const repeatedIps = repeated(hostAliases, ({ ip }) => ip);
+  const repeatedNames = repeated(imagePullSecrets, ({ name = '' }) => name);
+  return [
+    ...each(hostAliases, `${path}.hostAliases`, ({ ip }, at, index) =>
+      warnedOf([repeatedIps.has(index), `${at}.ip: duplicate ip "${ip}"`]),
+    ),
+    ...each(imagePullSecrets, `${path}.imagePullSecrets`, ({ name = '' }, at, index) =>
+      warnedOf(
+        [repeatedNames.has(index), `${at}.name: duplicate name ${JSON.stringify(name)}`],
+        [name === '', `${at}.name: invalid empty name ""`],
+      ),
+    ),
+  ];
+}
+
+function containerWarnings({ resources, env }: Container, path: string): readonly string[] {
+  const repeatedNames = repeated(env, ({ name }) => name);
+  return [
+    ...fractionalByteWarnings(`${path}.resources.limits`, resources?.limits),
+    ...fractionalByteWarnings(`${path}.resources.requests`, resources?.requests),
+    ...each(env, `${path}.env`, ({ name, value = '' }, at, index) => {
+      // `PATH=$(PATH):/opt` builds on the earlier definition.
+      const reference = `$(${name})`;
+      if (!repeatedNames.has(index) || (value !== reference && value.includes(reference))) return [];
+      return [`${at}: hides previous definition of ${JSON.stringify(name)}, which may be dropped when using apply`];
+    }),
+  ];
+}
+
+type Port = NonNullable<Container['ports']>[number];
+
+/** Pairs each port with the first one that has the same key. A port with an empty key has no pair. */
+function withFirstOfKey(
+  ports: readonly Placed<Port>[],
+  keyOf: (port: Port) => string,
+): readonly (readonly [Placed<Port>, Placed<Port>])[] {
+  const firsts = new Map<string, Placed<Port>>();
+  return ports.flatMap((port) => {
+    const key = keyOf(port.item);
+    const first = firsts.get(key);
+    if (first) return [[port, first] as const];
+    if (key !== '') firsts.set(key, port);
+    return [];
+  });
+}
+
+function portNumberWarnings(ports: readonly Placed<Port>[]): readonly string[] {
+  return withFirstOfKey(ports, ({ containerPort, protocol }) => `${containerPort}/${protocol}`).flatMap(
+    ([port, first]) => {
+      const clash = clashOf(port.item, first.item);
+      return clash === undefined ? [] : [`${port.at}: ${clash} port definition with ${first.at}`];
+    },
+  );
+}
+
+function clashOf(
+  { hostIP = '', hostPort = 0 }: Port,
+  { hostIP: otherIp = '', hostPort: otherPort = 0 }: Port,
+): string | undefined {
+  if (hostIP === otherIp && hostPort === otherPort) return 'duplicate';
+  if (hostPort === 0 || otherPort === 0) return 'overlapping';
+  return hostPort === otherPort && (hostIP === '' || otherIp === '') ? 'dangerously ambiguous' : undefined;
+}
+
+function portNameWarnings(ports: readonly Placed<Port>[]): readonly string[] {
+  return withFirstOfKey(ports, ({ name = '' }) => name).map(
+    ([{ item, at }, first]) =>
+      `${at}: duplicate port name "${item.name}" with ${first.at}, services and probes that select ports by name will use ${first.at}`,
+  );
+}

@@ -1,0 +1,67 @@
+/** Warnings that several kinds share: an object is accepted, but will hardly do what its writer thinks. The texts are Kubernetes' own. */
+import type { KubeObject, NodeSelector, ResourceList } from '../object.ts';
+import { entryOf } from '../object-rules.ts';
+import { parseQuantity } from '../quantity.ts';
+import { each } from './checks.ts';
+import { dnsLabelProblems } from './names.ts';
+
+const deprecatedNodeLabels: Readonly<Record<string, string>> = {
+  'app.kubernetes.io/created-by': 'deprecated since v1.9',
+  'beta.kubernetes.io/arch': 'deprecated since v1.14; use "kubernetes.io/arch" instead',
+  'beta.kubernetes.io/instance-type': 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
+  'beta.kubernetes.io/os': 'deprecated since v1.14; use "kubernetes.io/os" instead',
+  'failure-domain.beta.kubernetes.io/region': 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
+  'failure-domain.beta.kubernetes.io/zone': 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
+  'node-role.kubernetes.io/master': 'use "node-role.kubernetes.io/control-plane" instead',
+  'scheduler.alpha.kubernetes.io/preferAvoidPods': 'deprecated since v1.22; use Taints and Tolerations instead',
+};
+
+/** The texts whose conditions hold. */
+export function warnedOf(...cases: readonly (readonly [holds: boolean, text: string])[]): readonly string[] {
+  return cases.filter(([holds]) => holds).map(([, text]) => text);
+}
+
+export function hasAnnotation({ metadata }: KubeObject, key: string): boolean {
+  return entryOf(metadata.annotations, key) !== undefined;
+}
+
+/** For a field whose value is the key of a node's label. */
+export function nodeLabelWarnings(field: string, key: string): readonly string[] {
+  const advice = entryOf(deprecatedNodeLabels, key);
+  return advice === undefined ? [] : [`${field}: ${key} is ${advice}`];
+}
+
+/** For a map of labels that a node must have. */
+export function nodeLabelsWarnings(path: string, labels: Readonly<Record<string, string>> = {}): readonly string[] {
+  return Object.keys(labels).flatMap((key) => {
+    const advice = entryOf(deprecatedNodeLabels, key);
+    return advice === undefined ? [] : [`${path}[${key}]: ${advice}`];
+  });
+}
+
+export function nodeTermWarnings(
+  { matchExpressions }: NodeSelector['nodeSelectorTerms'][number],
+  path: string,
+): readonly string[] {
+  return each(matchExpressions, `${path}.matchExpressions`, ({ key }, at) => nodeLabelWarnings(`${at}.key`, key));
+}
+
+const byteResources = ['memory', 'ephemeral-storage', 'storage'];
+const nanosPerUnit = 1_000_000_000n;
+
+/** `100m` of memory is a tenth of a byte: its writer has meant `100M`. */
+export function fractionalByteWarnings(path: string, amounts: ResourceList | undefined): readonly string[] {
+  return byteResources.flatMap((name) => {
+    const amount = amounts?.[name];
+    if (amount === undefined || parseQuantity(amount).nanos % nanosPerUnit === 0n) return [];
+    return [`${path}[${name}]: fractional byte value "${amount}" is invalid, must be an integer`];
+  });
+}
+
+/** For a new object whose name becomes part of a host name. @param use such as `the Pod's hostname`. */
+export function hostNameWarnings({ metadata }: KubeObject, use: string): readonly string[] {
+  const problems = dnsLabelProblems(metadata.name);
+  if (problems.length === 0) return [];
+  const advice = `a DNS label is recommended: [${problems.join(' ')}]`;
+  return [`metadata.name: this is used in ${use}, which can result in surprising behavior; ${advice}`];
+}

@@ -1,0 +1,113 @@
+/** Objects that are accepted with a warning. The texts are those of Kubernetes' `pkg/api/KIND/warnings.go` and of its strategies. */
+import { type KubeObject, builtinKinds, decodeObject } from '@flotilla/api';
+import t from 'tap';
+
+/** @param generations of the old and the new object, for an update. */
+function warningsOf(type: string, body: object, generations?: readonly [number, number]): readonly string[] {
+  const [apiVersion = '', name = ''] = type.split(' ');
+  const kind = builtinKinds.byType({ apiVersion, kind: name });
+  if (!kind) throw new Error(`${type} is not served`);
+  const object = kind.resource.defaults(decodeObject(kind, { metadata: { name: 'x' }, ...body }).object);
+  const at = (generation: number): KubeObject => ({ ...object, metadata: { ...object.metadata, generation } });
+  return generations
+    ? kind.resource.warnings(at(generations[1]), at(generations[0]))
+    : kind.resource.warnings(object, undefined);
+}
+
+const container = { name: 'a', image: 'i' };
+const ofPod = (spec: object) => warningsOf('v1 Pod', { spec: { containers: [container], ...spec } });
+const ofContainer = (more: object) => ofPod({ containers: [{ ...container, ...more }] });
+
+void t.test('containers are warned of amounts, variables and ports that mislead', (t) => {
+  t.same(
+    ofContainer({
+      resources: { limits: { cpu: '100m', memory: '1Mi' } },
+      ports: [{ containerPort: 80 }, { containerPort: 81 }],
+    }),
+    [],
+  );
+  t.same(ofContainer({ resources: { requests: { memory: '100m' } } }), [
+    'spec.containers[0].resources.requests[memory]: fractional byte value "100m" is invalid, must be an integer',
+  ]);
+  t.same(ofContainer({ env: ['1', '$(A):2', '3'].map((value) => ({ name: 'A', value })) }), [
+    'spec.containers[0].env[2]: hides previous definition of "A", which may be dropped when using apply',
+  ]);
+  const port = { containerPort: 80, name: 'web' };
+  t.same(ofContainer({ ports: [port, { containerPort: 80 }, { containerPort: 80, hostPort: 80 }] }), [
+    'spec.containers[0].ports[1]: duplicate port definition with spec.containers[0].ports[0]',
+    'spec.containers[0].ports[2]: overlapping port definition with spec.containers[0].ports[0]',
+  ]);
+  t.same(ofContainer({ ports: [port, { ...port, protocol: 'UDP' }] }), [
+    'spec.containers[0].ports[1]: duplicate port name "web" with spec.containers[0].ports[0], services and probes that select ports by name will use spec.containers[0].ports[0]',
+  ]);
+  t.end();
+});
+
+void t.test('pods are warned of old labels, absent selectors and repeated items', (t) => {
+  t.same(ofPod({ nodeSelector: { 'beta.kubernetes.io/os': 'linux', constructor: 'a' } }), [
+    'spec.nodeSelector[beta.kubernetes.io/os]: deprecated since v1.14; use "kubernetes.io/os" instead',
+  ]);
+  const spread = {
+    maxSkew: 1,
+    topologyKey: 'failure-domain.beta.kubernetes.io/zone',
+    whenUnsatisfiable: 'DoNotSchedule',
+  };
+  t.same(ofPod({ topologySpreadConstraints: [spread] }), [
+    'spec.topologySpreadConstraints[0].topologyKey: failure-domain.beta.kubernetes.io/zone is deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
+    'spec.topologySpreadConstraints[0].labelSelector: a null labelSelector results in matching no pod',
+  ]);
+  t.same(
+    ofPod({
+      affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'a' }] } },
+    }),
+    [
+      'spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].labelSelector: a null labelSelector results in matching no pod',
+    ],
+  );
+  t.same(
+    ofPod({
+      hostAliases: [{ ip: '1.1.1.1' }, { ip: '1.1.1.1' }],
+      imagePullSecrets: [{ name: 'a' }, { name: 'a' }, {}],
+    }),
+    [
+      'spec.hostAliases[1].ip: duplicate ip "1.1.1.1"',
+      'spec.imagePullSecrets[1].name: duplicate name "a"',
+      'spec.imagePullSecrets[2].name: invalid empty name ""',
+    ],
+  );
+  t.end();
+});
+
+void t.test('a workload is warned of its name when it is new, and of its template when its spec changes', (t) => {
+  const annotations = { 'scheduler.alpha.kubernetes.io/critical-pod': '' };
+  const template = { metadata: { annotations }, spec: { containers: [container] } };
+  const body = { metadata: { name: 'a.b' }, spec: { template } };
+  const ofTemplate =
+    'spec.template.metadata.annotations[scheduler.alpha.kubernetes.io/critical-pod]: non-functional in v1.16+; use the "priorityClassName" field instead';
+  t.same(warningsOf('apps/v1 Deployment', body), [
+    'metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; a DNS label is recommended: [must not contain dots]',
+    ofTemplate,
+  ]);
+  t.same(warningsOf('apps/v1 Deployment', body, [1, 1]), []);
+  for (const type of ['Deployment', 'DaemonSet', 'ReplicaSet', 'StatefulSet'])
+    t.same(warningsOf(`apps/v1 ${type}`, body, [1, 2]), [ofTemplate]);
+  t.same(warningsOf('batch/v1 CronJob', { spec: { jobTemplate: { spec: { template } } } }), [
+    `spec.jobTemplate.${ofTemplate}`,
+  ]);
+  t.end();
+});
+
+void t.test('services, ingresses and volumes are warned of fields that are ignored or old', (t) => {
+  t.same(warningsOf('v1 Service', { spec: { clusterIP: 'None' } }), []);
+  t.same(warningsOf('v1 Service', { spec: { clusterIP: 'None', externalIPs: ['1.1.1.1'], externalName: 'a' } }), [
+    'spec.externalIPs is ignored for headless services',
+    'spec.externalName is ignored when spec.type is not "ExternalName"',
+  ]);
+  const metadata = { name: 'x', annotations: { 'kubernetes.io/ingress.class': 'a' } };
+  t.match(warningsOf('networking.k8s.io/v1 Ingress', { metadata }), [/please use 'spec.ingressClassName'/u]);
+  t.match(warningsOf('v1 PersistentVolumeClaim', { spec: { resources: { requests: { storage: '1.1Gi' } } } }), [
+    'spec.resources.requests[storage]: fractional byte value "1181116006400m"',
+  ]);
+  t.match(warningsOf('v1 PersistentVolume', { spec: { persistentVolumeReclaimPolicy: 'Recycle' } }), ['is deprecated']);
+  t.end();
+});
