@@ -36,6 +36,18 @@ void t.test('a JSON patch has at most 10,000 operations', (t) => {
   t.end();
 });
 
+void t.test('a JSON patch may replace and test absent keys, and count from the end, as in Kubernetes', (t) => {
+  const { metadata } = patch('application/json-patch+json', [
+    { op: 'test', path: '/metadata/finalizers', value: null },
+    { op: 'replace', path: '/metadata/finalizers', value: ['a', 'b', 'c'] },
+    { op: 'remove', path: '/metadata/finalizers/-1' },
+    { op: 'replace', path: '/metadata/finalizers/-2', value: 'd' },
+    { op: 'add', path: '/metadata/finalizers/-1', value: 'e' },
+  ]);
+  t.same(metadata.finalizers, ['d', 'b', 'e']);
+  t.end();
+});
+
 void t.test('operations work on places, as RFC 6902 has them', (t) => {
   const operations = [
     { op: 'add', path: '/data', value: { list: [1, 2, 3], __proto__: null } },
@@ -51,7 +63,10 @@ void t.test('operations work on places, as RFC 6902 has them', (t) => {
   const missing = [
     { op: 'add', path: '/none/x', value: 1 },
     { op: 'add', path: '/metadata/finalizers/1', value: 'x' },
-    { op: 'replace', path: '/data/none', value: 'x' },
+    { op: 'replace', path: '/none/x', value: 'x' },
+    { op: 'replace', path: '/metadata/finalizers/0', value: 'x' },
+    { op: 'remove', path: '/metadata/finalizers/-1' },
+    { op: 'test', path: '/none/x', value: null },
     { op: 'copy', from: '/none', path: '/data/none' },
     { op: 'move', from: '/data', path: '/data/x' },
     { op: 'remove', path: '/data/constructor' },

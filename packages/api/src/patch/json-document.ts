@@ -2,6 +2,9 @@
  * A JSON value that a JSON patch changes in place: places are named by JSON pointers (RFC 6901), changes are those of RFC 6902.
  * Each change answers false, and changes nothing, when its place is not there.
  *
+ * Kubernetes allows three things more than the RFC, and its users rely on them: `replace` of an absent key adds the key, `test` takes an absent
+ * key for null, and a negative index counts from the end of its list.
+ *
  * What a change costs is bounded by what it says, with two exceptions, which have limits of their own: copies can double the
  * document each time, and an item that is put into a long list moves all behind it.
  */
@@ -20,12 +23,15 @@ interface Place {
   readonly key: string;
 }
 
-function isIndex(key: string): boolean {
-  return /^(?:0|[1-9][0-9]*)$/u.test(key);
+/** Returns the index that a key names among so many places; -1 if it names none. */
+function indexAmong(count: number, key: string): number {
+  if (!/^(?:0|-?[1-9][0-9]*)$/u.test(key)) return -1;
+  const index = key.startsWith('-') ? count + Number(key) : Number(key);
+  return index >= 0 && index < count ? index : -1;
 }
 
 function valueAt({ parent, key }: Place): unknown {
-  if (Array.isArray(parent)) return isIndex(key) ? parent[Number(key)] : undefined;
+  if (Array.isArray(parent)) return parent[indexAmong(parent.length, key)];
   return isJsonObject(parent) && Object.hasOwn(parent, key) ? parent[key] : undefined;
 }
 
@@ -68,15 +74,17 @@ export class JsonDocument {
     const place = this.#placeOf(path);
     const { parent, key } = place;
     if (valueAt(place) === undefined) return false;
-    if (Array.isArray(parent)) this.#splice(parent, Number(key), 1);
+    if (Array.isArray(parent)) this.#splice(parent, indexAmong(parent.length, key), 1);
     else Reflect.deleteProperty(parent as object, key);
     return true;
   }
 
   replace(path: string, value: unknown): boolean {
     const place = this.#placeOf(path);
+    const { parent, key } = place;
+    if (!Array.isArray(parent)) return this.#insert(place, structuredClone(value));
     if (valueAt(place) === undefined) return false;
-    setKey(place.parent as object, place.key, structuredClone(value));
+    parent[indexAmong(parent.length, key)] = structuredClone(value);
     return true;
   }
 
@@ -102,7 +110,8 @@ export class JsonDocument {
   }
 
   equals(path: string, value: unknown): boolean {
-    return deepEqual(valueAt(this.#placeOf(path)), value);
+    const place = this.#placeOf(path);
+    return deepEqual(isJsonObject(place.parent) ? (valueAt(place) ?? null) : valueAt(place), value);
   }
 
   #placeOf(pointer: string): Place {
@@ -115,8 +124,8 @@ export class JsonDocument {
 
   #insert({ parent, key }: Place, value: unknown): boolean {
     if (Array.isArray(parent)) {
-      const index = key === '-' ? parent.length : isIndex(key) ? Number(key) : Infinity;
-      if (index > parent.length) return false;
+      const index = key === '-' ? parent.length : indexAmong(parent.length + 1, key);
+      if (index < 0) return false;
       this.#splice(parent, index, 0, value);
       return true;
     }
