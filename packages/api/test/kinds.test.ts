@@ -134,6 +134,8 @@ void t.test('an event lies where its object lies, and not for long', (t) => {
     'involvedObject.namespace: Invalid value: "other": does not match event.namespace',
   ]);
   t.same(problems(events, { involvedObject: { kind: 'Node', name: 'n' } }), []);
+  const metadata = { name: 'system:node.17a', namespace: 'default' };
+  t.same(problems(events, { metadata, involvedObject: { kind: 'ClusterRole', name: 'system:node' } }), []);
   t.equal(events.resource.strategy.ttlSeconds, 3600);
   t.end();
 });

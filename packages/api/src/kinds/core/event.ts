@@ -9,7 +9,7 @@ import { defineKind } from '../../define-kind.ts';
 import { fromEventsV1, toEventsV1 } from './event-versions.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
-import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
+import { pathSegmentProblems, qualifiedNameProblems } from '../../validation/names.ts';
 
 /** How long events are kept. */
 const ttlSeconds = 3600;
@@ -123,7 +123,8 @@ export const events = defineKind<Event>({
       fromStored: toEventsV1,
     },
   ],
-  nameRule: dnsSubdomainProblems,
+  // Recorders name an event after its object, which may be a role such as `system:node`.
+  nameRule: pathSegmentProblems,
   fieldSelectors: {
     'involvedObject.kind': ({ involvedObject }) => involvedObject.kind ?? '',
     'involvedObject.namespace': ({ involvedObject }) => involvedObject.namespace ?? '',
