@@ -153,7 +153,10 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
     subresources: [...statusSubresource(definition), ...(definition.subresources ?? [])],
     fieldSelectors: {
       'metadata.name': ({ metadata }) => metadata.name,
-      ...(namespaced && { 'metadata.namespace': ({ metadata }: T) => metadata.namespace ?? '' }),
+      // In Kubernetes, a kind without selectors of its own has these two even if it has no namespaces.
+      ...((namespaced || !definition.fieldSelectors) && {
+        'metadata.namespace': ({ metadata }: T) => metadata.namespace ?? '',
+      }),
       ...definition.fieldSelectors,
     },
     versions,

@@ -155,3 +155,10 @@ t.test('each API of events has its own words for the fields that select', async 
   t.equal((await client.get(`${newer}?fieldSelector=involvedObject.name%3Dtwo`)).code, 400);
   t.equal((await client.get(`${core}?fieldSelector=regarding.name%3Dtwo`)).code, 400);
 });
+
+t.test('a path may end with a slash, and a kind without namespaces may be selected by namespace', async (t) => {
+  const { json } = await client.get(
+    '/apis/rbac.authorization.k8s.io/v1/clusterroles/?fieldSelector=metadata.namespace!%3Da&limit=1',
+  );
+  t.equal(json.items.length, 1);
+});
