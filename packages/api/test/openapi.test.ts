@@ -104,3 +104,12 @@ void t.test('schemas carry what patches are computed from', (t) => {
   });
   t.end();
 });
+
+void t.test('a delete is described with the answer that it gets', (t) => {
+  const document = openApiDocument(kinds, 'v1', descriptions);
+  const answers = (plural: string) =>
+    references(at(document, 'paths', `/api/v1/namespaces/{namespace}/${plural}/{name}`, 'delete', 'responses'));
+  t.match(answers('pods'), [/\.Pod$/u]);
+  t.match(answers('configmaps'), [/\.Status$/u]);
+  t.end();
+});

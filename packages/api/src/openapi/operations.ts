@@ -3,7 +3,7 @@
  * parameters that kubectl looks for. `paths.ts` says it in OpenAPI v3, `v2/paths.ts` in v2.
  */
 import type { GroupVersionKind, Kind } from '../kind.ts';
-import type { Subresource, Verb } from '../resource.ts';
+import type { Strategy, Subresource, Verb } from '../resource.ts';
 import { modelOf } from '../schema/model-of.ts';
 import { servedSubresources } from '../served-version.ts';
 import { listModel } from '../object.ts';
@@ -97,6 +97,8 @@ interface OperationTarget {
   /** The model of the body; undefined where it is plain text, as for logs. */
   readonly model: Model | undefined;
   readonly patchTypes: readonly string[];
+  /** Absent for a subresource. */
+  readonly deleteAnswer?: Strategy['deleteAnswer'];
 }
 
 function bodyOf(action: Action, { model, patchTypes }: OperationTarget): Body | undefined {
@@ -118,6 +120,11 @@ const methods: Readonly<Record<Action, Method>> = {
   deletecollection: 'delete',
 };
 
+function answerOf(action: Action, { model, deleteAnswer }: OperationTarget): string | undefined {
+  const isStatus = action === 'deletecollection' || (action === 'delete' && deleteAnswer !== 'object');
+  return isStatus ? modelOf('meta/v1', 'Status').name : model?.name;
+}
+
 function operation(action: Action, target: OperationTarget): Operation {
   return {
     method: methods[action],
@@ -128,8 +135,7 @@ function operation(action: Action, target: OperationTarget): Operation {
     description: `${action} of ${target.gvk.kind}`,
     parameters: parametersOf[action],
     body: bodyOf(action, target),
-    answer:
-      action === 'delete' || action === 'deletecollection' ? modelOf('meta/v1', 'Status').name : target.model?.name,
+    answer: answerOf(action, target),
   };
 }
 
@@ -189,6 +195,7 @@ export function pathItemsOf(row: Kind): Readonly<Record<string, PathItem>> {
     id,
     model: body,
     patchTypes: patchTypesOf(row),
+    deleteAnswer: row.resource.strategy.deleteAnswer,
   });
   const one = target(`${apiVersion}${kind}`, model);
   const many = target(`${apiVersion}${kind}`, listModel(model));
