@@ -104,3 +104,23 @@ t.test('a configuration may be YAML; one that can not be meant is refused', asyn
   const forced = await client.patch(`${configMaps}/yaml?force=true`, { data: {} });
   t.match(forced.json.message, /force: Forbidden: may not be specified for non-apply patch/);
 });
+
+t.test('an applier may move to another version, and what a manager of another version owns stays', async (t) => {
+  const apply = async (version: string, manager: string, more: object, labels: object = {}) => {
+    const apiVersion = `autoscaling/${version}`;
+    const spec = {
+      scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
+      maxReplicas: 5,
+      ...more,
+    };
+    const body = { apiVersion, kind: 'HorizontalPodAutoscaler', metadata: { name: 'web', ...labels }, spec };
+    const url = `/apis/${apiVersion}/namespaces/default/horizontalpodautoscalers/web?fieldManager=${manager}`;
+    return (await client.patch(url, body, applyType)).json;
+  };
+  await apply('v1', 'chart', { minReplicas: 2, targetCPUUtilizationPercentage: 50 }, { labels: { a: 'b' } });
+  const moved = await apply('v2', 'chart', { minReplicas: 3 });
+  t.match(moved.spec, { minReplicas: 3, metrics: [{ resource: { target: { averageUtilization: 80 } } }] });
+  t.match(moved.metadata, { labels: undefined, managedFields: { length: 1, 0: { apiVersion: 'autoscaling/v2' } } });
+  await apply('v1', 'other', { minReplicas: 3 });
+  t.match((await apply('v2', 'chart', {})).spec, { minReplicas: 3 });
+});

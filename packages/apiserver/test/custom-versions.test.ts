@@ -61,6 +61,9 @@ t.test('each manager owns fields of its own version', async (t) => {
   const conflict = await apply('v2', 'new', { host: 'y', port: '1' });
   t.match(conflict.json, { code: 409, message: /conflict with "old": \.spec\.hostPort/u });
   t.equal((await apply('v2', 'new', { host: 'x', port: '1' })).code, 200);
+  t.match((await apply('v2', 'new', {})).json.spec, { host: 'x', port: '1' }, 'the other manager still wants them');
+  const moved = await apply('v2', 'old', { host: 'z' });
+  t.same(moved.json.spec, { host: 'z', port: '' }, 'a manager that moves to another version gives up its old fields');
 });
 
 t.test('after a change of the storage version objects are rewritten when they are next written', async (t) => {

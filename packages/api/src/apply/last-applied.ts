@@ -9,7 +9,7 @@ import { inOrder } from '../in-order.ts';
 import { compare } from './compare.ts';
 import { type FieldSet, difference, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';
-import { isRecord } from './shape.ts';
+import { isRecord, rootOf } from './shape.ts';
 
 const annotation = 'kubectl.kubernetes.io/last-applied-configuration';
 /** The only manager that means client-side apply's fields. */
@@ -25,11 +25,11 @@ function parsed(text: string): unknown {
 }
 
 /** The fields that client-side apply has set last and nobody has changed since. */
-export function lastAppliedFields({ model }: Kind, live: KubeObject): FieldSet {
+export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
   const text = live.metadata.annotations?.[annotation];
   const applied = text === undefined ? undefined : parsed(text);
   if (!isRecord(applied)) return emptySet;
-  const place = { schema: model, merging: {} };
+  const place = rootOf(kind);
   const { added, modified, removed } = compare(place, applied, live);
   return [added, modified, removed].reduce(difference, setOfValue(place, applied));
 }

@@ -23,11 +23,12 @@ import {
   setOf,
   union,
 } from './field-set.ts';
+import { givenUp } from './given-up.ts';
 import { kubectl, lastAppliedFields, withLastApplied } from './last-applied.ts';
 import { type Manager, type Writer, capped, isSameWriter, managersOf, withManagers } from './managers.ts';
 import { merged, without } from './merge-configuration.ts';
-import { setOfValue, withNamedFields } from './set-of-value.ts';
-import type { Place } from './shape.ts';
+import { setOfValue } from './set-of-value.ts';
+import { rootOf } from './shape.ts';
 
 export interface TrackedWrite {
   readonly kind: Kind;
@@ -62,10 +63,6 @@ function setOfPath([first, ...rest]: readonly string[]): FieldSet {
   return first === undefined ? memberAlone : setOf(false, [[`f:${first}`, setOfPath(rest)]]);
 }
 
-export function placeOf({ model }: Pick<Kind, 'model'>): Place {
-  return { schema: model, merging: {} };
-}
-
 function bare(object: KubeObject): KubeObject {
   const { managedFields: _, ...metadata } = object.metadata;
   return { ...object, metadata };
@@ -83,7 +80,7 @@ function comparisons(
     const version = kind.resource.versions.find((one) => one.apiVersion === apiVersion);
     const shown = (one: KubeObject): KubeObject =>
       version && version !== kind ? version.fromStored(kind.toStored(one)) : one;
-    const all = version && compare(placeOf(version), live ? bare(shown(live)) : {}, bare(shown(object)));
+    const all = version && compare(rootOf(version), live ? bare(shown(live)) : {}, bare(shown(object)));
     const left = all && {
       added: outside(all.added, ignored),
       modified: outside(all.modified, ignored),
@@ -137,15 +134,15 @@ const beforeFirstApply = 'before-first-apply';
  */
 export function applyConfiguration(write: TrackedWrite, { fields, force }: Configuration): KubeObject {
   const { kind, live, writer, resetFields } = write;
-  const place = placeOf(kind);
+  const place = rootOf(kind);
   const managers = managersBefore(write);
   const last = managers.find((manager) => isSameWriter(manager, writer));
-  const others = managers.filter((manager) => manager !== last);
+  const others = managers.filter((manager) => !isSameWriter(manager, writer));
   const wanted = difference(outside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);
 
-  const all = merged(place, live ? bare(live) : {}, fields);
-  const owned = [...others.filter(({ apiVersion }) => apiVersion === kind.apiVersion), { set: wanted }];
-  const object = last ? without(place, all, givenUp(place, { all, last: last.set, owned })) : all;
+  const all = merged(place, live ? bare(live) : {}, fields) as KubeObject;
+  const owners = [...others, { apiVersion: kind.apiVersion, set: union(wanted, unmanaged) }];
+  const object = last ? without(place, all, givenUp(kind, { all, last, owners })) : all;
   const result = { apiVersion: kind.apiVersion, kind: kind.kind, ...(object as object) } as KubeObject;
 
   const comparisonIn = comparisons(write, result);
@@ -181,20 +178,6 @@ function managersBefore({ kind, live, resetFields }: TrackedWrite): readonly Man
   const { apiVersion } = kind;
   const writer: Writer = { name: beforeFirstApply, operation: 'Update', apiVersion, subresource: '', time: '' };
   return managersOf(trackUpdate({ kind, live: undefined, writer, resetFields }, live, [])) ?? [];
-}
-
-/** Returns the fields that the manager applied last time and that no manager names now. They are removed. */
-function givenUp(
-  place: Place,
-  {
-    all,
-    last,
-    owned,
-  }: { readonly all: unknown; readonly last: FieldSet; readonly owned: readonly { readonly set: FieldSet }[] },
-): FieldSet {
-  const present = withNamedFields(place, setOfValue(place, all));
-  const kept = owned.reduce((sum, { set }) => union(sum, withNamedFields(place, set)), emptySet);
-  return difference(intersection(present, withNamedFields(place, last)), kept);
 }
 
 function conflictOf(conflicts: readonly Manager[]): Error {

@@ -17,9 +17,9 @@ export interface Manager {
 export type Writer = Omit<Manager, 'set'>;
 
 export function isSameWriter(a: Writer, b: Writer): boolean {
-  return (
-    a.name === b.name && a.operation === b.operation && a.apiVersion === b.apiVersion && a.subresource === b.subresource
-  );
+  // An applier stays the same when it moves to another version: it must not conflict with its own past.
+  const isSameVersion = a.operation === 'Apply' || a.apiVersion === b.apiVersion;
+  return a.name === b.name && a.operation === b.operation && isSameVersion && a.subresource === b.subresource;
 }
 
 /** @returns undefined when an entry can't be read. */

@@ -135,3 +135,8 @@ export function keyElement({ keys, item }: Extract<Shape, { type: 'items' }>, va
   }
   return pairs.length === 0 ? undefined : `k:${JSON.stringify(Object.fromEntries(pairs))}`;
 }
+
+/** The place of a whole object. */
+export function rootOf({ model }: { readonly model: Place['schema'] }): Place {
+  return { schema: model, merging: {} };
+}

@@ -2,7 +2,7 @@
 import type { KubeObject } from '../object.ts';
 import { merged } from './merge-configuration.ts';
 import { innerPlace } from './set-of-value.ts';
-import { isRecord, type Place, placeOf, shapeOf } from './shape.ts';
+import { isRecord, type Place, placeOf, rootOf, shapeOf } from './shape.ts';
 
 /** Paths of what can only be replaced as a whole: a configuration that names a part of it would drop the rest. */
 function wholesIn(place: Place, value: unknown, path: string): readonly string[] {
@@ -22,7 +22,7 @@ function wholesIn(place: Place, value: unknown, path: string): readonly string[]
 
 /** @throws Error when the configuration names parts of what has none. */
 export function withFields(kind: { readonly model: Place['schema'] }, object: object, fields: object): KubeObject {
-  const place: Place = { schema: kind.model, merging: {} };
+  const place = rootOf(kind);
   const wholes = wholesIn(place, fields, '');
   if (wholes.length > 0) {
     const text = `may not mutate atomic arrays, maps or structs: ${wholes.join(', ')}`;

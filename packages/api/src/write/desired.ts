@@ -1,5 +1,6 @@
 /** Computes the object that a request wants: the body itself, or the result of a patch or an applied configuration. */
-import { applyConfiguration, placeOf } from '../apply/managed-fields.ts';
+import { applyConfiguration } from '../apply/managed-fields.ts';
+import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import { decodeBody, decodeObject } from '../decode-body.ts';
 import { forbidden, missing } from '../field-error.ts';
@@ -54,7 +55,7 @@ function desiredByApply(
   const { object } = decodeObject(type, fields);
   const { managedFields = [] } = addressed(object, target).metadata;
   if (managedFields.length > 0) throw badRequest('metadata.managedFields must be nil');
-  const problem = typedProblem(placeOf(type), fields, { allowDuplicates: false });
+  const problem = typedProblem(rootOf(type), fields, { allowDuplicates: false });
   if (problem !== undefined) {
     if (!isObject(fields) || fields['apiVersion'] === undefined) {
       throw badRequest(

@@ -1,6 +1,7 @@
 /** Computes the managers of fields after a write. */
-import { managersOfWrite, placeOf, trackUpdate } from '../apply/managed-fields.ts';
+import { managersOfWrite, trackUpdate } from '../apply/managed-fields.ts';
 import type { Writer } from '../apply/managers.ts';
+import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import type { KubeObject } from '../object.ts';
 import { applyPatchType } from '../patch/patch-object.ts';
@@ -56,7 +57,7 @@ export function managedFieldsAfter(
   // An object that was stored without managers gets some when it is first applied.
   if (live && managers.length === 0) return undefined;
   // An object whose values don't have the types of its schema can't give its fields to owners. Built-in kinds always have them.
-  const place = placeOf(kind);
+  const place = rootOf(kind);
   const isUntyped = (one: KubeObject | undefined): boolean =>
     kind.conversion !== undefined && typedProblem(place, one, { allowDuplicates: true }) !== undefined;
   if (isUntyped(object) || isUntyped(live)) return live?.metadata.managedFields;

@@ -60,8 +60,8 @@ export async function reread(kind: Kind, stored: KubeObject): Promise<KubeObject
 
 /** Runs a function that can't wait for conversions. It runs again after each conversion that it turned out to need. */
 export async function withConversions<T>({ conversion, resource }: Kind, compute: () => T): Promise<T> {
-  // Conversions may be needed for the objects before and after the write, in each version that a field manager has used.
-  for (let left = 2 * resource.versions.length; ; left--) {
+  // Each version that a field manager has used may need the objects before and after the write, and four more for the fields that an apply gives up.
+  for (let left = 6 * resource.versions.length; ; left--) {
     try {
       return compute();
     } catch (error) {

@@ -1,0 +1,56 @@
+/** The fields that an apply removes: its manager applied them last time, and no manager names them now, in whichever version. */
+import type { Kind } from '../kind.ts';
+import type { KubeObject } from '../object.ts';
+import { compare } from './compare.ts';
+import { type FieldSet, difference, emptySet, intersection, isEmptySet, union } from './field-set.ts';
+import type { Manager } from './managers.ts';
+import { without } from './merge-configuration.ts';
+import { setOfValue, withNamedFields } from './set-of-value.ts';
+import { rootOf } from './shape.ts';
+
+type Owned = Pick<Manager, 'apiVersion' | 'set'>;
+
+export interface Ownership {
+  /** The live object with the new configuration laid over it. */
+  readonly all: KubeObject;
+  /** The fields of the manager's last apply. */
+  readonly last: Owned;
+  /** The fields of the new configuration, and those of all other managers. */
+  readonly owners: readonly Owned[];
+}
+
+export function givenUp(kind: Kind, { all, last, owners }: Ownership): FieldSet {
+  const place = rootOf(kind);
+  const present = withNamedFields(place, setOfValue(place, all));
+  const here = (owned: Owned): FieldSet => withNamedFields(place, translated(kind, owned, { all, present }));
+  const ownedIn = (apiVersion: string): Owned => {
+    const sets = owners.filter((owner) => owner.apiVersion === apiVersion).map(({ set }) => set);
+    return { apiVersion, set: sets.reduce(union, emptySet) };
+  };
+  let unowned = intersection(present, here(last));
+  // The kind's own version comes first: mostly nothing is left after it, and no webhook has to convert.
+  for (const apiVersion of new Set([kind, ...owners].map((one) => one.apiVersion))) {
+    if (!isEmptySet(unowned)) unowned = difference(unowned, here(ownedIn(apiVersion)));
+  }
+  return unowned;
+}
+
+/**
+ * Returns owned fields in the paths of the kind's version. A path that both versions have is taken for the same field. The other paths
+ * stand for the fields that change when the object loses those paths in the owner's version.
+ */
+function translated(
+  kind: Kind,
+  { apiVersion, set }: Owned,
+  { all, present }: { readonly all: KubeObject; readonly present: FieldSet },
+): FieldSet {
+  if (apiVersion === kind.apiVersion) return set;
+  const version = kind.resource.versions.find((one) => one.apiVersion === apiVersion);
+  if (!version) return emptySet;
+  const foreign = difference(set, present);
+  if (isEmptySet(foreign)) return set;
+  const there = version.fromStored(kind.toStored(all));
+  const back = (object: unknown): KubeObject => kind.fromStored(version.toStored(object as KubeObject));
+  const { modified, removed } = compare(rootOf(kind), back(there), back(without(rootOf(version), there, foreign)));
+  return [modified, removed].reduce(union, set);
+}
