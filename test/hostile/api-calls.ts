@@ -51,14 +51,17 @@ function sendOn(session: ClientHttp2Session, request: ForgedRequest, isEndless: 
   });
 }
 
+/** A client that takes nothing but protobuf gets its Status in that. */
+function isStatus(text: string): boolean {
+  return text.startsWith('k8s\0') ? text.includes('\u0002v1\u0012\u0006Status') : text.includes('"kind":"Status"');
+}
+
 function faultOf({ method }: ForgedRequest, { status, text }: Answer): string | undefined {
   if (status === undefined) return 'no answer';
   // Something was waited for in vain: a version that is still to come, as in Kubernetes, or the store of a busy machine.
   if (status === 504) return undefined;
   if (status >= 500) return `${status} ${text}`;
-  return status >= 400 && method !== 'HEAD' && !text.includes('"kind":"Status"')
-    ? `${status} without a Status: ${text}`
-    : undefined;
+  return status >= 400 && method !== 'HEAD' && !isStatus(text) ? `${status} without a Status: ${text}` : undefined;
 }
 
 /** INTERNAL and DATA_LOSS: the server has a bug or lost something. All gRPC servers also answer INTERNAL to an unreadable message. */
