@@ -92,7 +92,9 @@ function bindingObjects(): readonly Wanted[] {
 /** The rules and subjects that the present object lacks; undefined when nothing is to be added. */
 function additions({ object }: Wanted, present: RbacObject): Partial<RbacObject> | undefined {
   if (present.metadata.annotations?.[autoupdate] === 'false') return undefined;
-  const rules = [...missingRules(present.rules ?? [], object.rules ?? [])];
+  // Most roles are as they were made. To compare them is much faster than to ask what their rules cover.
+  const isSame = deepEqual(present.rules, object.rules);
+  const rules = isSame ? [] : [...missingRules(present.rules ?? [], object.rules ?? [])];
   const subjects = (object.subjects ?? []).filter(
     (subject) => !present.subjects?.some((other) => deepEqual(other, subject)),
   );
