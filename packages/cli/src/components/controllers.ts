@@ -9,6 +9,7 @@ import {
   serveControllersHealth,
   startControllers,
 } from '@flotilla/controllers';
+import { removeTree } from '@flotilla/kubelet';
 import { logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
 import { defaultIdentity, startWithClient } from './with-client.ts';
@@ -59,13 +60,7 @@ export const controllersComponent: Component = {
 
 function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;
-  return {
-    directory: resolve(directory),
-    async remove(path) {
-      const { removeTree } = await import('@flotilla/kubelet');
-      await removeTree(path);
-    },
-  };
+  return { directory: resolve(directory), remove: removeTree };
 }
 
 /** The content of the file that a flag names. @throws OperatingError `INVALID_OPTIONS` when it can't be read. */
