@@ -1,4 +1,3 @@
 #!/usr/bin/env node
-import { createRequire } from 'node:module';
-
-createRequire(import.meta.url)('../dist/bundle/start.cjs');
+// The package.json beside this file makes it CommonJS: a process starts sooner without the loader of ES modules.
+require('../dist/bundle/start.cjs');

@@ -1,7 +1,7 @@
 /**
  * Bundles the compiled command into packages/cli/dist/bundle: a process loads one file instead of hundreds, which takes a
- * fraction of the time, and a cluster on a laptop is fifteen processes. What serves people is split into chunks. The threads that write the files
- * of a brain and hash passwords are entries of their own, found by name beside the others.
+ * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a brain and
+ * hash passwords are entries of their own, found by name beside the others.
  *
  * The bundle is all that the npm package has of our code and of every library, LevelDB's binaries included: the package depends on none. What programs
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
@@ -95,15 +95,21 @@ const ownFiles = {
 /** LevelDB's binaries for the systems that the package is for. */
 const levelSystems = ['darwin-x64+arm64', 'linux-arm64', 'linux-x64', 'win32-x64'];
 
+/** A script is read a byte a character. esbuild escapes what is not ASCII, but not in patterns, such as that of a duration in `µs`. */
+function inAscii(text) {
+  return text.replace(/[\u0080-\uffff]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
 /** Puts a digest of all that follows into the first line. */
 const signed = {
   name: 'signed',
   setup({ initialOptions, onEnd }) {
     initialOptions.write = false;
     onEnd(({ outputFiles }) => {
-      for (const { path, contents } of outputFiles) {
+      for (const { path, text } of outputFiles) {
+        const contents = inAscii(text);
         const digest = createHash('sha256').update(contents).digest('hex').slice(0, 40);
-        writeFileSync(path, Buffer.concat([Buffer.from(`//${digest}\n`), contents]));
+        writeFileSync(path, `//${digest}\n${contents}`);
       }
     });
   },
@@ -131,16 +137,12 @@ const main = 'packages/cli/dist/main.js';
 
 rmSync(`${outdir}.new`, { recursive: true, force: true });
 mkdirSync(`${outdir}.new`);
-const whole = {
+const threads = {
   ...options,
   entryPoints: {
-    main,
-    'cluster-thread': 'packages/cli/dist/embedded/cluster-thread.js',
-    'real-cluster': 'packages/cli/dist/embedded/real-cluster.js',
     'file-thread': 'packages/brain/dist/log/file-thread.js',
     'bcrypt-thread': 'packages/brain/dist/auth/bcrypt-thread.js',
   },
-  splitting: true,
   plugins,
 };
 const loader = readFileSync(`${root}packages/cli/dist/components/load-component.js`, 'utf8');
@@ -153,7 +155,14 @@ const script = {
   define: { ...options.define, 'import.meta.url': 'bundleUrl' },
   banner: { js: `"use strict";${bundleUrl}` },
 };
-const start = { ...script, entryPoints: { start: 'packages/cli/dist/start.js' }, external: ['./main.js'] };
+/** These run the scripts that have kept code. */
+const starters = {
+  ...script,
+  entryPoints: {
+    start: 'packages/cli/dist/start.js',
+    'cluster-thread': 'packages/cli/dist/embedded/cluster-thread.js',
+  },
+};
 const libraries = [
   { 'level-binding': 'node_modules/classic-level/binding.js' },
   { x509: 'packages/cli/scripts/x509.js' },
@@ -171,7 +180,7 @@ const throughClient = {
     onResolve({ filter: /^@flotilla[/]api-client$/ }, () => ({ path: './client.cjs', external: true }));
   },
 };
-const programs = Object.entries(doors).map(([name, path]) => ({
+const doorFiles = Object.entries(doors).map(([name, path]) => ({
   ...script,
   entryPoints: { [name]: `${path}.js` },
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
@@ -190,6 +199,7 @@ const processes = components.map(([, name, exported]) => ({
   entryPoints: { [`${name}-process`]: main },
   plugins: [onlyComponent(name, exported), ...kept.plugins],
 }));
+const program = { ...kept, entryPoints: { program: main } };
 const clusterScript = { ...kept, entryPoints: { 'cluster-script': 'packages/cli/dist/embedded/cluster-script.js' } };
 /** The page for browsers, which the API server serves. */
 const dashboard = {
@@ -205,7 +215,7 @@ const dashboard = {
   metafile: true,
 };
 const built = await Promise.all(
-  [whole, start, ...libraries, ...programs, ...processes, clusterScript, dashboard].map((one) => build(one)),
+  [threads, starters, ...libraries, ...doorFiles, program, ...processes, clusterScript, dashboard].map((one) => build(one)),
 );
 const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
@@ -232,7 +242,9 @@ function onlyComponent(name, exported) {
         contents: `import { ${exported} } from './${name}.js'; export const loadComponent = async () => ${exported};`,
         resolveDir: `${root}packages/cli/dist/components`,
       }));
-      onLoad({ filter: /[\\/]run-program[.]js$/ }, () => ({ contents: 'export const runProgram = undefined;' }));
+      onLoad({ filter: /[\\/](run-program|real-cluster)[.]js$/ }, () => ({
+        contents: 'export let runProgram, runRealCluster;',
+      }));
     },
   };
 }

@@ -20,13 +20,24 @@ type ScriptFunction = (require: NodeJS.Require, filename: string, keepCode: () =
 /** Its first line is a comment: what tells its text from that of any other version. */
 const digestPattern = /^[/][/](\w{32,})\n/;
 
-/** Runs a script of the bundle, which is one function, and imports nothing dynamically. */
-export function runScript(path: string): void {
+/** The third parameter of the script in which this module runs. Outside of the bundle there is none. */
+declare const keepCode: (() => void) | undefined;
+
+/** Keeps what V8 has compiled of the running script. A program calls this once all code that its start needs has run. */
+export function keepCompiledCode(): void {
+  if (typeof keepCode === 'function') keepCode();
+}
+
+/**
+ * Runs a script of the bundle, which is one function, and imports nothing dynamically.
+ * @param use a word for what the script is run for. Each use has kept code of its own, because it calls other functions.
+ */
+export function runScript(path: string, use = basename(path)): void {
   const source = readFileSync(path, 'latin1');
   const digest = digestPattern.exec(source.slice(0, 100))?.[1];
   const directory = privateDirectory();
   const engine = engineKey();
-  const kept = digest && directory && engine && join(directory, `${basename(path)}-${digest}-${engine}`);
+  const kept = digest && directory && engine && join(directory, `${use}-${digest}-${engine}`);
   const cachedData = kept ? readKept(kept) : undefined;
   const script = new Script(source, { filename: path, ...(cachedData && { cachedData }) });
   const isKept = cachedData !== undefined && script.cachedDataRejected === false;

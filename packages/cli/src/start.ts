@@ -1,15 +1,15 @@
 /**
- * The entry point of `flotilla`. A component's process is a script of its own, beside this one, run with what V8 compiled of it earlier; all else,
- * which serves people, is loaded as modules are.
+ * The entry point of `flotilla`. It runs a script that lies beside this one, with what V8 compiled of that script earlier. The components of
+ * which a cluster has many have small scripts of their own; `program.cjs` has all commands.
  */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { lendImport } from '@flotilla/base/import-module';
 import { runScript } from './kept-code.ts';
 
-const word = process.argv[2] ?? '';
-const script = fileURLToPath(new URL(`./${word}-process.cjs`, import.meta.url));
+const [word = 'flotilla'] = /^[a-z][a-z-]*$/.exec(process.argv[2] ?? '') ?? [];
+const beside = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+const own = beside(`./${word}-process.cjs`);
 
 lendImport((url) => import(url));
-if (/^[a-z]+$/.test(word) && existsSync(script)) runScript(script);
-else void import('./main.js');
+runScript(existsSync(own) ? own : beside('./program.cjs'), word);

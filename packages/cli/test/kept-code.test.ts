@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
@@ -98,9 +98,23 @@ t.test('so is a file in its place', async (t) => {
   t.equal(await readFile(place.directory, 'utf8'), 'not a directory');
 });
 
-t.test('no script of the bundle imports dynamically: with kept code it could not', async (t) => {
-  const bundle = fileURLToPath(new URL('../dist/bundle/', import.meta.url));
-  const scripts = (await readdir(bundle)).filter((name) => name.endsWith('-process.cjs'));
-  t.equal(scripts.length, 8);
-  for (const name of scripts) t.notMatch(await readFile(join(bundle, name), 'utf8'), /\bimport\(/, name);
+const bundle = fileURLToPath(new URL('../dist/bundle/', import.meta.url));
+
+t.test('each command keeps code of its own', async (t) => {
+  const { directory, kept } = await makePlace(t);
+  const env = { ...process.env, TMPDIR: dirname(directory) };
+  for (const word of ['version', 'help']) await run(process.execPath, [join(bundle, 'start.cjs'), word], { env });
+  t.strictSame((await kept()).map((name) => name.replace(/-.*/, '')).sort(), ['help', 'version']);
+});
+
+t.test('the scripts of the bundle', async (t) => {
+  const scripts = (await readdir(bundle)).filter((name) => /(-process|-script|^program)[.]cjs$/.test(name));
+  t.equal(scripts.length, 10);
+  for (const name of scripts) {
+    const text = await readFile(join(bundle, name), 'latin1');
+    t.notOk(/\bimport\(/.test(text), `${name} does not import dynamically: with kept code it could not`);
+    t.notOk(/[\u0080-\u00ff]/.test(text), `${name} is ASCII: a pattern with µ in it would be read wrongly`);
+  }
+  const dns = await readFile(join(bundle, 'dns-process.cjs'), 'latin1');
+  t.notOk(dns.includes('CustomResourceDefinition"'), 'a component has only the kinds that it uses');
 });

@@ -1,5 +1,6 @@
 /** `flotilla up` in the foreground. */
 import { createTaskGroup, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { keepCompiledCode } from '../kept-code.ts';
 import { readManifests } from '../kube/manifests.ts';
 import { pathWord } from '../state/shell-words.ts';
 import { type UpCluster, withCluster } from '../supervisor/up.ts';
@@ -62,6 +63,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
       const dashboard = `Dashboard: ${door.link}`;
       print(['', greeting(cluster, env), '', ...steps, '', dashboard, logs].join('\n'));
       onReady();
+      keepCompiledCode();
       const { runLiveView } = await import('../view/live-view.ts');
       const frame = () => ({
         cluster: cluster.config.name,

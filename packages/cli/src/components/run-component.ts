@@ -12,12 +12,10 @@ import {
   sleep,
   systemClock,
 } from '@flotilla/base';
+import { keepCompiledCode } from '../kept-code.ts';
 import { tellSupervisor } from '../supervisor/child-messages.ts';
 import { type ComponentName, type Started, componentSummaries } from './component.ts';
 import { loadComponent } from './load-component.ts';
-
-/** Keeps what V8 has compiled for later runs (`kept-code.ts`); there in a script of the bundle alone. */
-declare const keepCode: (() => void) | undefined;
 
 /** Without a supervisor nobody ends a component that does not close. */
 const closeDeadlineMs = 5000;
@@ -81,7 +79,7 @@ async function untilOver({ ready }: Started, { stopped, whenReady }: Life): Prom
   const isReady = failedEarly.then((failure) => failure === undefined);
   if (await Promise.race([isReady, stopped.then(() => false)])) {
     await tellSupervisor({ type: 'ready' });
-    if (typeof keepCode === 'function') keepCode();
+    keepCompiledCode();
     whenReady?.();
     return await stopped;
   }

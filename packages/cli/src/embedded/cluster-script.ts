@@ -4,12 +4,10 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { codeOf, messageOf } from '@flotilla/base';
+import { keepCompiledCode } from '../kept-code.ts';
 import { type MemoryCluster, startMemoryCluster } from './memory-cluster.ts';
 import { type StoreSnapshot, restoreSnapshot, takeSnapshot } from './store-snapshot.ts';
 import type { ThreadData, ThreadMessage, ThreadRequest } from './thread-messages.ts';
-
-/** Keeps what V8 has compiled for later runs (`kept-code.ts`). */
-declare const keepCode: () => void;
 
 function tell(message: ThreadMessage): void {
   parentPort?.postMessage(message);
@@ -49,7 +47,7 @@ async function run(): Promise<void> {
     );
   });
   tell({ type: 'ready', access: cluster.access });
-  keepCode();
+  keepCompiledCode();
 }
 
 void run();

@@ -10,7 +10,7 @@ export type ProcessMessage =
   ({ readonly type: 'ready' } & Ready) | { readonly type: 'failed'; readonly code: string; readonly message: string };
 
 export async function startProcess({ nodes }: { readonly nodes: number }): Promise<ClusterHost> {
-  const child = fork(fileURLToPath(new URL('./real-cluster.js', import.meta.url)), [String(nodes)], {
+  const child = fork(fileURLToPath(new URL('./start.cjs', import.meta.url)), ['real-cluster', String(nodes)], {
     // The loaders and debuggers of a test runner are not meant for the cluster, nor is a signal to the runner's group.
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: undefined },

@@ -1,6 +1,6 @@
 /**
- * The process of `startCluster({ pods: 'real' })`: the supervisor of `flotilla up` on a temporary directory. Its argument is the number of
- * nodes. It stops the cluster and removes the directory when its parent sends a message or is gone.
+ * The process of `startCluster({ pods: 'real' })`: the supervisor of `flotilla up` on a temporary directory. It stops the cluster and
+ * removes the directory when its parent sends a message or is gone.
  */
 import { randomBytes, randomInt } from 'node:crypto';
 import { once } from 'node:events';
@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadKubeconfig } from '@flotilla/api-client';
 import { codeOf, messageOf, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { keepCompiledCode } from '../kept-code.ts';
 import { withCluster } from '../supervisor/up.ts';
 import { untilAccountExists } from './default-account.ts';
 import type { ProcessMessage } from './process-host.ts';
@@ -51,6 +52,7 @@ async function run(nodes: number, signal: AbortSignal): Promise<void> {
         await untilAccountExists(observer.api);
         const access = await loadKubeconfig(state.kubeconfig);
         await tell({ type: 'ready', access, kubeconfig: await readFile(state.kubeconfig, 'utf8') });
+        keepCompiledCode();
         await once(signal, 'abort');
       },
     );
@@ -59,13 +61,16 @@ async function run(nodes: number, signal: AbortSignal): Promise<void> {
   }
 }
 
-const stopping = new AbortController();
-for (const event of ['message', 'disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
-if (!process.connected) stopping.abort();
-try {
-  await run(Number(process.argv[2]), stopping.signal);
-} catch (error) {
-  const code = codeOf(error) ?? 'CLUSTER_FAILED';
-  if (code !== 'ABORTED') await tell({ type: 'failed', code, message: messageOf(error) });
+/** @returns the exit code */
+export async function runRealCluster(nodes: number): Promise<number> {
+  const stopping = new AbortController();
+  for (const event of ['message', 'disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
+  if (!process.connected) stopping.abort();
+  try {
+    await run(nodes, stopping.signal);
+  } catch (error) {
+    const code = codeOf(error) ?? 'CLUSTER_FAILED';
+    if (code !== 'ABORTED') await tell({ type: 'failed', code, message: messageOf(error) });
+  }
+  return 0;
 }
-process.exit(0);

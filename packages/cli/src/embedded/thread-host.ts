@@ -1,4 +1,5 @@
 /** Starts the thread that runs a cluster with simulated pods, and speaks to it. */
+import { createSecureContext } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { OperatingError } from '@flotilla/base';
@@ -9,8 +10,10 @@ import type { ThreadData, ThreadMessage, ThreadRequest } from './thread-messages
 type Asked = { readonly type: 'snapshot' | 'close' } | { readonly type: 'restore'; readonly snapshot: number };
 
 export async function startThread(workerData: ThreadData): Promise<ClusterHost> {
-  const file = fileURLToPath(new URL('./cluster-thread.js', import.meta.url));
+  const file = fileURLToPath(new URL('./cluster-thread.cjs', import.meta.url));
   const worker = new Worker(file, { workerData, execArgv: [] });
+  // Node reads its root certificates once in a process, needed or not. This thread has the time for it; the cluster's has not.
+  createSecureContext();
   const waiting = new Map<number, { resolve(snapshot?: number): void; reject(error: Error): void }>();
   let requests = 0;
   const ended = new Promise<never>((_, reject) => {
