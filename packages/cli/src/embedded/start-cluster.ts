@@ -1,14 +1,9 @@
 /** A cluster inside a program: starts the thread or process that runs it, and gives the program its verbs. */
-import { randomBytes } from 'node:crypto';
-import { createApiClient } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
-import { type KubeConnection, connectionTo, successful } from '../kube/kube-connection.ts';
-import type { Cluster, StartClusterOptions, TestNamespace } from './options.ts';
+import { OperatingError } from '@flotilla/base';
+import type { Cluster, StartClusterOptions } from './options.ts';
 import { startProcess } from './process-host.ts';
-import { scopeOf } from './scope.ts';
 import { startThread } from './thread-host.ts';
 
-const pollMs = 10;
 const hosts = { simulated: startThread, real: startProcess };
 
 /**
@@ -22,45 +17,7 @@ export async function startCluster({ nodes = 1, pods = 'simulated' }: StartClust
   if (!Object.hasOwn(hosts, pods)) {
     throw new OperatingError('INVALID_OPTIONS', `pods: ${pods} is neither 'simulated' nor 'real'`);
   }
-  const { access, kubeconfig, snapshot, restore, end } = await hosts[pods]({ nodes });
-  const connection = connectionTo(access);
-  const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-test' });
-  let closing: Promise<void> | undefined;
-  const closeAll = async (): Promise<void> => {
-    client.close();
-    connection.close();
-    await end();
-  };
-  const close = (): Promise<void> => (closing ??= closeAll());
-  return {
-    ...scopeOf(connection, 'default'),
-    server: access.server,
-    kubeconfig,
-    client,
-    namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name),
-    snapshot,
-    restore,
-    close,
-    [Symbol.asyncDispose]: close,
-  };
-}
-
-async function makeNamespace(connection: KubeConnection, name: string): Promise<TestNamespace> {
-  const path = `/api/v1/namespaces/${encodeURIComponent(name)}`;
-  const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
-  successful(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
-  const isThere = async (at: string): Promise<boolean> => {
-    const answer = await connection.send({ method: 'GET', path: at });
-    if (answer.status === 404) return false;
-    successful(answer);
-    return true;
-  };
-  // Without it pods would be refused.
-  while (!(await isThere(`${path}/serviceaccounts/default`))) await sleep(systemClock, pollMs);
-  const remove = async (): Promise<void> => {
-    const answer = await connection.send({ method: 'DELETE', path });
-    if (answer.status !== 404) successful(answer);
-    while (await isThere(path)) await sleep(systemClock, pollMs);
-  };
-  return { ...scopeOf(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
+  // The verbs need the typed client. Its code loads while the cluster starts in another thread.
+  const [host, { clusterOf }] = await Promise.all([hosts[pods]({ nodes }), import('./cluster-verbs.ts')]);
+  return clusterOf(host);
 }

@@ -1,0 +1,53 @@
+/** The verbs that a program has for a cluster inside it. */
+import { randomBytes } from 'node:crypto';
+import { createApiClient } from '@flotilla/api-client';
+import { sleep, systemClock } from '@flotilla/base';
+import { type KubeConnection, connectionTo, successful } from '../kube/kube-connection.ts';
+import type { ClusterHost } from './cluster-host.ts';
+import type { Cluster, TestNamespace } from './options.ts';
+import { scopeOf } from './scope.ts';
+
+const pollMs = 10;
+
+export function clusterOf({ access, kubeconfig, snapshot, restore, end }: ClusterHost): Cluster {
+  const connection = connectionTo(access);
+  const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-test' });
+  let closing: Promise<void> | undefined;
+  const closeAll = async (): Promise<void> => {
+    client.close();
+    connection.close();
+    await end();
+  };
+  const close = (): Promise<void> => (closing ??= closeAll());
+  return {
+    ...scopeOf(connection, 'default'),
+    server: access.server,
+    kubeconfig,
+    client,
+    namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name),
+    snapshot,
+    restore,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+async function makeNamespace(connection: KubeConnection, name: string): Promise<TestNamespace> {
+  const path = `/api/v1/namespaces/${encodeURIComponent(name)}`;
+  const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
+  successful(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
+  const isThere = async (at: string): Promise<boolean> => {
+    const answer = await connection.send({ method: 'GET', path: at });
+    if (answer.status === 404) return false;
+    successful(answer);
+    return true;
+  };
+  // Without it pods would be refused.
+  while (!(await isThere(`${path}/serviceaccounts/default`))) await sleep(systemClock, pollMs);
+  const remove = async (): Promise<void> => {
+    const answer = await connection.send({ method: 'DELETE', path });
+    if (answer.status !== 404) successful(answer);
+    while (await isThere(path)) await sleep(systemClock, pollMs);
+  };
+  return { ...scopeOf(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
+}
