@@ -2,7 +2,7 @@
  * Starts the parts of a cluster. The members come first, because their election takes longest; meanwhile the certificates are made. Then come
  * the front door, the API servers, and their clients, which the front door holds until the first API server serves.
  */
-import type { Clock, EndStep, Logger } from '@flotilla/base';
+import { type Clock, type EndStep, type Logger, allEnded } from '@flotilla/base';
 import type { ComponentName } from '../components/component.ts';
 import { type ClusterConfig, kubeletPorts } from '../config/cluster-config.ts';
 import { checkPortsFree, host } from '../config/draw-ports.ts';
@@ -44,6 +44,7 @@ interface StartInput {
 export async function startAll(input: StartInput): Promise<{ readonly observer: Observer; readonly pods: string }> {
   const { config, configFile, state, launcher, progress, endings, clock, logger } = input;
   const endLater = (end: EndStep): void => void endings.afterComponents.unshift(end);
+  const endWhenOpen = (opening: Promise<EndStep>): Promise<void> => opening.then(endLater);
   const { start, during, allStarted } = createStarting(launcher);
   const credentials = { config, state, nowMs: clock.wallMs() };
   await during(makeStoreCredentials(credentials, memberCertificates));
@@ -86,17 +87,21 @@ export async function startAll(input: StartInput): Promise<{ readonly observer: 
   const patience = { waitingFor, clock, logs: state.log('*') };
   // On a busy machine the API servers take longer than the front door holds a connection.
   await during(untilStarted(allStarted('apiserver'), patience));
+  const { api: client } = observer;
   const ingressAddress = lastAddress(config.network.loadBalancerRange);
-  const doors = openMachineDoors({ client: observer.api, podNetwork: world?.access, ingressAddress, logger });
-  endLater(await during(doors));
-  if (world) endLater(followServiceRanges({ client: observer.api, world, clock, logger }));
-  await during(publishStorageClass(observer.api));
-  if (network.dns) await during(publishDns(observer.api, network.dns));
   const nodes = network.nodes.map(({ name, address, ipv6 }) => ({
     name,
     addresses: [address, ...(ipv6 ? [ipv6.nodeAddress] : [])],
   }));
-  endLater(await during(admitNodes({ client: observer.api, nodes, clock, logger })));
+  if (world) endLater(followServiceRanges({ client, world, clock, logger }));
+  await during(
+    allEnded([
+      endWhenOpen(admitNodes({ client, nodes, clock, logger })),
+      endWhenOpen(openMachineDoors({ client, podNetwork: world?.access, ingressAddress, logger })),
+      publishStorageClass(client),
+      network.dns && publishDns(client, network.dns),
+    ]),
+  );
   await during(untilStarted(allStarted(), patience));
   return { observer, pods: summary };
 }
