@@ -32,3 +32,4 @@ export type { ClusterView } from './view/observe.ts';
 export { renderChanges, renderView, scheduledBetween } from './view/render.ts';
 export { createLiveScreen } from './view/screen.ts';
 export { renderSummary } from './view/summary.ts';
+export { environmentOf } from './supervisor/launcher.ts';

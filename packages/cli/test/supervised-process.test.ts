@@ -5,7 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { systemClock, systemRandomness } from '@flotilla/base';
-import { type ProcessEvent, type SupervisedProcess, processIdentity, startSupervisedProcess } from '@flotilla/cli';
+import {
+  type ProcessEvent,
+  type SupervisedProcess,
+  environmentOf,
+  processIdentity,
+  startSupervisedProcess,
+} from '@flotilla/cli';
 import t from 'tap';
 
 const child = fileURLToPath(new URL('support/trivial-child-process.js', import.meta.url));
@@ -148,4 +154,15 @@ void t.test('a process is told from others and from none', (t) => {
   t.not(processIdentity(process.pid), processIdentity(process.ppid));
   t.equal(processIdentity(2 ** 30), undefined);
   t.end();
+});
+
+t.test('only components that call servers of others read root certificates', async (t) => {
+  const env = { NODE_EXTRA_CA_CERTS: '/more.pem', NODE_OPTIONS: '--trace-warnings' };
+  t.strictSame(environmentOf('kubelet', env), env);
+  t.hasStrict(environmentOf('dns', env), {
+    NODE_EXTRA_CA_CERTS: undefined,
+    NODE_OPTIONS: '--trace-warnings --use-openssl-ca',
+  });
+  const chosen = { NODE_OPTIONS: '--use-bundled-ca' };
+  t.hasStrict(environmentOf('dns', chosen), chosen, 'Node would refuse a second choice');
 });

@@ -1,5 +1,6 @@
 /** Runs the planned components of a cluster: each as a process of its own, or all in this one. */
 import { closeSync, openSync } from 'node:fs';
+import { devNull } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import {
   type Clock,
@@ -63,9 +64,16 @@ function stoppedBefore({ name }: PlannedComponent): OperatingError {
 /** These components call servers of others: registries, webhooks, issuers of tokens. The rest trusts only the cluster's authorities. */
 const callsOutside: ReadonlySet<ComponentName> = new Set(['apiserver', 'kubelet']);
 
-/** Node 20 reads the authorities in `NODE_EXTRA_CA_CERTS` when it starts, needed or not. That takes longer than the rest of its start. */
-function environmentOf(component: ComponentName, env: LauncherOptions['env']): LauncherOptions['env'] {
-  return callsOutside.has(component) ? env : { ...env, NODE_EXTRA_CA_CERTS: undefined };
+/**
+ * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` when it starts, and its own 150 at the first use of
+ * TLS. Both take longer than the rest of its start. A component that trusts none of them is given OpenSSL's instead, in an empty file.
+ */
+export function environmentOf(component: ComponentName, env: LauncherOptions['env']): LauncherOptions['env'] {
+  if (callsOutside.has(component)) return env;
+  const given = env['NODE_OPTIONS'] ?? '';
+  // Node refuses two choices of root certificates.
+  const options = /--use[-_]\w+[-_]ca\b/.test(given) ? given : `${given} --use-openssl-ca`.trim();
+  return { ...env, NODE_EXTRA_CA_CERTS: undefined, NODE_OPTIONS: options, SSL_CERT_FILE: devNull };
 }
 
 /** A process a component, each started again when it ends. */
