@@ -33,3 +33,4 @@ export { renderChanges, renderView, scheduledBetween } from './view/render.ts';
 export { createLiveScreen } from './view/screen.ts';
 export { renderSummary } from './view/summary.ts';
 export { environmentOf } from './supervisor/launcher.ts';
+export { untilNamespaceChanges } from './components/namespace-change.ts';

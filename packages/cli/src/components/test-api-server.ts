@@ -3,7 +3,8 @@
  * with flags it is their kube-apiserver. It takes the flags that envtest gives, which are kube-apiserver's.
  *
  * An API server alone ends no namespace. This one does, and `FLOTILLA_CONTROLLERS` adds more. They work through a second API server on the same
- * store, because the certificate of the first one is signed by an authority that only the test knows.
+ * store, because the certificate of the first one is signed by an authority that only the test knows. Many suites delete no namespace, so a
+ * controller of namespaces that is alone starts when it is first needed.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -19,10 +20,12 @@ import {
 } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { unknownControllers } from '@flotilla/controllers';
+import { CompactedError, createEtcdClient } from '@flotilla/etcd-client';
 import { drawTokens } from '../embedded/callers.ts';
 import { startWorkers } from '../embedded/workers.ts';
 import { logLevelOf, logLevelOption } from './common-options.ts';
 import type { Component } from './component.ts';
+import { untilNamespaceChanges } from './namespace-change.ts';
 
 /** `kube-apiserver`, `etcd` and `kubectl`. */
 const directory = fileURLToPath(new URL('../../envtest/', import.meta.url));
@@ -58,11 +61,15 @@ export const testApiServerComponent: Component = {
     });
     const server = await startApiServer({ ...serverOptions, logger });
     const endings: EndStep[] = [() => server.close()];
+    const closing = new AbortController();
     // Tests begin meanwhile.
-    const starting = startBeside(serverOptions, { ...workers, logger, endLater: (end) => endings.unshift(end) });
+    const starting = untilNeeded(workers, serverOptions, closing.signal).then(() =>
+      startBeside(serverOptions, { ...workers, logger, endLater: (end) => endings.unshift(end) }),
+    );
     const failed = starting.then(
       () => server.stopped,
       (error: unknown) => {
+        if (closing.signal.aborted) return server.stopped;
         throw new OperatingError('COMPONENT_FAILED', `the controllers did not start: ${messageOf(error)}`, {
           cause: error,
         });
@@ -72,6 +79,7 @@ export const testApiServerComponent: Component = {
     return {
       stopped: Promise.race([server.stopped, failed]),
       async close() {
+        closing.abort();
         await starting.catch((error: unknown) => error);
         await endAll(endings);
       },
@@ -110,13 +118,32 @@ function workersFor(words: string): ChosenWorkers {
   };
 }
 
+type ServerOptions = Awaited<ReturnType<typeof apiServerOptions>>;
+
+async function untilNeeded(
+  { controllers }: ChosenWorkers,
+  { etcdServers, etcdTls }: ServerOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  if (controllers.length > 1) return;
+  const store = createEtcdClient({ endpoints: etcdServers, ...(etcdTls && { tls: etcdTls }) });
+  try {
+    await untilNamespaceChanges(store, signal);
+  } catch (error) {
+    // The controller looks for itself at what the watch has missed.
+    if (!(error instanceof CompactedError)) throw error;
+  } finally {
+    store.close();
+  }
+}
+
 interface BesideOptions extends ChosenWorkers {
   readonly logger: Logger;
   readonly endLater: (end: EndStep) => void;
 }
 
 async function startBeside(
-  { etcdServers, etcdTls, encryption, serviceClusterIpRange }: Awaited<ReturnType<typeof apiServerOptions>>,
+  { etcdServers, etcdTls, encryption, serviceClusterIpRange }: ServerOptions,
   { controllers, nodes, logger, endLater }: BesideOptions,
 ): Promise<void> {
   const nowMs = Date.now();
