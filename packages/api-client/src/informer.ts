@@ -2,13 +2,13 @@
  * An informer: a local cache of a collection, kept by a reflector, with handlers that are told of each change after the cache
  * shows it.
  *
- * What it promises:
+ * An informer promises:
  * - The states of one object that the cache shows are a subsequence of the states that it had, in order; the last one is never
  *   missed for good.
  * - Handlers run synchronously, in the order of the changes. A handler added later first gets `added` for all that is there.
  * - A deletion that was not seen happening (found by a relist) is told with `finalStateUnknown`: the object is then the last
  *   state that was known. A name that came back with another uid is a deletion and an addition.
- * What it does not promise: an order across kinds, or that every intermediate state is seen.
+ * An informer does not promise an order across kinds, or that every intermediate state is seen.
  *
  * A handler must not throw and must not change an object; it puts a key on a queue and returns.
  */

@@ -5,7 +5,7 @@
  * the elector is stopped. Its signal is aborted first, the work is awaited, and only then is the leadership released and the
  * next campaign begun. All writes of a term must go through the term's own client: it carries the fence.
  *
- * What the work must do first: wait until its caches show the store as of `electedRevision`
+ * The work must first wait until its caches show the store as of `electedRevision`
  * (`InformerFactory.waitForRevision`). Everything that earlier leaders wrote lies before that revision, and their fences fail
  * from it on; so the new leader sees all that was done and nothing more will be done behind its back. The create revision of
  * its own key would not do: a candidate's key is made when it joins the line, and the leader of that time goes on writing.

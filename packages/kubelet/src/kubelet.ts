@@ -1,9 +1,9 @@
 /**
  * The node agent: registers its node, runs the pods that are bound to it, says how they are, and serves their logs.
  *
- * What it promises: it starts nothing that the API server did not bind to its node; a kubelet that dies takes no pod with it, and the
+ * The kubelet starts nothing that the API server did not bind to its node; a kubelet that dies takes no pod with it, and the
  * next one on the directory adopts or ends every process it finds; `close` leaves either all pods running or no process at all.
- * What runs the containers is given to it, and outlives it.
+ * The container runtime is given to the kubelet, and outlives it.
  */
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
@@ -58,7 +58,7 @@ export interface KubeletOptions {
   readonly dataDirectory: string;
   /** Runs the containers. Whoever made it closes it, after the kubelet. */
   readonly runtime: NodeRuntime;
-  /** What would give the node a better runtime; the Node says it behind the runtime's version. Default: nothing. */
+  /** Advice on how to give the node a better runtime; the Node says it behind the runtime's version. Default: nothing. */
   readonly runtimeAdvice?: string | undefined;
   /** Speaks for the node; the kubelet does not close it. */
   readonly client: ApiClient;

@@ -5,7 +5,7 @@
  * Kubernetes allows three things more than the RFC, and its users rely on them: `replace` of an absent key adds the key, `test` takes an absent
  * key for null, and a negative index counts from the end of its list.
  *
- * What a change costs is bounded by what it says, with two exceptions, which have limits of their own: copies can double the
+ * The cost of a change is bounded by its size, with two exceptions, which have limits of their own: copies can double the
  * document each time, and an item that is put into a long list moves all behind it.
  */
 import { deepEqual } from '../object-rules.ts';

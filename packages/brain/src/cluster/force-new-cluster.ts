@@ -2,7 +2,7 @@
  * `--force-new-cluster`: the last member of a cluster that is dead for good goes on alone, with the data it has. Its own id and the
  * cluster's stay, and so do keys, revisions, leases and users.
  *
- * What the log holds beyond what is known to be committed is kept: the commit index on disk is only a hint, and a write
+ * Entries that are not known to be committed are kept: the commit index on disk is only a hint, and a write
  * that was acknowledged may lie behind it. Then follow conf changes that give this member a vote and remove all others, in a
  * term that no other member has had, and all of it counts as committed. It is as if this member had been elected in that term, and all
  * the others had agreed.

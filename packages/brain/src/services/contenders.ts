@@ -3,7 +3,7 @@
  * the oldest holds it. Key layout, order and texts are those of etcd's `concurrency` package, so that its clients contend
  * with these services' callers.
  *
- * What goes wrong arrives with status UNKNOWN and etcd's text: its services pass on the errors of a client, which carry none.
+ * A failure arrives with status UNKNOWN and etcd's text: its services pass on the errors of a client, which carry none.
  */
 import { RpcError, StatusCode, clampInteger, etcdserverpb, isRpcError, mvccpb } from '@flotilla/wire';
 import type { KeyValue, LocalClient } from './local-client.ts';

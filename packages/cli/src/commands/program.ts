@@ -1,6 +1,6 @@
 /**
  * The commands that people type. Components are dispatched before, in main.ts; here they only have their line in the help.
- * What a command needs is loaded when it runs: `up` starts processes before it loads what it will only need later.
+ * A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
  */
 import { fileURLToPath } from 'node:url';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';

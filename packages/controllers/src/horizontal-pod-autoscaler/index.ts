@@ -1,6 +1,6 @@
 /**
  * HorizontalPodAutoscaler: keeps as many replicas as the load needs. Every 15 seconds it measures the load, and resizes whatever has a `scale`.
- * What it has seen and done lives no longer than a term: a new leader begins with the size that it finds.
+ * The controller remembers nothing beyond its term: a new leader begins with the size that it finds.
  */
 import { type Scale, type autoscalingV2, horizontalPodAutoscalers, pods, scalingBehavior } from '@flotilla/api';
 import {

@@ -3,7 +3,7 @@
  *
  *     new → running → ending → ended
  *
- * What the API server wants of the pod is another question: a pod that ended may be wanted for days, for people to look at.
+ * The wish of the API server is another question: a pod that ended may be wanted for days, for people to look at.
  */
 import type { Pod } from '@flotilla/api';
 import type { PodEnd } from './pod-end.ts';

@@ -8,7 +8,7 @@
  *     c:             |-get → 1-|
  *
  * Operations of unknown outcome need not be taken at all, so they are tried last, and only where they change something.
- * What fits and changes nothing (a read) is taken at once, without alternatives: whatever order goes on from here goes on
+ * An operation that fits and changes nothing (a read) is taken at once, without alternatives: whatever order goes on from here goes on
  * behind it as well.
  */
 import type { History, Model, Operation } from './history.ts';

@@ -132,7 +132,7 @@ export class Plots {
     const [heir, ...followers] = this.#chance.shuffle(machines.filter((machine) => machine !== leader));
     if (!heir) return;
     const { latencyMs } = plan.network;
-    // Of two copies of a message, one may come four times as late as the other.
+    // One copy of a message may come four times as late as the other.
     const delayMs = this.#chance.magnitude(300, 1500);
     // The others and the leader are a majority.
     const slow = followers.slice(0, (machines.length - 1) >> 1);
