@@ -74,7 +74,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       stop.abort();
       expiry.cancel();
       await running;
-      if (lost.signal.aborted) return;
+      // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
       await farewell(elections.revoke(lease, { signal: AbortSignal.timeout(farewellMs) }), logger);
     },
   };

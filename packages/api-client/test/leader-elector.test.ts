@@ -8,7 +8,7 @@ import {
   createMemoryServer,
   isLeaderFenced,
 } from '@flotilla/api-client';
-import { type ManualClock, createManualClock, createTaskGroup, seededRandomness } from '@flotilla/base';
+import { type ManualClock, createManualClock, createTaskGroup, seededRandomness, sleep } from '@flotilla/base';
 import t from 'tap';
 
 function configMap(name: string): ConfigMap {
@@ -150,6 +150,35 @@ t.test('a server that cannot be reached for a moment costs no term', async (t) =
   await clock.advance(60_000);
   t.equal(a.terms.length, 1);
   broken = false;
+  a.stop.abort();
+  await a.running;
+});
+
+t.test('a lease that was granted late, and is given up, keeps nobody waiting in the line', async (t) => {
+  const clock = createManualClock();
+  const server = createMemoryServer({ clock });
+  const client = server.client();
+  const { elections } = server;
+  let firstLease: bigint | undefined;
+  // The server starts for almost a whole TTL, and is then too busy to answer keep-alives of that lease.
+  const slow: typeof elections = {
+    ...elections,
+    async grant(ttlSeconds, options) {
+      if (firstLease === undefined) await sleep(clock, 4_900, options.signal);
+      const granted = await elections.grant(ttlSeconds, options);
+      firstLease ??= granted.lease;
+      return granted;
+    },
+    async *keepAlive(lease, ticks, options) {
+      if (lease !== firstLease) yield* elections.keepAlive(lease, ticks, options);
+    },
+  };
+  const a = startCandidate(clock, {
+    client: { ...client, transport: { ...client.transport, elections: slow } },
+    identity: 'a',
+  });
+  await clock.advance(6_500);
+  t.equal(a.elector.isLeader, true, 'the first lease would live until 9.9 s');
   a.stop.abort();
   await a.running;
 });
