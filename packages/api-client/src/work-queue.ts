@@ -23,6 +23,8 @@ export interface WorkQueueOptions {
 export interface WorkQueue {
   /** Keys that wait for a worker, delayed ones not counted. */
   readonly size: number;
+  /** Keys that are being worked on. */
+  readonly working: number;
   /** For how long the oldest key has waited or been worked on, milliseconds; 0 when there is none. */
   readonly oldestMs: number;
   add(key: string): void;
@@ -45,6 +47,8 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff } = options;
   /** Since when, on the monotonic clock; the oldest first. */
   const waiting = new Map<string, number>();
+  /** Stands before the oldest key. A new iterator would step over all keys that were taken, which is quadratic in a long queue. */
+  const line = waiting.keys();
   const dirty = new Set<string>();
   const processing = new Map<string, number>();
   const idle: ((key: string | undefined) => void)[] = [];
@@ -53,9 +57,8 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   let closed = false;
 
   const take = (): string | undefined => {
-    const [first] = waiting;
-    if (first === undefined) return undefined;
-    const [key] = first;
+    const key = waiting.size > 0 ? line.next().value : undefined;
+    if (key === undefined) return undefined;
     waiting.delete(key);
     dirty.delete(key);
     processing.set(key, clock.monotonicMs());
@@ -92,6 +95,9 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   return {
     get size() {
       return waiting.size;
+    },
+    get working() {
+      return processing.size;
     },
     get oldestMs() {
       const [waitingSince = Infinity] = waiting.values();

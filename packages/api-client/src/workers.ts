@@ -28,8 +28,11 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
   const { workers, reconcile, logger = silentLogger } = options;
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
-  // Every worker that waits, and every call under way, listens to it.
+  // Every call under way listens to it.
   setMaxListeners(0, signal);
+  let failure: Error | undefined;
+  let running = 0;
+  let onEnd = (): void => undefined;
 
   const reconcileOne = async (key: string): Promise<void> => {
     try {
@@ -37,7 +40,11 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
       queue.forget(key);
       if (requeue) queue.addAfter(key, requeue.requeueAfterMs);
     } catch (error) {
-      if (isLeaderFenced(error) || error instanceof AssertionFailure) throw error;
+      if (isLeaderFenced(error) || error instanceof AssertionFailure) {
+        // The others stop as well: nothing may be written after this.
+        failure ??= error;
+        return stop.abort();
+      }
       if (signal.aborted) return;
       if (!isConflict(error))
         logger.warn('reconcile failed', { key, reason: messageOf(error), retries: queue.retries(key) });
@@ -46,24 +53,22 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
       else queue.addRateLimited(key);
     } finally {
       queue.done(key);
+      running--;
+      onEnd();
     }
   };
-  const work = async (): Promise<void> => {
-    try {
-      for (;;) {
-        const key = await queue.next(signal);
-        if (key === undefined) return;
-        if (signal.aborted) return queue.done(key);
-        await reconcileOne(key);
-      }
-    } catch (error) {
-      // The others stop as well: nothing may be written after this.
-      stop.abort();
-      throw error;
-    }
-  };
+  const oneEnds = (): Promise<void> => new Promise((resolve) => (onEnd = resolve));
 
-  const outcomes = await Promise.allSettled(Array.from({ length: workers }, work));
-  const failed = outcomes.find((outcome) => outcome.status === 'rejected');
-  if (failed) throw failed.reason;
+  // One loop hands out the keys, so an idle worker costs nothing.
+  for (let key = await queue.next(signal); key !== undefined; key = await queue.next(signal)) {
+    if (signal.aborted) {
+      queue.done(key);
+      break;
+    }
+    running++;
+    void reconcileOne(key);
+    if (running >= workers) await oneEnds();
+  }
+  for (let left = running; left > 0; left = running) await oneEnds();
+  if (failure) throw failure;
 }
