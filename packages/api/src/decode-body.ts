@@ -73,7 +73,12 @@ export function decodeObject<T extends Partial<Pick<KubeObject, 'apiVersion' | '
 
 /** Whether a server would store the same for both: what a field leaves out when it is empty counts as absent, for one. */
 export function sameWhenStored<T extends KubeObject>({ codec }: { readonly codec: Codec<T> }, a: T, b: T): boolean {
-  return deepEqual(codec.decode(a).object, codec.decode(b).object);
+  return deepEqual(a, b) || deepEqual(codec.decode(apartFrom(a, b)).object, codec.decode(apartFrom(b, a)).object);
+}
+
+/** Leaves out the parts that the object shares with the other one. Most callers change the status alone. */
+function apartFrom(object: KubeObject, other: KubeObject): unknown {
+  return Object.fromEntries(Object.entries(object).filter(([key, part]) => part !== Reflect.get(other, key)));
 }
 
 /** Decodes the text of a body. With `Strict`, throws on unknown and duplicate fields; with `Warn` they are in the result. */
