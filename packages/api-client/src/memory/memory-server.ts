@@ -49,10 +49,12 @@ export interface MemoryServer {
 export interface MemoryServerOptions {
   readonly clock?: Clock;
   readonly randomness?: Randomness;
+  /** With `false`, objects are stored without `managedFields`, which halves the cost of a write. Default: true. */
+  readonly keepsManagers?: boolean;
 }
 
 export function createMemoryServer(options: MemoryServerOptions = {}): MemoryServer {
-  const { clock = systemClock, randomness = systemRandomness } = options;
+  const { clock = systemClock, randomness = systemRandomness, keepsManagers = true } = options;
   const history = createHistory();
   const elections = createMemoryElections({ clock, tick: history.tick, revision: () => history.revision });
   const server: MemoryServer = {
@@ -61,7 +63,7 @@ export function createMemoryServer(options: MemoryServerOptions = {}): MemorySer
     intercept: () => undefined,
     interceptAnswer: () => undefined,
     client({ elections: withElections = true } = {}) {
-      const transport = transportTo(server, { clock, randomness });
+      const transport = transportTo(server, { clock, randomness, keepsManagers });
       return clientOver(withElections ? { ...transport, elections } : transport, {
         fieldManager: 'test',
         fence: undefined,

@@ -62,6 +62,8 @@ export interface ObjectWrite {
 export interface Surroundings {
   readonly clock: Clock;
   readonly randomness: Randomness;
+  /** With `false`, an object has no `managedFields` until it is first applied. Default: true. */
+  readonly keepsManagers?: boolean;
 }
 
 /** @throws ApiError MethodNotAllowed for a subresource that is no part of the object; BadRequest for a body that can't be read. */
@@ -80,7 +82,8 @@ export function objectWrite(request: WriteRequest, surroundings: Surroundings): 
 
 type Halves = Pick<ObjectWrite, 'propose' | 'settle'>;
 
-function creation(request: WriteRequest, desired: Desired, { clock, randomness }: Surroundings): Halves {
+function creation(request: WriteRequest, desired: Desired, surroundings: Surroundings): Halves {
+  const { clock, randomness, keepsManagers = true } = surroundings;
   const { target } = request;
   const { resource } = target.kind;
   const identity = { uid: newUid(randomness), creationTimestamp: timestamp(clock.wallMs()) };
@@ -97,7 +100,10 @@ function creation(request: WriteRequest, desired: Desired, { clock, randomness }
         target.kind.toStored({ ...sent, metadata: newMetadata(given, target, identity) }),
         clock,
       );
-      const managedFields = managedFieldsAfter(request, { stored, sent, object, nowMs: clock.wallMs() });
+      const managedFields =
+        keepsManagers || isApply(request)
+          ? managedFieldsAfter(request, { stored, sent, object, nowMs: clock.wallMs() })
+          : undefined;
       return resource.strategy.prepareForCreate({ ...object, metadata: { ...object.metadata, managedFields } });
     },
     settle(_stored, proposed) {
