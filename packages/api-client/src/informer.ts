@@ -33,6 +33,8 @@ export interface ChangeHandlers<T extends KubeObject> {
   updated?(old: T, object: T): void;
   /** `finalStateUnknown`: the deletion was noticed late, and the object is older than its end. */
   deleted?(object: T, options: { readonly finalStateUnknown: boolean }): void;
+  /** The collection was listed again, and the differences have been told. An object that came and went meanwhile is never told. */
+  relisted?(): void;
 }
 
 export interface InformerOptions<T extends KubeObject> extends Selectors, InNamespace {
@@ -106,8 +108,10 @@ export function createInformer<T extends KubeObject>(
       if (!listed.has(keyOf(object))) remove(object, { finalStateUnknown: true });
     }
     for (const object of items) put(object);
+    const wasSynced = synced;
     synced = true;
     reached(resourceVersion);
+    if (wasSynced) for (const handler of handlers) handler.relisted?.();
   };
   const apply = ({ type: change, object }: WatchEvent<T>): void => {
     switch (change) {

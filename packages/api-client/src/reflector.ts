@@ -9,6 +9,7 @@
  * - `catchUp` learns a fresh version of an idle collection. It begins a new watch, which Flotilla's gRPC answers with a bookmark at once.
  *   Only where none comes, or one that is too old, is the collection listed again.
  */
+import { setMaxListeners } from 'node:events';
 import type { KubeObject } from '@flotilla/api';
 import {
   type Clock,
@@ -123,9 +124,12 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
 
   return {
     async run(signal) {
+      // The caches of a process share one signal.
+      setMaxListeners(0, signal);
+      signal.addEventListener('abort', () => interruption.abort(), { once: true });
       while (!signal.aborted) {
-        interruption = new AbortController();
-        const either = AbortSignal.any([signal, interruption.signal]);
+        if (interruption.signal.aborted) interruption = new AbortController();
+        const either = interruption.signal;
         try {
           if (version === undefined) await listOnce(either);
           else await watchOnce(either);
