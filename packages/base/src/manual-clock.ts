@@ -16,8 +16,15 @@ interface Due {
   readonly callback: () => void;
 }
 
-/** @param startWallMs the wall clock at the start; the monotonic clock starts at 0. */
-export function createManualClock(startWallMs = 1_767_225_600_000): ManualClock {
+async function someTurns(): Promise<void> {
+  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => void setImmediate(resolve));
+}
+
+/**
+ * @param startWallMs the wall clock at the start; the monotonic clock starts at 0.
+ * @param settle resolves when everything that is ready to run has had its turn. Default: five turns of the event loop.
+ */
+export function createManualClock(startWallMs = 1_767_225_600_000, settle = someTurns): ManualClock {
   const timers = new Set<Due>();
   let nowMs = 0;
 
@@ -30,9 +37,6 @@ export function createManualClock(startWallMs = 1_767_225_600_000): ManualClock 
     let earliest: Due | undefined;
     for (const due of timers) if (due.atMs <= untilMs && due.atMs < (earliest?.atMs ?? Infinity)) earliest = due;
     return earliest;
-  };
-  const settle = async (): Promise<void> => {
-    for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => void setImmediate(resolve));
   };
 
   return {
