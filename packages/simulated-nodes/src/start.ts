@@ -125,11 +125,12 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   };
   podCache.onChange({ added: planned, updated: (_, pod) => planned(pod) });
   const registered = new Promise<void>((resolve) => {
-    const check = (): void => {
-      if (nodeCache.hasSynced() && names.every((name) => nodeCache.get(name))) resolve();
-    };
+    const unseen = new Set(names);
     nodeCache.onChange({
-      added: check,
+      added({ metadata }) {
+        unseen.delete(metadata.name);
+        if (unseen.size === 0) resolve();
+      },
       updated: (_, node) => nodeQueue.add(node.metadata.name),
       deleted: ({ metadata }) => {
         leaseKeeper.forget(metadata.name);
@@ -152,7 +153,8 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
         logger,
         async reconcile(name, callSignal) {
           const node = nodeCache.get(name);
-          if (!lives(name) || !node) return { requeueAfterMs: 1000 };
+          if (!lives(name)) return undefined;
+          if (!node) return { requeueAfterMs: 1000 };
           return { requeueAfterMs: await leaseKeeper.renew(node, callSignal) };
         },
       }),
