@@ -92,8 +92,10 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
     signal.addEventListener('abort', stop, { once: true });
     const term = { fence, electedRevision, client: fence ? client.withFence(fence) : client, signal: over.signal };
 
+    // The work begins with a call for each of its caches. The Lease must not wait behind those.
+    const shown = fence && endingOf(showLease(term, electionOptions));
     const work = endingOf(options.onStartedLeading(term));
-    const showing = fence ? endingOf(showLease(term, electionOptions)) : work;
+    const showing = shown ?? work;
     const ending = await Promise.race([lost.then((reason): Ending => ({ reason })), work, showing]);
     stop();
     signal.removeEventListener('abort', stop);

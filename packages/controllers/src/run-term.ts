@@ -11,6 +11,7 @@ import {
   createWorkQueue,
   runWorkers,
 } from '@flotilla/api-client';
+import type { Caches } from './caches/caches.ts';
 import type { Concerns, ControllerContext, ControllerDefinition } from './controller.ts';
 import type { HealthBoard } from './health/board.ts';
 
@@ -26,29 +27,32 @@ export async function runTerm(
   term: LeaderTerm,
 ): Promise<void> {
   const { caches, everyResource, health, logger } = context;
-  // Every cache that is not new enough listens to it.
-  setMaxListeners(0, term.signal);
-  try {
-    await health.whileCatchingUp(async () => {
-      await caches.waitForRevision(term.electedRevision, term.signal);
-      if (controllers.some(({ readsEverything }) => readsEverything)) {
-        await everyResource.waitForRevision(term.electedRevision, term.signal);
-      }
-    });
-  } catch (error) {
-    if (term.signal.aborted) return;
-    throw error;
-  }
-  logger.info('the caches have caught up', { electedRevision: term.electedRevision });
   const failed = new AbortController();
   const signal = AbortSignal.any([term.signal, failed.signal]);
-  const runs = controllers.map((definition) =>
-    runController(definition, context, { ...term, signal }).catch((error: unknown) => {
+  // Every cache that is not new enough listens to it.
+  setMaxListeners(0, signal);
+  const catchUp = async (some: Pick<Caches, 'waitForRevision'>): Promise<void> => {
+    try {
+      await health.whileCatchingUp(() => some.waitForRevision(term.electedRevision, signal));
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+  };
+  await catchUp(caches);
+  if (signal.aborted) return;
+  logger.info('the caches have caught up', { electedRevision: term.electedRevision });
+  // Few controllers read everything. The others wait neither for those caches nor for a custom resource that is broken.
+  let everything: Promise<void> | undefined;
+  const run = async (definition: ControllerDefinition): Promise<void> => {
+    try {
+      if (definition.readsEverything) await (everything ??= catchUp(everyResource));
+      if (!signal.aborted) await runController(definition, context, { ...term, signal });
+    } catch (error) {
       failed.abort();
       throw error;
-    }),
-  );
-  const outcomes = await Promise.allSettled(runs);
+    }
+  };
+  const outcomes = await Promise.allSettled(controllers.map(run));
   const first = outcomes.find((outcome) => outcome.status === 'rejected');
   if (first) throw first.reason;
 }
@@ -64,10 +68,16 @@ async function runController(
   const queue = createWorkQueue({ clock, randomness, backoff: { initialMs: 5, maxMs: 60_000 } });
   const recorder = createEventRecorder({ client: term.client, component: name, clock, randomness, logger });
   const undos: (() => void)[] = [];
+  const enqueue = (keys: Iterable<string>): void => {
+    for (const key of keys) queue.add(key);
+  };
+  // A pod that came and went while its watch was lost concerns its owner, but no event says so. So everything is looked at again.
+  const replays: (() => void)[] = [];
+  const relisted = (): void => replays.forEach((replay) => replay());
   const enqueueOn = <T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>): void => {
-    const enqueue = (keys: Iterable<string>): void => {
-      for (const key of keys) queue.add(key);
-    };
+    replays.push(() => {
+      for (const object of caches.of(type).list()) enqueue(concerns(object, 'updated'));
+    });
     undos.push(
       caches.of(type).onChange({
         added: (object) => enqueue(concerns(object, 'added')),
@@ -76,6 +86,7 @@ async function runController(
           enqueue(concerns(object, 'updated'));
         },
         deleted: (object) => enqueue(concerns(object, 'deleted')),
+        relisted,
       }),
     );
   };

@@ -83,9 +83,18 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     logger,
     onStartedLeading: (term) => runTerm(controllers, context, term),
   });
-  caches.start(group);
-  if (controllers.some(({ readsEverything }) => readsEverything)) everyResource.start(group);
-  group.run('the controllers', (signal) => elector.run(signal));
+  const caching = createTaskGroup();
+  caches.start(caching);
+  if (controllers.some(({ readsEverything }) => readsEverything)) everyResource.start(caching);
+  group.run('the caches', () => caching.stopped);
+  group.run('the controllers', async (signal) => {
+    try {
+      await elector.run(signal);
+    } finally {
+      // The standby waits for the end of the term, so the term ends before dozens of watches are cancelled.
+      await caching.close();
+    }
+  });
   return {
     get isLeader() {
       return elector.isLeader;

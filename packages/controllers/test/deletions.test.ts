@@ -70,6 +70,21 @@ t.test('an orphan stays, although the cache does not show it yet', async (t) => 
   t.same([await names(cluster, secrets), await names(cluster, configMaps)], [[], ['orphan']]);
 });
 
+t.test('a dependent goes with an owner that came and went between two lists', async (t) => {
+  const cluster = await clusterWith(t, collector);
+  const { client, clock, server } = cluster;
+  server.history.holdWatches('/secrets');
+  const owner = await create(cluster, secrets, at('owner'));
+  await create(cluster, configMaps, { ...at('dependent'), ...ownedBy(owner) });
+  await clock.advance(1000);
+  await client.resource(secrets).delete(at('owner'));
+  server.history.breakWatches();
+  server.history.releaseWatches();
+  server.history.compact();
+  await clock.advance(10_000);
+  t.same(await names(cluster, configMaps), []);
+});
+
 t.test('a name with spaces is collected, and names no other object', async (t) => {
   const cluster = await clusterWith(t, collector);
   const owner = await create(cluster, clusterRoles, { name: 'the owner' });

@@ -11,8 +11,8 @@ import type { ControllerContext, ControllerDefinition } from '../controller.ts';
 import { type Collector, createCollector, foregroundFinalizer, orphanFinalizer } from './deletion.ts';
 import { type Graph, type Placed, createGraph, graphKey } from './graph.ts';
 
-/** The start of a key that stands for a resource whose cache was replaced. */
-const movedPrefix = 'owners among ';
+/** The start of a key that stands for a resource whose cache is new, or has missed events. */
+const ownersPrefix = 'owners among ';
 
 export const garbageCollector: ControllerDefinition = {
   name: 'garbage-collector-controller',
@@ -25,7 +25,7 @@ export const garbageCollector: ControllerDefinition = {
     const blocked = blockedDeletions(context);
     enqueueRelated(context, graph);
     return async (key, signal) => {
-      if (key.startsWith(movedPrefix)) return enqueueOwnedBy(context, key.slice(movedPrefix.length));
+      if (key.startsWith(ownersPrefix)) return enqueueOwnedBy(context, key.slice(ownersPrefix.length));
       const placed = graph.find(key);
       if (!placed) return undefined;
       const means = { graph, collector, blocked, signal };
@@ -151,10 +151,10 @@ function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, grap
     }
   };
   const offs: (() => void)[] = [];
-  const followed = new Set<string>();
+  let hasBegun = false;
   const follow = ({ type, cache }: CachedResource): void => {
-    if (followed.has(wordOf(type))) queue.add(movedPrefix + wordOf(type));
-    followed.add(wordOf(type));
+    const lookAtDependents = (): void => queue.add(ownersPrefix + wordOf(type));
+    if (hasBegun) lookAtDependents();
     const enqueueIfConcerned = (object: KubeObject): void => {
       if (concerns(object)) enqueue({ type, object });
       if (isWaiting(object)) for (const dependent of graph.dependentsOf(object)) enqueue(dependent);
@@ -169,16 +169,18 @@ function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, grap
         for (const dependent of graph.dependentsOf(object)) enqueue(dependent);
         enqueueOwners(object);
       },
+      relisted: lookAtDependents,
     });
     offs.push(off);
   };
   atEnd(everyResource.onServed(follow));
+  hasBegun = true;
   atEnd(() => {
     for (const off of offs) off();
   });
 }
 
-/** Owners that ended between two caches of their resource are in neither. So when the new one is filled, all dependents are looked at. */
+/** No event tells of an owner that came and went while its resource was not watched. So after the next list, all dependents are looked at. */
 function enqueueOwnedBy({ everyResource: { all }, queue }: ControllerContext, word: string): Requeue | undefined {
   const owners = all.get(word);
   if (!owners) return undefined;
