@@ -1,8 +1,8 @@
-import { type Pod, type ReplicaSet, pods, replicaSets } from '@flotilla/api';
+import { type Pod, type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
 import { type ApiClient, apiUnreachable, clientOver } from '@flotilla/api-client';
 import { OperatingError, type Randomness, seededRandomness } from '@flotilla/base';
 import t from 'tap';
-import { type Cluster, startCluster, webDeployment } from './support/cluster.ts';
+import { type Cluster, clusterWith, startCluster, webDeployment } from './support/cluster.ts';
 
 function webReplicaSet(replicas: number): ReplicaSet {
   const { selector, template } = webDeployment().spec;
@@ -40,6 +40,24 @@ t.test('as many pods as wanted, more and fewer', async (t) => {
   t.equal((await cluster.pods()).length, 2);
   t.equal(creations.everCreated(), 5);
   await cluster.close();
+});
+
+t.test('no status is sent over a version that an earlier status has replaced', async (t) => {
+  for (const collection of ['deployments', 'replicasets']) {
+    const cluster = await clusterWith(t, ['deployment-controller', 'replicaset-controller'], { nodes: 1 });
+    await cluster.client.resource(deployments).create(webDeployment());
+    await cluster.clock.advance(100);
+    let sent = 0;
+    cluster.server.intercept = ({ ref }) => {
+      if (ref.resource === collection && ref.subresource === 'status') sent++;
+    };
+    cluster.server.history.holdWatches(`apps/${collection}`);
+    await cluster.run(2000);
+    t.equal(sent, 1);
+    cluster.server.history.releaseWatches();
+    await cluster.run(200);
+    t.equal((await cluster.deployment()).status?.readyReplicas, 3);
+  }
 });
 
 /** A client whose creates of pods may arrive late, long after their caller was told that nobody answered. */

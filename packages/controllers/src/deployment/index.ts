@@ -25,6 +25,7 @@ export const deploymentController: ControllerDefinition = {
   register(context) {
     const { caches, clock, enqueueOn } = context;
     const written = createOwnWrites();
+    const statuses = createOwnWrites();
     const concernedBy = ownersOf(caches, ownerKind);
     enqueueOn(deployments, (deployment) => [keyOf(deployment)]);
     enqueueOn(replicaSets, concernedBy);
@@ -35,6 +36,8 @@ export const deploymentController: ControllerDefinition = {
     });
 
     return async (key, signal) => {
+      // A status that is written over an old version would be refused.
+      if (!statuses.areSeen(key, caches.of(deployments).revision)) return { requeueAfterMs: recheckMs };
       const deployment = caches.of(deployments).get(key);
       if (!deployment) return undefined;
       // Decisions weigh one ReplicaSet against another, so all must be as new as our own last write.
@@ -44,6 +47,7 @@ export const deploymentController: ControllerDefinition = {
       const step = { context, written, rollout, signal };
       if (deployment.metadata.deletionTimestamp === undefined) await advance(step);
       const current = await writeStatus(step);
+      if (current !== deployment) statuses.wrote(key, current);
       const leftMs = deadlineInMs(current, clock.wallMs());
       return leftMs === undefined ? undefined : { requeueAfterMs: Math.max(leftMs, 0) + recheckMs };
     };

@@ -18,6 +18,7 @@ import {
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import { type OwnWrites, createOwnWrites } from '../ownership/own-writes.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { isActive, isReady } from '../pod/state.ts';
@@ -45,6 +46,7 @@ export const jobController: ControllerDefinition = {
   register(context) {
     const { caches, clock, enqueueOn } = context;
     const writer = createPodWriter(context);
+    const statuses = createOwnWrites();
     enqueueOn(jobs, (job) => [keyOf(job)]);
     enqueueOn(namespaces, ({ metadata: { name, deletionTimestamp } }) =>
       deletionTimestamp === undefined ? [] : caches.of(jobs).inNamespace(name).map(keyOf),
@@ -53,6 +55,8 @@ export const jobController: ControllerDefinition = {
     enqueueOn(pods, (pod, change) => [...concernedBy(pod, change), ...byTrackingJob.valuesOf(pod)]);
 
     return async (key, signal) => {
+      // A pod whose finalizer is gone counts in the last status alone. An older job would get one more pod for it.
+      if (!statuses.areSeen(key, caches.of(jobs).revision)) return { requeueAfterMs: recheckMs };
       const job = caches.of(jobs).get(key);
       const tracking = caches.of(pods).find(byTrackingJob, key);
       const { managedBy = 'kubernetes.io/job-controller' } = job?.spec ?? {};
@@ -63,7 +67,7 @@ export const jobController: ControllerDefinition = {
       if (!job || isOver(job)) return undefined;
       if (!(await writer.settle(job, signal))) return { requeueAfterMs: recheckMs };
       const owned = await dependentsOf(context, { owner: job, ownerKind, type: pods }, signal);
-      return await advance({ context, writer, job, owned, nowMs: clock.wallMs() }, signal);
+      return await advance({ context, writer, statuses, job, owned, nowMs: clock.wallMs() }, signal);
     };
   },
 };
@@ -71,6 +75,7 @@ export const jobController: ControllerDefinition = {
 interface State {
   readonly context: ControllerContext;
   readonly writer: PodWriter;
+  readonly statuses: OwnWrites;
   readonly job: Job;
   readonly owned: readonly Pod[];
   readonly nowMs: number;
@@ -146,7 +151,7 @@ interface Told {
 }
 
 async function writeStatus(
-  { context, job, owned, nowMs }: State,
+  { context, statuses, job, owned, nowMs }: State,
   told: Told,
   signal: AbortSignal,
 ): Promise<Job | undefined> {
@@ -174,6 +179,7 @@ async function writeStatus(
   if (sameWhenStored(jobs, reported, job)) return job;
   try {
     const written = await context.client.resource(jobs).updateStatus(reported, { signal });
+    statuses.wrote(keyOf(job), written);
     if (suspended !== wasSuspended) {
       const [reason, message] = suspended ? ['Suspended', 'Job suspended'] : ['Resumed', 'Job resumed'];
       context.recorder.record(job, { type: 'Normal', reason, message });

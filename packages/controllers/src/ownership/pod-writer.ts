@@ -59,7 +59,8 @@ export function createPodWriter(
   { client, caches, recorder, randomness }: ControllerContext,
   words: PodWords = usualWords,
 ): PodWriter {
-  const resource = client.resource(pods);
+  // The pods of a batch, and those of other owners at that moment, travel in one call.
+  const resource = client.withGatheredCreations().resource(pods);
   const written = createOwnWrites();
   /** Uid of the owner → name → the pod whose create may have been lost. */
   const open = new Map<string, Map<string, Pod>>();

@@ -13,6 +13,7 @@ import {
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
 import { scalePods } from '../ownership/exact-pods.ts';
+import { createOwnWrites } from '../ownership/own-writes.ts';
 import { type OwnerKind, dependentsOf, ownersOf } from '../ownership/owner-kind.ts';
 import { createPodWriter } from '../ownership/pod-writer.ts';
 import { availabilityOf, writeStatus } from './status.ts';
@@ -28,15 +29,19 @@ export function replicasController<T extends Replicated>(name: string, ownerKind
   const { type } = ownerKind;
   return {
     name,
-    workers: 5,
+    // A worker mostly waits for the server, and the pods of all workers are created together.
+    workers: 16,
     reads: [type, pods],
     register(context) {
       const { caches, clock, enqueueOn } = context;
       const writer = createPodWriter(context);
+      const statuses = createOwnWrites();
       enqueueOn(type, (owner) => [keyOf(owner)]);
       enqueueOn(pods, ownersOf(caches, ownerKind));
 
       return async (key, signal) => {
+        // A status that is written over an old version would be refused. The event of the last write brings the key back.
+        if (!statuses.areSeen(key, caches.of(type).revision)) return { requeueAfterMs: recheckMs };
         const owner = caches.of(type).get(key);
         if (!owner) return undefined;
         if (!(await writer.settle(owner, signal))) return { requeueAfterMs: recheckMs };
@@ -48,7 +53,8 @@ export function replicasController<T extends Replicated>(name: string, ownerKind
           ? unchanged
           : await scalePods(writer, { owner, template, replicas, claimed }, signal);
         const availability = availabilityOf(owner, claimed, clock.wallMs());
-        await writeStatus(context, { type, owner, availability, failure }, signal);
+        const reported = await writeStatus(context, { type, owner, availability, failure }, signal);
+        if (reported) statuses.wrote(key, reported);
         if (failure) throw failure;
         if (changed) return { requeueAfterMs: recheckMs };
         return availability.nextInMs === undefined ? undefined : { requeueAfterMs: availability.nextInMs };

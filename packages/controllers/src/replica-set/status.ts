@@ -45,12 +45,12 @@ export interface Observed<T extends Replicated> {
   readonly failure: Error | undefined;
 }
 
-/** Writes the status if it changed. After a conflict the caller must retry, because it has read an old owner. */
+/** Writes the status if it changed, and returns the owner as it was written. After a conflict the caller must retry, because it has read an old owner. */
 export async function writeStatus<T extends Replicated>(
   context: ControllerContext,
   observed: Observed<T>,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<T | undefined> {
   const { type, owner, availability } = observed;
   const { replicas, fullyLabeledReplicas, readyReplicas, availableReplicas } = availability;
   const counts = { replicas, fullyLabeledReplicas, readyReplicas, availableReplicas };
@@ -58,11 +58,12 @@ export async function writeStatus<T extends Replicated>(
   const conditions = conditionsOf(observed, timestamp(context.clock.wallMs()));
   const status = { ...counts, observedGeneration, ...(conditions.length > 0 && { conditions }) };
   const reported = { ...owner, status };
-  if (sameWhenStored(type, reported, owner)) return;
+  if (sameWhenStored(type, reported, owner)) return undefined;
   try {
-    await context.client.resource(type).updateStatus(reported, { signal });
+    return await context.client.resource(type).updateStatus(reported, { signal });
   } catch (error) {
     if (!isNotFound(error)) throw error;
+    return undefined;
   }
 }
 
