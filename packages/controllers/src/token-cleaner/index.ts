@@ -20,9 +20,10 @@ export const tokenCleaner: ControllerDefinition = {
       const leftMs = secret ? endMsOf(secret) - clock.wallMs() : Infinity;
       if (!secret || leftMs === Infinity) return undefined;
       if (leftMs > 0) return { requeueAfterMs: leftMs };
-      const { uid = '' } = secret.metadata;
+      // The token may have been given more time since.
+      const { uid = '', resourceVersion } = secret.metadata;
       try {
-        await client.resource(secrets).delete(secret.metadata, { preconditions: { uid } }, { signal });
+        await client.resource(secrets).delete(secret.metadata, { preconditions: { uid, resourceVersion } }, { signal });
       } catch (error) {
         // Somebody was faster.
         if (!isNotFound(error) && !isConflict(error)) throw error;
