@@ -13,6 +13,8 @@ export interface ControllerHealth {
   readonly name: string;
   /** Keys that wait for a worker. */
   readonly depth: number;
+  /** Keys that are being worked on. */
+  readonly working: number;
   /** The age of the oldest key that waits or is worked on, milliseconds; 0 when there is none. */
   readonly oldestMs: number;
   /** The time since the last successful reconcile, milliseconds; undefined before the first one. */
@@ -34,7 +36,7 @@ export const cachesName = 'caches';
 const stuckAfterMs = 120_000;
 
 interface Watched {
-  readonly queue: Pick<WorkQueue, 'size' | 'oldestMs'>;
+  readonly queue: Pick<WorkQueue, 'size' | 'working' | 'oldestMs'>;
   succeededAtMs?: number;
   failingSinceMs?: number | undefined;
   endedAtMs: number;
@@ -67,6 +69,7 @@ export function createHealthBoard(clock: Clock): HealthBoard {
       const startMs = clock.monotonicMs();
       const queue = {
         size: 0,
+        working: 0,
         get oldestMs() {
           return clock.monotonicMs() - startMs;
         },
@@ -81,11 +84,12 @@ export function createHealthBoard(clock: Clock): HealthBoard {
     all: () =>
       [...watched].map(([name, { queue, succeededAtMs, failingSinceMs, endedAtMs }]) => {
         const nowMs = clock.monotonicMs();
-        const { size: depth, oldestMs } = queue;
+        const { size: depth, working, oldestMs } = queue;
         const sinceSuccessMs = succeededAtMs === undefined ? undefined : nowMs - succeededAtMs;
         return {
           name,
           depth,
+          working,
           oldestMs,
           sinceSuccessMs,
           failingMs: nowMs - (failingSinceMs ?? nowMs),

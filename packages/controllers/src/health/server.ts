@@ -53,6 +53,7 @@ function metricsOf(
     });
   };
   gauge('workqueue_depth', 'Keys that wait for a worker.', ({ depth }) => depth);
+  gauge('workqueue_working', 'Keys that are being worked on.', ({ working }) => working);
   gauge(
     'workqueue_oldest_seconds',
     'Age of the oldest key that waits or is worked on.',
