@@ -15,17 +15,18 @@ export const benchmark: Benchmark = {
     const podCount = count * podsPerDeployment;
     for (let run = 0; run < runs; run++) {
       await withScope(async (scope) => {
-        const { cluster, api } = await startSimulatedCluster(scope, { nodeCount: Math.ceil(500 * scale) });
-        const before = components.map((name) => ({ name, seconds: cpuSecondsOf(cluster.pidOf(name)) }));
+        const { cluster, api, nodesPid } = await startSimulatedCluster(scope, { nodeCount: Math.ceil(500 * scale) });
+        const processes = [
+          ...components.map((name) => ({ name, pid: cluster.pidOf(name) })),
+          { name: 'the nodes', pid: nodesPid },
+        ];
+        const before = processes.map((one) => ({ ...one, seconds: cpuSecondsOf(one.pid) }));
         say(`creating ${count} Deployments`);
         const { createdMs, readyMs } = await rollOut(api, count);
         samples.add({ name: `${podCount} pods: created`, side: 'flotilla', unit: '/s' }, (1000 * podCount) / createdMs);
         samples.add({ name: `${podCount} pods: all ready`, side: 'flotilla', unit: 's' }, readyMs / 1000);
-        for (const { name, seconds } of before) {
-          samples.add(
-            { name: `CPU of ${name}`, side: 'flotilla', unit: 's' },
-            cpuSecondsOf(cluster.pidOf(name)) - seconds,
-          );
+        for (const { name, pid, seconds } of before) {
+          samples.add({ name: `CPU of ${name}`, side: 'flotilla', unit: 's' }, cpuSecondsOf(pid) - seconds);
         }
       });
     }

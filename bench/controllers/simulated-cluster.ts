@@ -13,6 +13,8 @@ const zone = 'simulated';
 export interface SimulatedCluster {
   readonly cluster: Cluster;
   readonly api: ApiClient;
+  /** The process of the simulated nodes. */
+  readonly nodesPid: number;
 }
 
 export async function startSimulatedCluster(
@@ -45,7 +47,7 @@ export async function startSimulatedCluster(
     const { items } = await api.resource(nodes).list({ labelSelector: `topology.kubernetes.io/zone=${zone}` });
     return items.filter(({ spec }) => (spec.taints ?? []).length === 0).length === nodeCount;
   });
-  return { cluster, api };
+  return { cluster, api, nodesPid: simulator.pid ?? 0 };
 }
 
 export async function createMany(count: number, create: (name: string) => Promise<unknown>): Promise<void> {
