@@ -3,7 +3,7 @@
  * gets a token of it, which is good for as long as both are there. A Secret whose account has gone goes too.
  */
 import { type Secret, type ServiceAccount, secrets, serviceAccounts } from '@flotilla/api';
-import { type ApiClient, isConflict, isNotFound, keyOf } from '@flotilla/api-client';
+import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
 import { type SigningKey, readSigningKey } from '@flotilla/base/token-signing';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../controller.ts';
@@ -52,8 +52,8 @@ export const serviceAccountTokenController: ControllerDefinition = {
         const filled = await withToken(secret, account, { key, rootCa });
         if (filled) await client.resource(secrets).update(filled, { signal });
       } catch (error) {
-        // It was changed or deleted meanwhile: the cache will tell.
-        if (!isNotFound(error) && !isConflict(error)) throw error;
+        // The Secret was deleted meanwhile.
+        if (!isNotFound(error)) throw error;
       }
       return undefined;
     };
