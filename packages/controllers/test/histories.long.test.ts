@@ -1,10 +1,5 @@
 import t from 'tap';
-import { checkHistories } from './support/histories/history.ts';
-import { subjects } from './support/histories/subjects.ts';
+import { testHistories } from './support/histories/test-histories.ts';
 
-/** Histories of each controller. A hundred take it some 15 s of CPU. `SEED` chooses other histories. */
-const histories = Number(process.env['HISTORIES'] ?? 100);
-
-for (const subject of subjects) {
-  t.test(`through long histories too, ${subject.name}`, () => checkHistories(subject, { histories, steps: 12 }));
-}
+// `SEED` chooses other histories.
+testHistories(t, { histories: Number(process.env['HISTORIES'] ?? 2000), steps: 12 });

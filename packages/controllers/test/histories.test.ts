@@ -1,7 +1,12 @@
 import t from 'tap';
-import { checkHistories } from './support/histories/history.ts';
+import { allControllers } from '../dist/all-controllers.js';
 import { subjects } from './support/histories/subjects.ts';
+import { testHistories } from './support/histories/test-histories.ts';
 
-for (const subject of subjects) {
-  t.test(`whatever happens, ${subject.name}`, () => checkHistories(subject, { histories: 30, steps: 3 }));
-}
+t.test('every controller runs in the histories of some subject', async (t) => {
+  const covered = new Set(subjects.flatMap(({ controllers }) => controllers));
+  const others = allControllers.map(({ name }) => name).filter((name) => !covered.has(name));
+  t.same(others, []);
+});
+
+testHistories(t, { histories: 100, steps: 3 });

@@ -5,6 +5,7 @@ import {
   configMaps,
   endpointSlices,
   endpoints,
+  isTerminating,
   namespaces,
   nodes,
   podDisruptionBudgets,
@@ -12,7 +13,19 @@ import {
   replicaSets,
   services,
 } from '@flotilla/api';
-import { all, at, deletePod, differences, ignoringGone, isReady, livingPods, merge, template } from './edits.ts';
+import {
+  all,
+  at,
+  create,
+  deletePod,
+  differences,
+  ignoringGone,
+  isReady,
+  livingPods,
+  merge,
+  namesOf,
+  template,
+} from './edits.ts';
 import type { Subject } from './history.ts';
 import type { World } from './world.ts';
 
@@ -78,42 +91,36 @@ const disruption: Subject = {
     const allowed = Math.max(0, count - needed);
     return differences({ ...status }, { disruptionsAllowed: allowed, currentHealthy: count, expectedPods: count });
   },
-  known: [
-    // The pods are as many as the new size says before the size is written: no pod changes after it.
-    [
-      { act: 'delay a watch', dice: 1, thenMs: 0 },
-      { act: 'scale', dice: 0, thenMs: 0 },
-      { act: 'delete a pod', dice: 0, thenMs: 0 },
-      { act: 'scale', dice: 3, thenMs: 0 },
-    ],
-  ],
 };
 
 const mapNames = ['a', 'b', 'c', 'd', 'e'];
+
+/** Creates a map, unless there is one of that name. */
+function createOwned(world: World, name: string, owners: readonly ConfigMap[], { blocks = true } = {}): Promise<void> {
+  const ownerReferences = owners.map(({ metadata }): OwnerReference => ({
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    name: metadata.name,
+    uid: metadata.uid ?? '',
+    blockOwnerDeletion: blocks,
+  }));
+  return create(world, configMaps, { metadata: { namespace: 'default', name, ownerReferences } });
+}
+
 const garbage: Subject = {
   name: 'what has no owner left goes, and nothing else',
   controllers: ['garbage-collector-controller'],
   nodes: 0,
-  arrange: () => Promise.resolve(),
+  async arrange(world) {
+    // Each of the first maps is owned by all before it. No edit deletes `root`, so `kept` always has an owner.
+    for (const name of ['a', 'b', 'c']) await createOwned(world, name, await all(world, configMaps));
+    await createOwned(world, 'root', []);
+    await createOwned(world, 'kept', await all(world, configMaps));
+  },
   edits: {
     async create(world, dice) {
-      const name = mapNames[dice % 5] ?? 'a';
-      const present = await all(world, configMaps);
-      if (present.some(({ metadata }) => metadata.name === name)) return;
-      const owners = present.filter((_, i) => (dice >> i) % 2 === 0);
-      const ownerReferences = owners.map(({ metadata }): OwnerReference => ({
-        apiVersion: 'v1',
-        kind: 'ConfigMap',
-        name: metadata.name,
-        uid: metadata.uid ?? '',
-        blockOwnerDeletion: dice % 3 === 0,
-      }));
-      const map: ConfigMap = {
-        apiVersion: 'v1',
-        kind: 'ConfigMap',
-        metadata: { namespace: 'default', name, ownerReferences },
-      };
-      await world.client.resource(configMaps).create(map);
+      const owners = (await all(world, configMaps)).filter((_, i) => (dice >> i) % 2 === 0);
+      await createOwned(world, mapNames[dice % 5] ?? 'a', owners, { blocks: dice % 3 === 0 });
     },
     delete: (world, dice) => {
       const propagationPolicy = ['Background', 'Foreground', 'Orphan'][dice % 3] ?? 'Background';
@@ -128,35 +135,38 @@ const garbage: Subject = {
       return ownerReferences.length > 0 && !ownerReferences.some(({ uid }) => uids.has(uid));
     });
     const dying = present.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
-    return differences({ ownerless: ownerless.length, dying: dying.length }, { ownerless: 0, dying: 0 });
+    const last = namesOf(present).slice(-2);
+    return differences(
+      { ownerless: ownerless.length, dying: dying.length, last },
+      { ownerless: 0, dying: 0, last: ['kept', 'root'] },
+    );
   },
 };
 
+async function fillNamespace(world: World, dice: number): Promise<void> {
+  const name = `team-${dice % 3}`;
+  await create(world, namespaces, { metadata: { name }, spec: {} });
+  // The server in memory has no admission, which would refuse this.
+  if (isTerminating(await world.client.resource(namespaces).get({ name }))) return;
+  await create(world, configMaps, { metadata: { namespace: name, name: `map-${dice % 7}` } });
+}
+
 const namespace: Subject = {
-  name: 'a Namespace that is deleted takes all with it',
+  name: 'a Namespace that is deleted takes all with it, and nothing else',
   controllers: ['namespace-controller'],
   nodes: 0,
-  arrange: () => Promise.resolve(),
+  async arrange(world) {
+    for (const dice of [0, 1]) await fillNamespace(world, dice);
+  },
   edits: {
-    async create({ client }, dice) {
-      const name = `team-${dice % 3}`;
-      const object = { apiVersion: 'v1', kind: 'Namespace', metadata: { name }, spec: {} };
-      await client
-        .resource(namespaces)
-        .create(object)
-        .catch(() => undefined);
-      const metadata = { namespace: name, name: `map-${dice % 7}` };
-      await client
-        .resource(configMaps)
-        .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata })
-        .catch(() => undefined);
-    },
+    create: (world, dice) => ignoringGone(fillNamespace(world, dice)),
     delete: ({ client }, dice) => ignoringGone(client.resource(namespaces).delete({ name: `team-${dice % 3}` })),
   },
   async problems(world) {
     const present = await all(world, namespaces);
-    const dying = present.filter(({ metadata }) => metadata.deletionTimestamp !== undefined).length;
-    return differences({ dying }, { dying: 0 });
+    const filled = new Set((await all(world, configMaps)).map(({ metadata }) => metadata.namespace));
+    const actual = { dying: present.filter(isTerminating).length, filled: [...filled] };
+    return differences(actual, { dying: 0, filled: namesOf(present) });
   },
 };
 
@@ -164,8 +174,10 @@ const nodeLifecycle: Subject = {
   name: 'a node that is silent is tainted, and one that is heard of is not',
   controllers: ['node-lifecycle-controller', 'taint-eviction-controller', 'replicaset-controller'],
   nodes: 3,
-  leaseDurationSeconds: 40,
-  restMs: 600_000,
+  // A heartbeat comes every 40 s, and a node is silent after 50.
+  leaseDurationSeconds: 160,
+  settings: () => ({ nodeMonitorGraceSeconds: 50, podEvictionSeconds: 20 }),
+  restMs: 240_000,
   arrange: createReplicaSet,
   edits: {
     silence: (world, dice) => Promise.resolve(world.nodes?.pause(`node-${dice % 2}`)),

@@ -10,11 +10,10 @@ import {
   putSlice,
   shared,
 } from '../devices.ts';
-import { all, differences, ignoringGone, livingPods } from './edits.ts';
+import { all, differences, ignoringGone, livingPods, pick } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { World } from './world.ts';
 
-const pick = <T>(items: readonly T[], dice: number): T | undefined => items[dice % Math.max(1, items.length)];
 const freshName = ({ server }: World): string => `web-${server.history.revision}`;
 
 const claims: Subject = {

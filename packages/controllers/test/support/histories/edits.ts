@@ -1,6 +1,6 @@
 /** Edits that many histories share. */
-import { type KubeObject, type Pod, isFinished, pods } from '@flotilla/api';
-import { type ResourceType, isConflict, isNotFound } from '@flotilla/api-client';
+import { type Kind, type KubeObject, type Pod, isFinished, pods } from '@flotilla/api';
+import { type ResourceType, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
 import type { World } from './world.ts';
 
 export const at = { namespace: 'default', name: 'web' };
@@ -28,6 +28,37 @@ export async function ignoringGone(write: Promise<unknown>): Promise<void> {
   }
 }
 
+/** Creates an object, unless its name is taken. */
+export async function create<T extends KubeObject>(
+  { client }: World,
+  type: Kind<T>,
+  fields: Omit<T, 'apiVersion' | 'kind'>,
+): Promise<void> {
+  try {
+    await client.resource(type).create({ apiVersion: type.apiVersion, kind: type.kind, ...fields } as T);
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+  }
+}
+
+/** Deletes one of the objects of a kind, if there are any. */
+export async function deleteOne<T extends KubeObject>(
+  world: World,
+  type: ResourceType<T>,
+  dice: number,
+): Promise<void> {
+  const object = pick(await all(world, type), dice);
+  if (object) await ignoringGone(world.client.resource(type).delete(object.metadata));
+}
+
+export function pick<T>(items: readonly T[], dice: number): T | undefined {
+  return items[dice % Math.max(1, items.length)];
+}
+
+export function namesOf(objects: readonly KubeObject[]): readonly string[] {
+  return objects.map(({ metadata }) => metadata.name);
+}
+
 export function withImage(dice: number): unknown {
   return { spec: { template: { spec: { containers: [{ name: 'web', image: `web:${dice % 3}` }] } } } };
 }
@@ -42,8 +73,7 @@ export async function livingPods(world: World): Promise<readonly Pod[]> {
 }
 
 export async function deletePod(world: World, dice: number): Promise<void> {
-  const living = await livingPods(world);
-  const pod = living[dice % Math.max(1, living.length)];
+  const pod = pick(await livingPods(world), dice);
   const { namespace, name = '' } = pod?.metadata ?? {};
   if (pod) await ignoringGone(world.client.resource(pods).delete({ namespace, name }));
 }

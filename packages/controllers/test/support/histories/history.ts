@@ -2,15 +2,22 @@
  * Random histories of a controller: edits by users, and all faults that can happen between a controller and its server. When no more faults
  * happen and the cluster is at rest, the invariant of the controller must hold. A failing history is shrunk, and printed as its steps.
  */
+import type { ControllerSettings } from '@flotilla/controllers';
 import fc from 'fast-check';
-import { type World, type WorldOptions, createWorld, leaseTtlSeconds } from './world.ts';
+import { pick } from './edits.ts';
+import { leanTransport } from './lean-transport.ts';
+import { leaseTtlMs } from './quiet-elections.ts';
+import { type World, createWorld } from './world.ts';
 
 export interface Subject {
   readonly name: string;
   /** The names of the controllers, as for `--controllers`. */
   readonly controllers: readonly string[];
   readonly nodes: number;
-  readonly settings?: WorldOptions['settings'];
+  /** Called once for each history. */
+  settings?(): Partial<ControllerSettings> | Promise<Partial<ControllerSettings>>;
+  /** Whether reconciles wait for a disk or for a signature. */
+  readonly worksOutside?: boolean;
   /** A short lease makes nodes send heartbeats often. Default: so long that they send none. */
   readonly leaseDurationSeconds?: number;
   /** Creates the objects that exist before the first step. */
@@ -32,6 +39,7 @@ const faults = [
   'kill the leader at a write',
   'lose a watch',
   'delay a watch',
+  'lose events',
   'conflicts',
   'lost answers',
 ] as const;
@@ -69,8 +77,17 @@ function stepsOf({ edits }: Subject, most: number): fc.Arbitrary<Step[]> {
 }
 
 async function live(subject: Subject, seed: number, steps: readonly Step[]): Promise<readonly string[]> {
-  const { controllers, nodes, settings, leaseDurationSeconds = 4000, restMs = 180_000 } = subject;
-  const world = await createWorld({ seed, controllers, nodes, settings, leaseDurationSeconds });
+  const { controllers, nodes, leaseDurationSeconds = 40_000, restMs = 180_000, worksOutside = false } = subject;
+  const settings = (await subject.settings?.()) ?? {};
+  const world = await createWorld({
+    seed,
+    controllers,
+    nodes,
+    settings,
+    leaseDurationSeconds,
+    worksOutside,
+    through: leanTransport,
+  });
   try {
     await subject.arrange(world);
     for (const step of steps) {
@@ -82,34 +99,38 @@ async function live(subject: Subject, seed: number, steps: readonly Step[]): Pro
     world.disturb('conflict', 0);
     world.disturb('lost answer', 0);
     await world.clock.advance(restMs);
-    return await subject.problems(world);
+    return [...(await subject.problems(world)), ...world.crashes];
   } finally {
     await world.close();
   }
 }
 
 async function take({ edits }: Subject, world: World, { act, dice }: Step): Promise<void> {
-  const { history, elections } = world.server;
+  const { history } = world.server;
   const edit = edits[act];
   if (edit) return void (await edit(world, dice));
   switch (act as Fault) {
     case 'depose the leader':
-      return elections.deposeLeader('kube-controller-manager');
+      return world.deposeLeader();
     case 'stop a manager':
       return await world.restartManager(dice, 'stop');
     case 'kill a manager':
       await world.restartManager(dice, 'kill');
       // Mostly its lease runs out before the history goes on. Otherwise the next steps may meet no leader.
-      return await world.clock.advance(dice % 3 === 0 ? 0 : leaseTtlSeconds * 1000);
+      return await world.clock.advance(dice % 3 === 0 ? 0 : leaseTtlMs);
     case 'kill the leader at a write':
       return world.disturb('kill', 1 + (dice % 5));
     case 'lose a watch':
       return history.breakWatches(new Error('the watch was lost'));
-    case 'delay a watch': {
-      const collections = ['/pods', 'apps/replicasets', 'batch/jobs', 'apps/controllerrevisions'];
+    case 'delay a watch':
       history.releaseWatches();
-      return history.holdWatches(collections[dice % collections.length] ?? '/pods');
-    }
+      return history.holdWatches(pick(world.collections(), dice) ?? '/pods');
+    case 'lose events':
+      // Events that were held back never arrive, and neither do those that happen until the caches have listed again.
+      history.breakWatches(new Error('the watch was lost'));
+      history.releaseWatches();
+      history.tick();
+      return history.compact();
     case 'conflicts':
       return world.disturb('conflict', 1 + (dice % 3));
     case 'lost answers':

@@ -14,31 +14,17 @@ import {
   services,
   validatingAdmissionPolicies,
 } from '@flotilla/api';
-import { isAlreadyExists } from '@flotilla/api-client';
 import { policyOf } from '../policies.ts';
-import { all, at, deletePod, differences, ignoringGone, merge, template } from './edits.ts';
+import { all, at, create, deletePod, differences, ignoringGone, merge, namesOf, template } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { World } from './world.ts';
 
 const nothing = (): Promise<void> => Promise.resolve();
 
-async function ignoringPresent(create: Promise<unknown>): Promise<void> {
-  try {
-    await create;
-  } catch (error) {
-    if (!isAlreadyExists(error)) throw error;
-  }
-}
-
-function createPod({ client }: World, name: string, spec: Partial<Pod['spec']>): Promise<void> {
-  const pod: Pod = { apiVersion: 'v1', kind: 'Pod', metadata: { ...at, name }, spec: { ...template.spec, ...spec } };
-  return ignoringPresent(client.resource(pods).create(pod));
-}
-
-const createNode = ({ client }: World, dice: number): Promise<void> =>
-  ignoringPresent(
-    client.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: `node-${dice % 5}` }, spec: {} }),
-  );
+const createPod = (world: World, name: string, spec: Partial<Pod['spec']>): Promise<void> =>
+  create(world, pods, { metadata: { ...at, name }, spec: { ...template.spec, ...spec } });
+const createNode = (world: World, dice: number): Promise<void> =>
+  create(world, nodes, { metadata: { name: `node-${dice % 5}` }, spec: {} });
 const deleteNode = ({ client }: World, dice: number): Promise<void> =>
   ignoringGone(client.resource(nodes).delete({ name: `node-${dice % 5}` }));
 
@@ -75,8 +61,7 @@ const ttlAfterFinished: Subject = {
     const present = await all(world, jobs);
     const deleted = present.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
     const due = present.filter(({ metadata, status }) => metadata.name === 'short' && status?.conditions);
-    const names = (some: readonly Job[]): readonly string[] => some.map(({ metadata }) => metadata.name);
-    return differences({ count: present.length, deleted: names(deleted) }, { count: 3, deleted: names(due) });
+    return differences({ count: present.length, deleted: namesOf(deleted) }, { count: 3, deleted: namesOf(due) });
   },
 };
 
@@ -106,7 +91,7 @@ const nodeIpam: Subject = {
   name: 'each node has a range of pod addresses of its own, while there are any',
   controllers: ['node-ipam-controller'],
   nodes: 0,
-  settings: { clusterCidrs: [{ cidr: '10.0.0.0/22', nodePrefixLength: 24 }] },
+  settings: () => ({ clusterCidrs: [{ cidr: '10.0.0.0/22', nodePrefixLength: 24 }] }),
   async arrange(world) {
     for (let i = 0; i < 3; i++) await createNode(world, i);
   },

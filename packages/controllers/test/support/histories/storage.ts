@@ -1,12 +1,20 @@
 /** The invariants of volumes and their claims. */
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
+  isTerminating,
+  localProvisioner,
   persistentVolumeClaims,
   persistentVolumes,
+  storageClasses,
+  volumeAttributesClasses,
 } from '@flotilla/api';
-import { all, differences, ignoringGone } from './edits.ts';
+import { all, create, deleteOne, differences, ignoringGone, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
+import type { World } from './world.ts';
 
 const binding: Subject = {
   name: 'a claim and its volume belong to each other alone',
@@ -70,4 +78,99 @@ const binding: Subject = {
   },
 };
 
-export const storageSubjects: readonly Subject[] = [binding];
+const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+
+/** The place of the local volumes of the history that runs. */
+let directory = '';
+
+/** Puts a file into the volume of each claim that has one. */
+async function writeData(world: World): Promise<void> {
+  for (const { spec } of await all(world, persistentVolumeClaims)) {
+    if (spec.volumeName === undefined) continue;
+    const volume = await world.client.resource(persistentVolumes).get({ name: spec.volumeName });
+    writeFileSync(join(volume.spec.hostPath?.path ?? '', 'data'), '');
+  }
+}
+
+const localVolumes: Subject = {
+  name: 'each claim of the local class has a directory and the size that it asks for, and no data outlives its claim',
+  controllers: [
+    'local-volume-provisioner',
+    'persistentvolume-binder-controller',
+    'persistentvolume-expander-controller',
+  ],
+  nodes: 0,
+  worksOutside: true,
+  settings() {
+    directory = mkdtempSync(join(tmpdir(), 'volumes-'));
+    const remove = (path: string): Promise<void> => Promise.resolve(rmSync(path, { recursive: true, force: true }));
+    return { localVolumes: { directory, remove } };
+  },
+  arrange: (world) => create(world, storageClasses, { metadata: { name: 'local' }, provisioner: localProvisioner }),
+  edits: {
+    claim: (world, dice) =>
+      create(world, persistentVolumeClaims, {
+        metadata: { namespace: 'default', name: `claim-${dice % 2}` },
+        spec: { ...claimSpec, storageClassName: 'local' },
+      }),
+    async grow(world, dice) {
+      const claim = pick(await all(world, persistentVolumeClaims), dice);
+      if (claim?.status?.phase !== 'Bound') return;
+      const spec = { resources: { requests: { storage: `${world.server.history.revision}Gi` } } };
+      await merge(world, persistentVolumeClaims, { spec }, claim.metadata);
+    },
+    async 'delete a claim'(world, dice) {
+      await writeData(world);
+      await deleteOne(world, persistentVolumeClaims, dice);
+    },
+  },
+  async problems(world) {
+    const [claims, volumes] = [await all(world, persistentVolumeClaims), await all(world, persistentVolumes)];
+    await writeData(world);
+    // A leader that dies after it has made a directory leaves that behind, empty, if the claim goes before the next leader comes.
+    const directories = readdirSync(directory)
+      .filter((name) => readdirSync(join(directory, name)).length > 0)
+      .sort();
+    rmSync(directory, { recursive: true });
+    const asked = claims.map(({ spec }) => `${spec.volumeName} ${spec.resources?.requests?.['storage']}`).sort();
+    const actual = {
+      volumes: volumes.map(({ metadata, spec }) => `${metadata.name} ${spec.capacity?.['storage']}`),
+      claims: claims.map(({ spec, status }) => `${spec.volumeName} ${status?.capacity?.['storage']}`).sort(),
+      directories,
+    };
+    const paths = volumes.map(({ spec }) => basename(spec.hostPath?.path ?? ''));
+    return differences(actual, { volumes: asked, claims: asked, directories: paths });
+  },
+};
+
+const attributesClasses: Subject = {
+  name: 'a class of volume attributes that is deleted stays exactly as long as a claim names it',
+  controllers: ['volumeattributesclass-protection-controller'],
+  nodes: 0,
+  async arrange(world) {
+    for (const name of ['class-0', 'class-1', 'kept']) {
+      const metadata = { name, finalizers: ['kubernetes.io/vac-protection'] };
+      await create(world, volumeAttributesClasses, { metadata, driverName: 'example.com', parameters: { iops: '1' } });
+    }
+    const spec = { ...claimSpec, volumeAttributesClassName: 'kept' };
+    await create(world, persistentVolumeClaims, { metadata: { namespace: 'default', name: 'keeper' }, spec });
+  },
+  edits: {
+    claim: (world, dice) =>
+      create(world, persistentVolumeClaims, {
+        metadata: { namespace: 'default', name: `claim-${dice % 3}` },
+        spec: { ...claimSpec, volumeAttributesClassName: `class-${dice % 2}` },
+      }),
+    'delete a claim': ({ client }, dice) =>
+      ignoringGone(client.resource(persistentVolumeClaims).delete({ namespace: 'default', name: `claim-${dice % 3}` })),
+    'delete a class': (world, dice) => deleteOne(world, volumeAttributesClasses, dice),
+  },
+  async problems(world) {
+    const named = (await all(world, persistentVolumeClaims)).map(({ spec }) => spec.volumeAttributesClassName);
+    const classes = await all(world, volumeAttributesClasses);
+    const lingering = namesOf(classes.filter(isTerminating)).filter((name) => !named.includes(name));
+    return differences({ lingering, kept: namesOf(classes).includes('kept') }, { lingering: [], kept: true });
+  },
+};
+
+export const storageSubjects: readonly Subject[] = [binding, localVolumes, attributesClasses];

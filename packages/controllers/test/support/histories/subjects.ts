@@ -1,6 +1,9 @@
 /** All controllers whose invariants hold through random histories. */
+import { accessSubjects } from './access.ts';
 import { attachmentSubjects } from './attachments.ts';
+import { cloudSubjects } from './cloud.ts';
 import { clusterSubjects } from './cluster.ts';
+import { credentialSubjects } from './credentials.ts';
 import { deviceSubjects } from './devices.ts';
 import type { Subject } from './history.ts';
 import { housekeepingSubjects } from './housekeeping.ts';
@@ -14,4 +17,7 @@ export const subjects: readonly Subject[] = [
   ...attachmentSubjects,
   ...deviceSubjects,
   ...housekeepingSubjects,
+  ...cloudSubjects,
+  ...accessSubjects,
+  ...credentialSubjects,
 ];

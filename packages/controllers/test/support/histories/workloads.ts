@@ -178,11 +178,14 @@ const daemonSet: Subject = {
   },
 };
 
-/** Every pod that ever succeeded, as the server's own history tells. */
+/**
+ * Every pod that ever succeeded with its finalizer, as the server's own history tells. A surplus pod loses the finalizer before it is
+ * deleted, and its end does not count: it may succeed when a leader dies between the two writes.
+ */
 const successes = new WeakMap<object, Set<string>>();
 
 const job: Subject = {
-  name: 'a Job counts each of its pods once',
+  name: 'a Job runs as many pods to success as it needs, and counts each once',
   controllers: ['job-controller'],
   nodes: 2,
   async arrange({ client, server }) {
@@ -191,7 +194,8 @@ const job: Subject = {
     const put = server.history.put.bind(server.history);
     server.history.put = (collection, key, object) => {
       const { status, metadata } = (object ?? {}) as Partial<Pod>;
-      if (collection === '/pods' && status?.phase === 'Succeeded') seen.add(metadata?.uid ?? '');
+      const isTracked = (metadata?.finalizers ?? []).length > 0;
+      if (collection === '/pods' && status?.phase === 'Succeeded' && isTracked) seen.add(metadata?.uid ?? '');
       return put(collection, key, object);
     };
     await client.resource(jobs).create({
@@ -226,9 +230,18 @@ const job: Subject = {
       active: status?.active ?? 0,
     };
     const ended = successes.get(world.server)?.size ?? 0;
-    const few = ended < 5 ? [`only ${ended} pods succeeded`] : [];
-    return [...few, ...differences(actual, { complete: true, succeeded: ended, uncounted: {}, held: 0, active: 0 })];
+    return differences(
+      { ...actual, ended },
+      { complete: true, succeeded: 5, ended: 5, uncounted: {}, held: 0, active: 0 },
+    );
   },
+  known: [
+    // The cache of pods shows that successes are counted, and the cache of jobs does not show the count.
+    [
+      { act: 'parallelism', dice: 3, thenMs: 100 },
+      { act: 'delay a watch', dice: 2, thenMs: 4000 },
+    ],
+  ],
 };
 
 const cronJob: Subject = {
@@ -288,6 +301,7 @@ const autoscaler: Subject = {
       spec: {
         scaleTargetRef: { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web' },
         maxReplicas: 8,
+        behavior: { scaleDown: { stabilizationWindowSeconds: 45 } },
         metrics: [{ type: 'Resource', resource: cpu }],
       },
     });
@@ -298,7 +312,7 @@ const autoscaler: Subject = {
     'delete a pod': deletePod,
     'time passes': ({ clock }, dice) => clock.advance((dice % 90) * 1000),
   },
-  restMs: 900_000,
+  restMs: 240_000,
   async problems(world) {
     const { replicas = 0 } = (await world.client.resource(replicaSets).get(at)).spec;
     const { status } = await world.client.resource(horizontalPodAutoscalers).get(at);

@@ -2,23 +2,24 @@
  * The world in which histories happen: an API server in memory, two controller managers, simulated nodes and a scheduler that puts a pod where
  * it may be, all on a clock that the history moves.
  */
-import { type Node, type Pod, conflict, namedNodes, nodes, pods, tolerates } from '@flotilla/api';
+import { setImmediate } from 'node:timers/promises';
+import { type Node, type Pod, namedNodes, nodes, pods, tolerates } from '@flotilla/api';
 import {
   type ApiClient,
   type MemoryServer,
-  type ResourceRef,
   type Transport,
-  apiUnreachable,
   bindPod,
   createInformer,
   createMemoryServer,
   isConflict,
   isNotFound,
 } from '@flotilla/api-client';
-import { type ManualClock, OperatingError, createManualClock, createTaskGroup, seededRandomness } from '@flotilla/base';
+import { type ManualClock, createManualClock, createTaskGroup, messageOf, seededRandomness } from '@flotilla/base';
 import { type ControllerSettings, type RunningControllers, startControllers } from '@flotilla/controllers';
 import { type SimulatedNodes, startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { type Load, clientUnderLoad, noLoad } from '../load.ts';
+import { type Disturbances, disturbedTransport } from './disturbed-transport.ts';
+import { createQuietElections, endlessTtlSeconds } from './quiet-elections.ts';
 
 export interface World {
   readonly server: MemoryServer;
@@ -27,6 +28,12 @@ export interface World {
   readonly nodes: SimulatedNodes | undefined;
   /** The load of the pods, as the metrics API tells it. */
   readonly load: Load;
+  /** The collections that managers have listed, in the order of their names. */
+  collections(): readonly string[];
+  /** The failures that have stopped a manager. */
+  readonly crashes: readonly string[];
+  /** Ends the lease of the leader. The leader learns that from a refused write, or from its next keep-alive. */
+  deposeLeader(): void;
   /** Ends a manager and starts another. A manager that is killed gives nothing back: its lease has to run out. */
   restartManager(which: number, how: 'stop' | 'kill'): Promise<void>;
   /**
@@ -43,11 +50,14 @@ export interface WorldOptions {
   readonly leaseDurationSeconds: number;
   /** How many nodes there are; none means that pods stay as they are made. */
   readonly nodes: number;
-  readonly settings?: Partial<ControllerSettings> | undefined;
+  readonly settings?: Partial<ControllerSettings>;
+  /** Whether reconciles wait for a disk or for a signature. The clock stands still meanwhile. */
+  readonly worksOutside?: boolean;
+  /** Stands between each manager and the faults of its transport. */
+  readonly through?: (transport: Transport) => Transport;
 }
 
 const election = 'kube-controller-manager';
-export const leaseTtlSeconds = 30;
 
 interface Manager {
   readonly running: Promise<RunningControllers>;
@@ -56,10 +66,17 @@ interface Manager {
 }
 
 export async function createWorld(options: WorldOptions): Promise<World> {
-  const { seed, controllers, nodes: count, leaseDurationSeconds } = options;
-  const clock = createManualClock();
+  const { seed, controllers, nodes: count, leaseDurationSeconds, worksOutside = false } = options;
+  const { through = (transport) => transport } = options;
+  const everStarted: RunningControllers[] = [];
+  const isAtWork = (): boolean => everStarted.some((one) => one.health().some(({ working }) => working > 0));
+  const clock = createManualClock(undefined, async () => {
+    // The server and the controllers wait for promises only, and one turn runs all of those.
+    await setImmediate();
+    if (worksOutside) while (isAtWork()) await setImmediate();
+  });
   const randomness = seededRandomness(seed);
-  const server = createMemoryServer({ clock, randomness });
+  const server = createMemoryServer({ clock, randomness, keepsManagers: false });
   const client = server.client();
   const group = createTaskGroup();
   const simulated =
@@ -69,11 +86,14 @@ export async function createWorld(options: WorldOptions): Promise<World> {
     await clock.advance(100);
   }
   const load = noLoad();
+  const elections = createQuietElections(server.elections, { clock, randomness });
   const disturbances = { conflict: 0, 'lost answer': 0, kill: 0 };
+  const listed = new Set<string>();
+  const crashes: string[] = [];
   let started = 0;
   const start = (place: number): Manager => {
     const kill = (): void => group.run('a kill', () => restartManager(place, 'kill'));
-    const transport = disturbedTransport(server, disturbances, kill);
+    const transport = through(disturbedTransport(server, { elections, disturbances, kill, listed }));
     const running = startControllers({
       ...options.settings,
       client: clientUnderLoad(server, load, { clock, transport }),
@@ -81,8 +101,14 @@ export async function createWorld(options: WorldOptions): Promise<World> {
       controllers,
       clock,
       randomness,
-      leaderElection: { ttlSeconds: leaseTtlSeconds, name: election },
+      leaderElection: { ttlSeconds: endlessTtlSeconds, name: election },
     });
+    running
+      .then((manager) => {
+        everStarted.push(manager);
+        return manager.stopped;
+      })
+      .catch((error: unknown) => crashes.push(messageOf(error)));
     return { running, cut: () => transport.close() };
   };
   const managers = [start(0), start(1)];
@@ -99,51 +125,18 @@ export async function createWorld(options: WorldOptions): Promise<World> {
     clock,
     nodes: simulated,
     load,
+    collections: () => [...listed].sort(),
+    crashes,
+    deposeLeader: () => elections.deposeLeader(election),
     restartManager,
     disturb(how, times) {
       disturbances[how] = times;
     },
     async close() {
-      for (const { running } of managers) await (await running).close();
+      await Promise.all(managers.map(async ({ running }) => (await running).close()));
       await simulated?.close();
       await group.close();
     },
-  };
-}
-
-type Disturbances = Record<'conflict' | 'lost answer' | 'kill', number>;
-
-/** A way to the server on which some writes meet a conflict, or happen and lose their answer. Once it is closed, no lease is given back. */
-function disturbedTransport(server: MemoryServer, disturbances: Disturbances, kill: () => void): Transport {
-  let isClosed = false;
-  const { transport } = server.client();
-  const isSpared = ({ resource }: ResourceRef): boolean => resource === 'leases' || resource === 'events';
-  const disturbed = async <T>(ref: ResourceRef, isUpdate: boolean, write: () => Promise<T>): Promise<T> => {
-    if (isSpared(ref)) return await write();
-    if (isUpdate && disturbances.conflict > 0) {
-      disturbances.conflict--;
-      throw conflict({ group: ref.group, resource: ref.resource }, ref.name ?? '', 'somebody else was faster');
-    }
-    const answer = await write();
-    if (disturbances.kill > 0 && --disturbances.kill === 0) kill();
-    else if (disturbances['lost answer'] > 0) disturbances['lost answer']--;
-    else return answer;
-    throw new OperatingError(apiUnreachable, 'the answer was lost');
-  };
-  return {
-    ...transport,
-    elections: {
-      ...server.elections,
-      revoke: (lease, options) => (isClosed ? Promise.resolve() : server.elections.revoke(lease, options)),
-    },
-    close() {
-      isClosed = true;
-      transport.close();
-    },
-    create: (ref, body, options) => disturbed(ref, false, () => transport.create(ref, body, options)),
-    update: (ref, body, options) => disturbed(ref, true, () => transport.update(ref, body, options)),
-    patch: (ref, patch, options) => disturbed(ref, true, () => transport.patch(ref, patch, options)),
-    delete: (ref, body, options) => disturbed(ref, false, () => transport.delete(ref, body, options)),
   };
 }
 

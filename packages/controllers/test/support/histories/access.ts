@@ -1,0 +1,91 @@
+/** The invariants of what each namespace gets, of quotas and of roles. */
+import { clusterRoles, configMaps, namespaces, resourceQuotas, serviceAccounts } from '@flotilla/api';
+import { all, at, create, deleteOne, differences, ignoringGone, merge, namesOf } from './edits.ts';
+import type { Subject } from './history.ts';
+
+const furniture: Subject = {
+  name: 'each namespace has its default account and the root authority',
+  controllers: ['serviceaccount-controller', 'root-ca-certificate-publisher-controller'],
+  nodes: 0,
+  settings: () => ({ rootCa: 'PEM' }),
+  arrange: (world) => create(world, namespaces, { metadata: { name: 'team-0' }, spec: {} }),
+  edits: {
+    'create a namespace': (world, dice) =>
+      create(world, namespaces, { metadata: { name: `team-${dice % 3}` }, spec: {} }),
+    'delete an account': (world, dice) => deleteOne(world, serviceAccounts, dice),
+    'delete an authority': (world, dice) => deleteOne(world, configMaps, dice),
+    'forge an authority': (world) =>
+      merge(world, configMaps, { data: { 'ca.crt': 'forged' } }, { namespace: 'team-0', name: 'kube-root-ca.crt' }),
+  },
+  async problems(world) {
+    const names = namesOf(await all(world, namespaces));
+    const accounts = (await all(world, serviceAccounts)).map(({ metadata }) => metadata.namespace);
+    const authorities = (await all(world, configMaps)).map(({ data }) => data?.['ca.crt']);
+    return differences({ accounts, authorities }, { accounts: names, authorities: names.map(() => 'PEM') });
+  },
+  known: [
+    // The account comes and goes between two lists: no event tells of it.
+    [
+      { act: 'delay a watch', dice: 2, thenMs: 10 },
+      { act: 'create a namespace', dice: 1, thenMs: 10 },
+      { act: 'delete an account', dice: 1, thenMs: 0 },
+      { act: 'lose events', dice: 0, thenMs: 0 },
+    ],
+  ],
+};
+
+const quota: Subject = {
+  name: 'a quota tells what its namespace holds',
+  controllers: ['resourcequota-controller'],
+  nodes: 0,
+  arrange: (world) => create(world, resourceQuotas, { metadata: at, spec: { hard: { configmaps: '10' } } }),
+  edits: {
+    'create a map': (world, dice) =>
+      create(world, configMaps, {
+        metadata: { namespace: dice % 5 === 0 ? 'other' : 'default', name: `map-${dice % 4}` },
+      }),
+    'delete a map': (world, dice) => deleteOne(world, configMaps, dice),
+    limit: (world, dice) => merge(world, resourceQuotas, { spec: { hard: { configmaps: String(dice % 10) } } }),
+  },
+  async problems(world) {
+    const { spec, status } = await world.client.resource(resourceQuotas).get(at);
+    const { items } = await world.client.resource(configMaps).list({ namespace: at.namespace });
+    return differences({ ...status }, { hard: spec?.hard, used: { configmaps: String(items.length) } });
+  },
+};
+
+const aggregation: Subject = {
+  name: 'an aggregated role has the rules of the roles that it selects, through other aggregated roles too',
+  controllers: ['clusterrole-aggregation-controller'],
+  nodes: 0,
+  async arrange(world) {
+    const selecting = (into: string) => ({ clusterRoleSelectors: [{ matchLabels: { into } }] });
+    const view = { name: 'view', labels: { into: 'edit' } };
+    await create(world, clusterRoles, { metadata: view, rules: [], aggregationRule: selecting('view') });
+    await create(world, clusterRoles, { metadata: { name: 'edit' }, rules: [], aggregationRule: selecting('edit') });
+  },
+  edits: {
+    'create a role': (world, dice) =>
+      create(world, clusterRoles, {
+        metadata: { name: `part-${dice % 3}`, labels: { into: dice % 2 === 0 ? 'view' : 'edit' } },
+        rules: [{ apiGroups: [''], resources: [`part-${dice % 3}`], verbs: ['get'] }],
+      }),
+    'delete a role': ({ client }, dice) =>
+      ignoringGone(client.resource(clusterRoles).delete({ name: `part-${dice % 3}` })),
+    'empty a role': (world, dice) =>
+      merge(world, clusterRoles, { rules: null }, { name: dice % 2 === 0 ? 'view' : 'edit' }),
+  },
+  async problems(world) {
+    const roles = await all(world, clusterRoles);
+    const parts = roles.filter(({ aggregationRule }) => !aggregationRule);
+    const resourcesOf = (name: string): readonly string[] =>
+      roles
+        .filter(({ metadata }) => metadata.name === name)
+        .flatMap(({ rules }) => rules.flatMap(({ resources = [] }) => resources))
+        .sort();
+    const view = namesOf(parts.filter(({ metadata }) => metadata.labels?.['into'] === 'view'));
+    return differences({ view: resourcesOf('view'), edit: resourcesOf('edit') }, { view, edit: namesOf(parts) });
+  },
+};
+
+export const accessSubjects: readonly Subject[] = [furniture, quota, aggregation];

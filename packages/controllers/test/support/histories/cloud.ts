@@ -1,0 +1,121 @@
+/** The invariants of the controllers that speak to a cloud provider. */
+import { type Node, nodes, services } from '@flotilla/api';
+import { type CloudProvider, type Route, localCloud } from '@flotilla/controllers';
+import { all, create, deleteOne, differences, merge, pick } from './edits.ts';
+import type { Subject } from './history.ts';
+import type { World } from './world.ts';
+
+const states = ['running', 'shutDown', 'gone'] as const;
+const prefix = 'node.cloudprovider.kubernetes.io/';
+
+/** The machines of the history that runs. A machine that is not named here runs. */
+const machines = new Map<string, (typeof states)[number]>();
+const stateOf = ({ metadata }: Node): (typeof states)[number] => machines.get(metadata.name) ?? 'running';
+
+function createNode(world: World, name: string): Promise<void> {
+  const taints = [{ key: `${prefix}uninitialized`, effect: 'NoSchedule' }];
+  return create(world, nodes, { metadata: { name }, spec: { taints } });
+}
+
+const instances: Subject = {
+  name: 'a node has the id and the state of its machine, and a time for its caches',
+  controllers: ['cloud-node-controller', 'cloud-node-lifecycle-controller', 'ttl-controller'],
+  nodes: 0,
+  restMs: 70_000,
+  settings() {
+    machines.clear();
+    const cloud: CloudProvider = {
+      instances: {
+        describe: ({ metadata }) => Promise.resolve({ providerId: `test://${metadata.name}` }),
+        stateOf: (node) => Promise.resolve(stateOf(node)),
+      },
+    };
+    return { cloud };
+  },
+  arrange: (world) => createNode(world, 'stays'),
+  edits: {
+    'create a node': (world, dice) => createNode(world, `node-${dice % 2}`),
+    'change a machine': (_, dice) => Promise.resolve(machines.set(`node-${dice % 2}`, pick(states, dice) ?? 'gone')),
+  },
+  async problems(world) {
+    const present = await all(world, nodes);
+    const ofNodes = present.flatMap((node) => {
+      const { metadata, spec } = node;
+      const ttl = metadata.annotations?.['node.alpha.kubernetes.io/ttl'];
+      const taints = (spec.taints ?? []).map(({ key }) => key);
+      const wantedTaints = stateOf(node) === 'shutDown' ? [`${prefix}shutdown`] : [];
+      return differences(
+        { id: spec.providerID, taints, isGone: stateOf(node) === 'gone', ttl },
+        { id: `test://${metadata.name}`, taints: wantedTaints, isGone: false, ttl: '0' },
+      );
+    });
+    return [...ofNodes, ...differences({ last: present.at(-1)?.metadata.name }, { last: 'stays' })];
+  },
+};
+
+/** The routes of the history that runs, by their texts. */
+const table = new Map<string, Route>();
+const textOf = ({ nodeName, cidr }: Route): string => `${nodeName} ${cidr}`;
+
+const routes: Subject = {
+  name: 'the provider has a route for the range of each node, and no other',
+  controllers: ['node-route-controller'],
+  nodes: 0,
+  restMs: 80_000,
+  settings() {
+    table.clear();
+    const cloud: CloudProvider = {
+      routes: {
+        list: () => Promise.resolve([...table.values()]),
+        create: (route) => Promise.resolve(void table.set(textOf(route), route)),
+        remove: (route) => Promise.resolve(void table.delete(textOf(route))),
+      },
+    };
+    return { cloud };
+  },
+  arrange: () => Promise.resolve(),
+  edits: {
+    'create a node'(world, dice) {
+      const podCIDR = `10.0.${dice % 4}.0/24`;
+      return create(world, nodes, { metadata: { name: `node-${dice % 3}` }, spec: { podCIDR, podCIDRs: [podCIDR] } });
+    },
+    'delete a node': (world, dice) => deleteOne(world, nodes, dice),
+    'lose a route': (_, dice) => Promise.resolve(table.delete(pick([...table.keys()], dice) ?? '')),
+  },
+  async problems(world) {
+    const present = await all(world, nodes);
+    const wanted = present.map(({ metadata, spec }) => `${metadata.name} ${spec.podCIDR}`);
+    const unrouted = present.filter(({ status }) => status?.conditions?.[0]?.reason !== 'RouteCreated').length;
+    return differences({ routes: [...table.keys()].sort(), unrouted }, { routes: wanted, unrouted: 0 });
+  },
+};
+
+const loadBalancers: Subject = {
+  name: 'each service of type LoadBalancer has an address of its own, while there are any',
+  controllers: ['service-lb-controller'],
+  nodes: 0,
+  // The range has two addresses.
+  settings: () => ({ cloud: localCloud('127.12.0.0/30') }),
+  arrange: () => Promise.resolve(),
+  edits: {
+    'create a service': (world, dice) =>
+      create(world, services, {
+        metadata: { namespace: 'default', name: `web-${dice % 4}` },
+        spec: { type: 'LoadBalancer', ports: [{ port: 80 }] },
+      }),
+    'delete a service': (world, dice) => deleteOne(world, services, dice),
+    async 'change a type'(world, dice) {
+      const service = pick(await all(world, services), dice);
+      const type = service?.spec.type === 'NodePort' ? 'LoadBalancer' : 'NodePort';
+      if (service) await merge(world, services, { spec: { type } }, service.metadata);
+    },
+  },
+  async problems(world) {
+    const present = await all(world, services);
+    const ips = present.flatMap(({ status }) => status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
+    const wanted = Math.min(2, present.filter(({ spec }) => spec.type === 'LoadBalancer').length);
+    return differences({ given: ips.length, different: new Set(ips).size }, { given: wanted, different: wanted });
+  },
+};
+
+export const cloudSubjects: readonly Subject[] = [instances, routes, loadBalancers];
