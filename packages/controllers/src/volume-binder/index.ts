@@ -2,11 +2,17 @@
  * Volumes and claims, one for one. `claim.ts` binds, `volume.ts` tells what becomes of a volume. Two claims never get one volume: only one worker
  * binds, and each write is over the version that was seen.
  */
-import { persistentVolumeClaims, persistentVolumes, storageClasses } from '@flotilla/api';
+import { type PersistentVolume, persistentVolumeClaims, persistentVolumes, storageClasses } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
+import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../controller.ts';
 import { bindClaim } from './claim.ts';
 import { settleVolume } from './volume.ts';
+
+const byClaimUid: Index<PersistentVolume> = {
+  name: 'claim uid',
+  valuesOf: ({ spec }) => (spec.claimRef?.uid ? [spec.claimRef.uid] : []),
+};
 
 export const volumeBinder: ControllerDefinition = {
   name: 'persistentvolume-binder-controller',
@@ -22,7 +28,13 @@ export const volumeBinder: ControllerDefinition = {
         .map((claim) => `claim ${keyOf(claim)}`);
     enqueueOn(persistentVolumeClaims, (claim) => {
       const { volumeName = '' } = claim.spec;
-      return [`claim ${keyOf(claim)}`, ...(volumeName === '' ? [] : [`volume ${volumeName}`])];
+      // A volume names its claim before the claim names the volume, and the claim may go in between.
+      const reserved = caches
+        .of(persistentVolumes)
+        .find(byClaimUid, claim.metadata.uid ?? '')
+        .map(keyOf);
+      const volumes = volumeName === '' ? reserved : [volumeName, ...reserved];
+      return [`claim ${keyOf(claim)}`, ...volumes.map((name) => `volume ${name}`)];
     });
     enqueueOn(persistentVolumes, ({ metadata, spec }, change) => {
       const { namespace, name } = spec.claimRef ?? {};

@@ -141,6 +141,14 @@ const localVolumes: Subject = {
     const paths = volumes.map(({ spec }) => basename(spec.hostPath?.path ?? ''));
     return differences(actual, { volumes: asked, claims: asked, directories: paths });
   },
+  known: [
+    // The claim goes before it names the volume that was made for it.
+    [
+      { act: 'conflicts', dice: 372_535, thenMs: 0 },
+      { act: 'claim', dice: 0, thenMs: 0 },
+      { act: 'delete a claim', dice: 0, thenMs: 0 },
+    ],
+  ],
 };
 
 const attributesClasses: Subject = {
