@@ -152,6 +152,20 @@ t.test('many creations in one call have an outcome each', async (t) => {
   t.strictSame((await resources.CreateMany({ requests: [] })).outcomes, []);
 });
 
+t.test('a large batch of creations is not taken for a leak of listeners', async (t) => {
+  const warnings: string[] = [];
+  const warned = ({ name }: Error): void => void warnings.push(name);
+  process.on('warning', warned);
+  t.teardown(() => void process.off('warning', warned));
+  const requests = Array.from({ length: 30 }, (_none, i) => ({
+    ref: maps,
+    object: body(configMap(`batch-${i}`)),
+    dry_run: true,
+  }));
+  t.equal((await resources.CreateMany({ requests })).outcomes.length, 30);
+  t.strictSame(warnings, []);
+});
+
 t.test('a refusal carries the Status of REST', async (t) => {
   t.match(await status(resources.Get({ ref: { ...maps, name: 'none' } })), {
     rpc: StatusCode.NOT_FOUND,

@@ -2,6 +2,7 @@
  * `flotilla.v1.Resources`: the registry's verbs over gRPC. The same objects, options and failures as over REST; only what
  * carries them differs.
  */
+import { setMaxListeners } from 'node:events';
 import {
   type GroupDiscovery,
   type Kind,
@@ -279,6 +280,8 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
         checkCreations(requests);
         const user = await callers.known(context);
         const frame = frameOf(context);
+        // The transaction of each creation listens to the signal.
+        setMaxListeners(0, frame.signal);
         // One seat serves all: they are at the same resource, so they have the same priority.
         const attributes = attributesOf('create', served('create', first, user, context), first);
         const shared = await frame.enter({
@@ -288,7 +291,8 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
           width: creationsWidth(requests.length),
         });
         // All begin in the same turn, so their transactions reach the store together and share a record of its log.
-        const outcomes = requests.map((request) => outcomeOf(request, { ...frame, enter: () => shared }));
+        const seated: Frame = { ...frame, enter: () => shared };
+        const outcomes = requests.map((request) => outcomeOf(request, seated));
         return { outcomes: await Promise.all(outcomes) };
       } catch (error) {
         throw rpcErrorOf(error, onBug);
