@@ -23,8 +23,8 @@ export type Desired = (stored: KubeObject | undefined) => KubeObject;
 export function desiredBy(request: WriteRequest, part: ServedPart, surroundings: Surroundings): Desired {
   if (isApply(request)) return desiredByApply(request, part, surroundings);
   if (request.operation === 'patch') return desiredByPatch(request, part);
-  const decoded = accepted(decodeBody(part.type, request.body, request.fieldValidation), request);
-  const object = addressed(decoded, request.target);
+  const { decoded, body, fieldValidation, target } = request;
+  const object = decoded ?? addressed(accepted(decodeBody(part.type, body, fieldValidation), request), target);
   return () => object;
 }
 

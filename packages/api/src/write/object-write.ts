@@ -31,6 +31,8 @@ export interface WriteRequest {
   readonly subresource: string;
   /** JSON. */
   readonly body: string;
+  /** The body of a create or an update, where the caller has decoded it and checked its place already. */
+  readonly decoded?: KubeObject | undefined;
   /** The form of a patch; not looked at otherwise. */
   readonly contentType: string;
   /** Under whose name the written fields are recorded. */

@@ -4,7 +4,7 @@
  * judge after it, so that each judges what will be stored. All run on each attempt of a write, right before the transaction: a
  * write that others overtake is judged anew.
  */
-import { deepEqual, type KubeObject } from '@flotilla/api';
+import { deepEqual, type GroupResource, type KubeObject } from '@flotilla/api';
 import {
   type AdmissionAttributes,
   type AdmissionPlugin,
@@ -43,15 +43,12 @@ interface Concerned {
 type Hook<K extends keyof AdmissionPlugin> = AdmissionPlugin & Required<Pick<AdmissionPlugin, K>>;
 
 export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
-  const byResource = new Map<string, Concerned>();
-  const forOrders = plugins.filter(({ seesOrders }) => seesOrders === true);
-  const concernedBy = ({ resource, subject }: AdmissionAttributes): Concerned => {
-    const name = qualifiedName(resource);
-    const isOrder = subject.type === 'order';
-    const key = isOrder ? `${name} order` : name;
-    const known = byResource.get(key) ?? concerned(isOrder ? forOrders : plugins, name);
-    byResource.set(key, known);
-    return known;
+  const forWrites = concernedAmong(plugins);
+  const forOrders = concernedAmong(plugins.filter(({ seesOrders }) => seesOrders === true));
+  const forBoundPods = concernedAmong(plugins.filter(({ seesBoundPods }) => seesBoundPods === true));
+  const concernedBy = ({ resource, subresource, subject }: AdmissionAttributes): Concerned => {
+    if (subject.type === 'order') return forOrders(resource);
+    return subject.type === 'consequence' && subresource === 'binding' ? forBoundPods(resource) : forWrites(resource);
   };
 
   return {
@@ -93,6 +90,16 @@ export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
       }
       return reservations;
     },
+  };
+}
+
+function concernedAmong(plugins: readonly AdmissionPlugin[]): (resource: GroupResource) => Concerned {
+  const byResource = new Map<string, Concerned>();
+  return (resource) => {
+    const name = qualifiedName(resource);
+    const known = byResource.get(name) ?? concerned(plugins, name);
+    byResource.set(name, known);
+    return known;
   };
 }
 

@@ -106,6 +106,8 @@ export interface AdmissionPlugin {
   readonly resources?: readonly string[];
   /** Whether the plugin is asked about orders too. Default: only about objects that are stored. */
   readonly seesOrders?: boolean;
+  /** Whether the plugin is asked about the pod that a binding writes. Default: no, because the binding was admitted as an order. */
+  readonly seesBoundPods?: boolean;
   /** Whether the plugin changes objects by webhooks or policies. After such a change, the built-in plugins run a second time. */
   readonly runsUserRules?: boolean;
   /**

@@ -34,7 +34,7 @@ export function givenOptions(
 /** The content of a write; the caller and the time stand in the context. */
 export type Write = Pick<
   WriteRequest,
-  'operation' | 'target' | 'subresource' | 'body' | 'contentType' | 'fieldManager' | 'force'
+  'operation' | 'target' | 'subresource' | 'body' | 'decoded' | 'contentType' | 'fieldManager' | 'force'
 >;
 
 /** The prefix of a collection's keys. */

@@ -73,7 +73,8 @@ async function written(
 ): Promise<Written> {
   const { client } = sources;
   const { target, operation, subresource } = write;
-  const lives = sources.lives(target);
+  // A write to a subresource creates nothing.
+  const lives = subresource === '' ? sources.lives(target) : [];
   const isCreation = operation === 'create' && subresource === '';
   let isNew = false;
   const { object, revision } = await transact(target, context, {

@@ -30,12 +30,13 @@ export function bindingHandlers(registry: Registry): SubresourceHandlers {
           operation: 'create',
           target: { ...target, kind: pods },
           subresource: 'binding',
-          body: admitted === object ? body : JSON.stringify(admitted),
+          body,
+          decoded: admitted === object ? object : addressed(admitted, target),
           contentType: jsonType,
           fieldManager,
           force: false,
         },
-        { ...context, fieldValidation: 'Ignore', isConsequence: true },
+        { isConsequence: true, ...context },
       );
       return success;
     },

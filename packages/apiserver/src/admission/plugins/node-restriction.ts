@@ -39,6 +39,7 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
       'certificatesigningrequests.certificates.k8s.io',
     ],
     seesOrders: true,
+    seesBoundPods: true,
     // An update that changes nothing is refused only for whose object it is.
     screen(attributes) {
       const node = nodeNameOf(attributes.user);

@@ -7,6 +7,7 @@ const copied = ['topology.kubernetes.io/region', 'topology.kubernetes.io/zone'];
 export const podTopologyLabels: AdmissionPlugin = {
   name: 'PodTopologyLabels',
   resources: ['pods'],
+  seesBoundPods: true,
   async mutate(attributes, cluster) {
     const pod = attributes.object as Pod;
     const { nodeName = '' } = pod.spec;
