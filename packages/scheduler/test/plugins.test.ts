@@ -469,3 +469,18 @@ t.test('the nearest miss names a node, and the change with which that node would
   }
   t.end();
 });
+
+t.test('a bound claim is not read once for each node, when no node is near its limit of volumes', async (t) => {
+  const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
+  const snapshot = snapshotOf([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...storage('new')]);
+  const context = contextOf(snapshot);
+  let readings = 0;
+  const cache: typeof context.cache = (kind) => {
+    if (kind.plural.startsWith('persistentvolume')) readings++;
+    return context.cache(kind);
+  };
+  const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
+  const explained = explainPod(pod('new', { volumes: [claimed('new')] }), tableOf(snapshot), profile);
+  t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
+  t.ok(readings < 20, `${readings} readings`);
+});

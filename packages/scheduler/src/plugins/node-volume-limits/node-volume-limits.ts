@@ -12,6 +12,7 @@ import { nameKey } from '@flotilla/api-client';
 import type { PluginContext } from '../../framework/plugin-context.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
+import type { Place } from '../../nodes/node-table.ts';
 import { type CsiVolume, csiDriverOf, csiVolumeOf } from '../../volumes/csi-volume.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 
@@ -20,6 +21,13 @@ const rejection: Rejection = {
   resolvable: true,
   remedy: 'another pod would have to give up a volume there',
 };
+
+/** Whether no limit would be passed even if all volumes were different ones of one driver. This needs no look at any claim. */
+function isFarFromLimits({ spec }: CSINode, pod: Pod, places: Iterable<Place>): boolean {
+  let volumes = pod.spec.volumes?.length ?? 0;
+  for (const place of places) volumes += place.pod.spec.volumes?.length ?? 0;
+  return spec.drivers.every(({ allocatable }) => volumes <= (allocatable?.count ?? Infinity));
+}
 
 export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugin {
   /** A claim without a volume counts as the one that will be made for it. */
@@ -47,6 +55,7 @@ export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugi
     filter(pod, nodes, row) {
       const node = cache(csiNodes).get(nodes.nameOf(row));
       if (!node) return undefined;
+      if (isFarFromLimits(node, pod, nodes.podsOn(row))) return undefined;
       const wanted = volumesOf(pod, node);
       if (wanted.length === 0) return undefined;
       for (const { name, allocatable } of node.spec.drivers) {

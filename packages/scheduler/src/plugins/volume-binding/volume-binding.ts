@@ -42,6 +42,14 @@ export function volumeBinding(
 
   const pending = (): readonly VolumeChoice[] => [...reserved.values()].flat();
 
+  /** Whether all claims have their volumes, and every node reaches these. */
+  const isAtHomeAnywhere = ({ bound, waiting }: Ready): boolean =>
+    waiting.length === 0 &&
+    bound.every(({ spec }) => {
+      const volume = cache(persistentVolumes).get(spec.volumeName ?? '');
+      return volume !== undefined && volume.spec.nodeAffinity?.required === undefined;
+    });
+
   const write = async (choice: VolumeChoice, node: string, signal: AbortSignal): Promise<void> => {
     const { namespace, name, uid } = choice.claim.metadata;
     if (choice.type === 'provision') {
@@ -95,7 +103,8 @@ export function volumeBinding(
       table = nodes;
       if (claimsOf(pod).length === 0) return { outcome: 'skip' };
       const state = claimStateOf(pod, context);
-      if (state.outcome === 'ready') return { outcome: 'filter', state };
+      if (state.outcome === 'ready')
+        return isAtHomeAnywhere(state) ? { outcome: 'skip' } : { outcome: 'filter', state };
       return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
     },
     filter(_pod, nodes, row, state) {
