@@ -33,6 +33,8 @@ export interface SchedulerOptions {
 
 /** So many cycles run before other work of the process gets a turn. */
 const cyclesPerTurn = 32;
+/** A turn ends earlier after this time: a search for victims is long, and the lease of the election must be renewed. */
+const turnMaxMs = 10;
 
 interface Scheduled {
   readonly profile: Profile;
@@ -108,7 +110,9 @@ class Term {
 
   /** @returns whether pods may be left. */
   #scheduleSome(): boolean {
-    for (let cycles = 0; cycles < cyclesPerTurn; cycles++) {
+    const { clock } = this.#options;
+    const endMs = clock.monotonicMs() + turnMaxMs;
+    for (let cycles = 0; cycles < cyclesPerTurn && clock.monotonicMs() < endMs; cycles++) {
       const queued = this.#queue.pop();
       if (!queued) return false;
       this.#scheduleOne(queued);

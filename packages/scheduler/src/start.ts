@@ -1,5 +1,5 @@
 /**
- * A scheduler process: keeps its caches warm, campaigns, and schedules while it leads. Any number may run; one of
+ * A scheduler process: fills its caches and keeps them warm, campaigns, and schedules while it leads. Any number may run; one of
  * each election leads. A scheduler without an election always leads, and its writes carry no fence.
  */
 import { setMaxListeners } from 'node:events';
@@ -50,7 +50,7 @@ export interface RunningScheduler extends Running {
   readonly isLeader: boolean;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` for a configuration that can't be carried out */
+/** @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` for a configuration that can't be carried out */
 export async function startScheduler(options: StartSchedulerOptions): Promise<RunningScheduler> {
   const {
     client,
@@ -64,13 +64,15 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   const plans = await Promise.all(
     configuration.profiles.map((profile) => planProfile(profile, configuration.directory)),
   );
-  const group = createTaskGroup();
   const informers = createInformerFactory(client, { clock, randomness, logger });
   informers.informer(pods, { transform: leanPod });
   for (const kind of schedulingKinds) informers.informer(kind);
-  informers.start(group);
-
   const surroundings = { plans, configuration, metrics: options.metrics, informers, clock, randomness, logger };
+  // Some faults of a profile show only in its plugins. A standby must not find them at the moment when it is needed.
+  for (const plan of plans) composeProfile(plan, pluginContext(client, surroundings));
+
+  const group = createTaskGroup();
+  informers.start(group);
   const { election } = configuration;
   if (election === undefined) {
     // A term listens to its signal in many places.
@@ -88,7 +90,11 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     logger,
     onStartedLeading: (term) => lead(term, surroundings),
   });
-  group.run('leader election', (signal) => elector.run(signal));
+  group.run('leader election', async (signal) => {
+    // A scheduler that is still listing would keep a ready one from leading.
+    await informers.waitForSync(signal);
+    await elector.run(signal);
+  });
 
   return {
     get isLeader() {
@@ -109,11 +115,9 @@ interface Surroundings {
   readonly logger: Logger;
 }
 
-async function lead({ client, electedRevision, signal }: LeaderTerm, surroundings: Surroundings): Promise<void> {
-  const { plans, configuration, metrics, informers, clock, randomness, logger } = surroundings;
-  await informers.waitForRevision(electedRevision, signal);
+function pluginContext(client: ApiClient, { informers, clock, randomness, logger }: Surroundings): PluginContext {
   const recorder = createEventRecorder({ client, component: 'default-scheduler', clock, randomness, logger });
-  const context: PluginContext = {
+  return {
     client,
     cache: (type) => informers.informer(type),
     namespaces: {
@@ -129,6 +133,13 @@ async function lead({ client, electedRevision, signal }: LeaderTerm, surrounding
     randomness,
     logger,
   };
+}
+
+async function lead({ client, electedRevision, signal }: LeaderTerm, surroundings: Surroundings): Promise<void> {
+  const { plans, configuration, metrics, informers, clock, randomness, logger } = surroundings;
+  await informers.waitForRevision(electedRevision, signal);
+  const context = pluginContext(client, surroundings);
+  const { recorder } = context;
   const profiles = plans.map((plan) => composeProfile(plan, context));
   const reports = createPodReports({ client, recorder, clock, logger, signal });
   const { podInitialBackoffSeconds, podMaxBackoffSeconds } = configuration;

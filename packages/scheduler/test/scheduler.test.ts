@@ -14,7 +14,11 @@ import {
   pods,
   storageClasses,
 } from '@flotilla/api';
-import { planProfile, readConfiguration } from '@flotilla/scheduler';
+import { createMemoryServer } from '@flotilla/api-client';
+import { systemClock } from '@flotilla/base';
+import { Registry } from '@flotilla/base/metrics';
+import { defaultConfiguration, planProfile, readConfiguration, startScheduler } from '@flotilla/scheduler';
+import { schedulerMetrics } from '@flotilla/scheduler/metrics';
 import t from 'tap';
 import { cluster, configured } from './support/cluster.ts';
 import { node, pod } from './support/objects.ts';
@@ -303,4 +307,56 @@ t.test('a configuration is refused if a part of it would be ignored or would sto
   await t.rejects(configured(t, { podInitialBackoffSeconds: 20 }), {
     message: /podMaxBackoffSeconds must not be less/,
   });
+});
+
+t.test('a profile without a binder is refused at the start, also by a standby', async (t) => {
+  const { start, run } = await cluster(t);
+  await run(200);
+  const plugins = { bind: { disabled: [{ name: 'DefaultBinder' }] } };
+  await t.rejects(start(await configured(t, { profiles: [{ plugins }] })), {
+    code: 'INVALID_PROFILE',
+    message: /no plugin binds/,
+  });
+});
+
+t.test('a scheduler that is still listing leaves the lead to one that is ready', async (t) => {
+  const { client, start, stop, run, hold, place } = await cluster(t);
+  await stop();
+  await client.resource(nodes).create(node('a'));
+  await client.resource(pods).create(pod('p'));
+  let isFirstScheduler = true;
+  const release = hold(({ verb }) => isFirstScheduler && verb === 'list');
+  await start(defaultConfiguration);
+  await run(200);
+  isFirstScheduler = false;
+  await start(defaultConfiguration);
+  await run(500);
+  t.equal(await place('p'), 'a');
+  release();
+});
+
+t.test('slow cycles give the other work of the process a turn between them', async (t) => {
+  const client = createMemoryServer().client();
+  await client.resource(nodes).create(node('a'));
+  for (let i = 0; i < 10; i++) await client.resource(pods).create(pod(`p${i}`));
+  let nowMs = 0;
+  let inThisTurn = 0;
+  const cyclesInTurn: number[] = [];
+  let allDecided: () => void;
+  const decisions = new Promise<void>((resolve) => (allDecided = resolve));
+  const decided = (): void => {
+    nowMs += 100;
+    cyclesInTurn.push(++inThisTurn);
+    queueMicrotask(() => (inThisTurn = 0));
+    if (cyclesInTurn.length === 10) allDecided();
+  };
+  const scheduler = await startScheduler({
+    client,
+    identity: 's',
+    clock: { ...systemClock, monotonicMs: () => nowMs },
+    metrics: { ...schedulerMetrics(new Registry()), decided },
+  });
+  t.teardown(() => scheduler.close());
+  await decisions;
+  t.equal(Math.max(...cyclesInTurn), 1);
 });
