@@ -31,12 +31,13 @@ export async function runBindingCycle(
 ): Promise<BindingResult> {
   const plugins = profile.plugins.map(({ plugin }) => plugin);
   for (const plugin of plugins) {
-    const permit = plugin.permit?.(placement) ?? { outcome: 'allow' };
+    const permit = plugin.permit?.(placement);
+    if (!permit) continue;
     const answer =
       permit.outcome === 'wait' ? await answerWithin(permit.answer, permit.timeoutMs, { clock, signal }) : permit;
     if (answer.outcome === 'deny') return { outcome: 'denied', reason: answer.reason };
   }
-  for (const plugin of plugins) await plugin.preBind?.(placement, signal);
+  for (const plugin of plugins) if (plugin.preBind) await plugin.preBind(placement, signal);
   await plugins.find((plugin) => plugin.bind)?.bind?.(placement, signal);
   for (const plugin of plugins) plugin.postBind?.(placement);
   return { outcome: 'bound' };

@@ -2,7 +2,7 @@ import { type Node, type Pod, type Service } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import fc from 'fast-check';
 import t from 'tap';
-import { NodeTable, createProfile } from '@flotilla/scheduler';
+import { type AnyPlugin, NodeTable, type Plugin, createProfile } from '@flotilla/scheduler';
 import { cyclesOver, standardProfile } from './support/cycles.ts';
 import { type PodDraft, node, pod } from './support/objects.ts';
 
@@ -228,6 +228,66 @@ t.test('pods placed one after the other never ask for more than a node has', (t)
     ),
     { numRuns: 100 },
   );
+  t.end();
+});
+
+/** The standard's plugins and one without a signature, which lets pods only on some nodes. */
+function withGatekeeper(table: NodeTable, isOpen: (name: string) => boolean): () => string {
+  const closed = { reasons: ['closed'], resolvable: false };
+  const gatekeeper: Plugin = {
+    name: 'Gatekeeper',
+    filter: (_pod, nodes, row) => (isOpen(nodes.nameOf(row)) ? undefined : closed),
+  };
+  const profile = createProfile('gated', [...standardProfile([]).plugins, { plugin: gatekeeper }]);
+  const cycles = cyclesOver(table, { profile, randomness: seededRandomness(1) });
+  return () => {
+    const result = cycles.run(pod('p', { cpu: '1' }));
+    return result.outcome === 'fits' ? result.node : result.diagnosis.message;
+  };
+}
+
+/** Every tenth node is larger than the others, and so is a best one. */
+const hundredNodes = Array.from({ length: 100 }, (_none, i) => node(`n${i}`, { cpu: i % 10 === 3 ? '64' : '2' }));
+
+t.test('a decision asks no further node once a best one passes, and each of those is chosen at times', (t) => {
+  let asked = 0;
+  const choose = withGatekeeper(tableOf({ nodes: hundredNodes }), (name) => {
+    asked++;
+    return name !== 'n13';
+  });
+  const chosen = new Set(Array.from({ length: 200 }, choose));
+  t.strictSame([...chosen].sort(), ['n23', 'n3', 'n33', 'n43', 'n53', 'n63', 'n73', 'n83', 'n93']);
+  t.ok(asked < 300, `${asked} questions`);
+  t.end();
+});
+
+t.test('a decision goes on to the other nodes when all best ones are refused', (t) => {
+  const table = tableOf({ nodes: hundredNodes, placed: [[pod('there', { cpu: '1' }), 'n7']] });
+  t.equal(withGatekeeper(table, (name) => name === 'n7' || name === 'n98')(), 'n98');
+  t.equal(withGatekeeper(table, () => false)(), '0/100 nodes are available: 100 closed.');
+  t.end();
+});
+
+t.test('spreading scores no node when a best node is in the emptiest zone, and all nodes when none is', (t) => {
+  const labels = { app: 'web' };
+  const topologySpreadConstraints = [
+    { topologyKey: 'zone', maxSkew: 1, whenUnsatisfiable: 'ScheduleAnyway', labelSelector: { matchLabels: labels } },
+  ];
+  const decide = (cpuInSouth: string): { readonly node: string | undefined; readonly scored: number } => {
+    let scored = 0;
+    const plugins = standardProfile([]).plugins.map(({ plugin, weight }) => {
+      const score: AnyPlugin['score'] = (...args) => (scored++, plugin.score?.(...args) ?? 0);
+      return { weight, plugin: plugin.name === 'PodTopologySpread' ? { ...plugin, score } : plugin };
+    });
+    const [north, south] = [{ labels: { zone: 'north' } }, { labels: { zone: 'south' }, cpu: cpuInSouth }];
+    const nodes = [node('taken', north), node('north', north), node('south', south)];
+    const table = tableOf({ nodes, placed: [[pod('there', { labels, cpu: '1' }), 'taken']] });
+    const cycles = cyclesOver(table, { profile: createProfile('counted', plugins), randomness: seededRandomness(1) });
+    const result = cycles.run(pod('p', { labels, cpu: '1', topologySpreadConstraints }));
+    return { node: result.outcome === 'fits' ? result.node : undefined, scored };
+  };
+  t.strictSame(decide('8'), { node: 'south', scored: 0 });
+  t.strictSame(decide('2'), { node: 'south', scored: 3 });
   t.end();
 });
 

@@ -7,7 +7,7 @@ import { Nominations } from '../framework/nominations.ts';
 import type { Profile } from '../framework/profile.ts';
 import type { Refusal } from '../framework/rejection.ts';
 import { SchedulingCycles } from '../framework/scheduling-cycle.ts';
-import { prepareScorers } from '../framework/scorers.ts';
+import { prepareScorers, writeScores } from '../framework/scorers.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 
 export interface PluginScore {
@@ -62,8 +62,10 @@ export function explainPod(
   }
 
   const rows = Int32Array.from(fitting);
-  const parts = prepareScorers(coming, nodes, plugins, () => rows).map(({ plugin, weight, state }) => {
-    const scores = Float64Array.from(fitting, (row) => plugin.score?.(coming, nodes, row, state) ?? 0);
+  const parts = prepareScorers(coming, nodes, plugins, () => rows).map((scorer) => {
+    const { plugin, weight } = scorer;
+    const scores = new Float64Array(rows.length);
+    writeScores(scorer, { pod: coming, nodes }, rows, scores);
     plugin.normalizeScore?.(scores);
     return { plugin: plugin.name, weight, scores };
   });

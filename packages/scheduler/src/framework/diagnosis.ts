@@ -4,8 +4,12 @@ import type { Diagnosis, Refusal } from './rejection.ts';
 
 export function diagnosisOf(nodes: NodeTable, refusalOf: (row: number) => Refusal | undefined): Diagnosis {
   const refusals: (Refusal | undefined)[] = [];
-  for (const row of nodes.rows()) refusals[row] = refusalOf(row);
-  const rejectedBy = new Set(refusals.flatMap((refusal) => (refusal ? [refusal.plugin] : [])));
+  const rejectedBy = new Set<string>();
+  for (const row of nodes.rows()) {
+    const refusal = refusalOf(row);
+    refusals[row] = refusal;
+    if (refusal) rejectedBy.add(refusal.plugin);
+  }
   return { message: countedReasons(nodes.nodeCount, refusals), rejectedBy, refusals };
 }
 

@@ -9,18 +9,18 @@
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { type ReadyFilter, ask } from './filters.ts';
+import { Ranking } from './ranking.ts';
 import type { Refusal } from './rejection.ts';
 import type { ReadyScorer } from './scorers.ts';
 
 /** The raw scores of a plugin that normalizes over all nodes that fit. */
 export interface RawScores extends ReadyScorer {
   readonly byRow: Float64Array;
-  /** How many rows have a score other than 0. */
-  readonly nonZero: number;
 }
 
 interface Column extends RawScores {
   byRow: Float64Array;
+  /** How many rows have a score other than 0. */
   nonZero: number;
 }
 
@@ -40,8 +40,7 @@ export class NodeAnswers {
   readonly #plain: readonly ReadyScorer[];
   readonly #raw: readonly Column[];
   readonly #refusals: (Refusal | undefined)[] = [];
-  #fits = new Uint8Array(0);
-  #scores = new Float64Array(0);
+  #ranking = new Ranking(0);
   /** The changes of the table that are taken over; before the first refresh none. */
   #seen = -Infinity;
 
@@ -52,21 +51,17 @@ export class NodeAnswers {
     this.#plain = scorers.filter(({ plugin }) => !plugin.normalizeScore);
     this.#raw = scorers
       .filter(({ plugin }) => plugin.normalizeScore)
-      .map((scorer) => ({ ...scorer, byRow: new Float64Array(0), nonZero: 0 }));
+      .map((scorer) => ({ ...scorer, byRow: new Float64Array(this.#ranking.capacity), nonZero: 0 }));
   }
 
-  /** Row → 1 where the pod fits. */
-  get fits(): Uint8Array {
-    return this.#fits;
+  /** The weighted sums of the scores that need no normalizing; -Infinity where the pod does not fit. */
+  get ranking(): Ranking {
+    return this.#ranking;
   }
 
-  /** Row → the weighted sum of the scores that need no normalizing; -Infinity where the pod does not fit. */
-  get scores(): Float64Array {
-    return this.#scores;
-  }
-
+  /** The scores that are not in the ranking. A plugin that gives 0 to every node changes no choice, and is left out. */
   get raw(): readonly RawScores[] {
-    return this.#raw;
+    return this.#raw.filter(({ nonZero }) => nonZero > 0);
   }
 
   refusal(row: number): Refusal | undefined {
@@ -76,7 +71,7 @@ export class NodeAnswers {
   /** Takes over what changed in the table since the last time. */
   refresh(): void {
     const { changes, rowsEnd } = this.#nodes;
-    if (rowsEnd > this.#fits.length) this.#grow(Math.max(rowsEnd, 2 * this.#fits.length));
+    if (rowsEnd > this.#ranking.capacity) this.#beginAnew(rowsEnd);
     const judge = (row: number): void => this.#judge(row);
     if (!changes.since(this.#seen, judge)) for (let row = 0; row < rowsEnd; row++) judge(row);
     this.#seen = changes.position;
@@ -85,14 +80,11 @@ export class NodeAnswers {
   #judge(row: number): void {
     const candidate = this.#nodes.isCandidate(row);
     const refusal = candidate ? ask(this.#filters, this.#pod, this.#nodes, row) : undefined;
-    const fits = candidate && !refusal;
     this.#refusals[row] = refusal;
-    this.#fits[row] = fits ? 1 : 0;
-    this.#scores[row] = -Infinity;
-    if (!fits) return;
+    if (!candidate || refusal) return this.#ranking.set(row, -Infinity);
     let sum = 0;
     for (const scorer of this.#plain) sum += scorer.weight * this.#score(scorer, row);
-    this.#scores[row] = sum;
+    this.#ranking.set(row, sum);
     for (const column of this.#raw) {
       const score = this.#score(column, row);
       column.nonZero += Number(score !== 0) - Number(column.byRow[row] !== 0);
@@ -104,13 +96,12 @@ export class NodeAnswers {
     return plugin.score?.(this.#pod, this.#nodes, row, state) ?? 0;
   }
 
-  #grow(rows: number): void {
-    const longer = <T extends Uint8Array | Float64Array>(made: T, old: T): T => {
-      made.set(old);
-      return made;
-    };
-    this.#fits = longer(new Uint8Array(rows), this.#fits);
-    this.#scores = longer(new Float64Array(rows).fill(-Infinity), this.#scores);
-    for (const column of this.#raw) column.byRow = longer(new Float64Array(rows), column.byRow);
+  #beginAnew(rows: number): void {
+    this.#seen = -Infinity;
+    this.#ranking = new Ranking(rows);
+    for (const column of this.#raw) {
+      column.byRow = new Float64Array(this.#ranking.capacity);
+      column.nonZero = 0;
+    }
   }
 }

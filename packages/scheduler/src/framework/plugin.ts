@@ -8,8 +8,8 @@
  * on a pod's binding cycle runs beside other pods' scheduling.
  *
  * A plugin with a `signature` judges each node by itself, from that node and its pods alone. Its answers for a node are kept
- * until the node changes, and serve all pods with the same signature. A plugin without one is asked about every node in every
- * cycle.
+ * until the node changes, and serve all pods with the same signature. A plugin without one is asked anew in every cycle, about
+ * as many nodes as it takes to find a best one.
  */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -93,6 +93,8 @@ export interface Plugin<F = undefined, S = undefined> {
   preScore?(pod: Pod, nodes: NodeTable, fitting: () => Int32Array): PreScoreResult<S>;
   /** How good one node is, a whole number: higher is better. 0 to 100, unless normalizeScore brings it there. */
   score?(pod: Pod, nodes: NodeTable, row: number, state: S): number;
+  /** True only if no node that fits gets a higher normalized score than this one. A cycle may then score no node at all. */
+  isUnbeaten?(row: number, state: S): boolean;
   /** Brings the scores of all fitting nodes to 0 to 100, in place. Equal scores stay equal. */
   normalizeScore?(scores: Float64Array): void;
   /** Claims something in memory. A rejection undoes all reserves so far. */

@@ -1,19 +1,21 @@
 /**
  * Scheduling cycles: which node takes a pod. Synchronous over one node table: the same pods, table and random draws give the same
- * nodes. Every node is looked at, though most of them only in the memory of `NodeAnswers`.
+ * nodes. The chosen node is a best one of all nodes, though most of them are looked at only in the memory of `NodeAnswers`.
  */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Randomness, createBoundedMap } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
+import { Contest, drawBelow } from './contest.ts';
 import { diagnosisOf } from './diagnosis.ts';
 import { type PreparedFilters, type ReadyFilter, ask, prepareFilters } from './filters.ts';
 import { NodeAnswers } from './node-answers.ts';
 import type { Nominations } from './nominations.ts';
 import type { AnyPlugin } from './plugin.ts';
 import type { Profile, WeightedPlugin } from './profile.ts';
+import type { Ranking } from './ranking.ts';
 import type { Diagnosis, Refusal } from './rejection.ts';
-import { type ReadyScorer, prepareScorers } from './scorers.ts';
+import { prepareScorers, writeScores } from './scorers.ts';
 
 export type CycleResult =
   | { readonly outcome: 'fits'; readonly node: string }
@@ -39,6 +41,8 @@ interface Question {
 
 /** Signatures whose answers are kept. */
 const keptSignatures = 64;
+/** So many of the best nodes are asked, one by one, before all nodes are. */
+const drawsMax = 16;
 const noRows = new Int32Array(0);
 
 export class SchedulingCycles {
@@ -46,13 +50,10 @@ export class SchedulingCycles {
   readonly #plugins: readonly AnyPlugin[];
   readonly #byThemselves: readonly Required<WeightedPlugin>[];
   readonly #others: readonly Required<WeightedPlugin>[];
+  /** Those of the others that take part in filtering. */
+  readonly #otherFilters: readonly AnyPlugin[];
   readonly #answers = createBoundedMap<string, NodeAnswers>(keptSignatures);
-  /** Scratch space, kept between cycles: by row, */
-  #totals = new Float64Array(0);
-  /** the rows that fit, one after the other, */
-  #rows = new Int32Array(0);
-  /** and the scores that one plugin gives them, in the same order. */
-  #scores = new Float64Array(0);
+  readonly #contest = new Contest();
 
   constructor(input: CyclesInput) {
     const { plugins } = input.profile;
@@ -60,6 +61,7 @@ export class SchedulingCycles {
     this.#plugins = plugins.map(({ plugin }) => plugin);
     this.#byThemselves = plugins.filter(({ plugin }) => plugin.signature);
     this.#others = plugins.filter(({ plugin }) => !plugin.signature);
+    this.#otherFilters = pluginsOf(this.#others).filter(({ preFilter, filter }) => preFilter ?? filter);
   }
 
   run(pod: Pod): CycleResult {
@@ -73,10 +75,8 @@ export class SchedulingCycles {
       if (refusal) promised.set(row, refusal);
       return !refusal;
     };
-    const totals = this.#totalsByRow(question);
     const own = nodes.rowOf(nominations.nodeOf(keyOf(pod)) ?? '');
-    const row =
-      own !== undefined && (totals[own] ?? -Infinity) > -Infinity && isFree(own) ? own : this.#bestFree(totals, isFree);
+    const row = own !== undefined && fits(question, nodes, own) && isFree(own) ? own : this.#best(question, isFree);
     if (row !== undefined) return { outcome: 'fits', node: nodes.nameOf(row) };
     const diagnosis = diagnosisOf(nodes, (at) => promised.get(at) ?? this.#refusal(question, at));
     return { outcome: 'unschedulable', diagnosis };
@@ -92,7 +92,7 @@ export class SchedulingCycles {
     const check = (row: number): Refusal | undefined => {
       const refusal = askPrepared(own, pod, nodes, row);
       // The state of the other plugins is about the whole table, so it is made anew.
-      return refusal ?? askPrepared(prepareFilters(pod, nodes, pluginsOf(this.#others)), pod, nodes, row);
+      return refusal ?? askPrepared(prepareFilters(pod, nodes, this.#otherFilters), pod, nodes, row);
     };
     return (row) => {
       const places = nominations.placesBefore(pod, nodes, row);
@@ -112,7 +112,7 @@ export class SchedulingCycles {
     const { nodes } = this.#input;
     const answers = this.#answersFor(pod);
     answers?.refresh();
-    return { pod, answers, prepared: prepareFilters(pod, nodes, answers ? pluginsOf(this.#others) : this.#plugins) };
+    return { pod, answers, prepared: prepareFilters(pod, nodes, answers ? this.#otherFilters : this.#plugins) };
   }
 
   #answersFor(pod: Pod): NodeAnswers | undefined {
@@ -139,59 +139,60 @@ export class SchedulingCycles {
     return answers?.refusal(row) ?? askPrepared(prepared, pod, this.#input.nodes, row);
   }
 
-  /** Row → the total score, -Infinity for nodes that don't fit. Valid until the next cycle. */
-  #totalsByRow({ pod, answers, prepared }: Question): Float64Array {
-    const { nodes, profile } = this.#input;
-    const { rowsEnd } = nodes;
-    if (this.#totals.length < rowsEnd) this.#reserve(2 * rowsEnd);
-    const totals = this.#totals.subarray(0, rowsEnd);
-    if (answers) totals.set(answers.scores.subarray(0, rowsEnd));
-    else for (let row = 0; row < rowsEnd; row++) totals[row] = nodes.isCandidate(row) ? 0 : -Infinity;
-    if (prepared.outcome === 'refused') return totals.fill(-Infinity);
-    strikeOut(totals, prepared, pod, nodes);
-
+  /** A node with the highest total score among those that fit and are free. */
+  #best(question: Question, isFree: (row: number) => boolean): number | undefined {
+    const { nodes, profile, randomness } = this.#input;
+    const { pod, answers, prepared } = question;
+    if (prepared.outcome === 'refused') return undefined;
+    const contest = this.#contest;
     let fitting: Int32Array | undefined;
-    const rows = (): Int32Array => (fitting ??= this.#fitting(totals));
-    // Equal scores change no choice.
-    for (const raw of answers?.raw ?? []) if (raw.nonZero > 0) this.#add(raw, rows(), (row) => raw.byRow[row] ?? 0);
-    for (const scorer of prepareScorers(pod, nodes, answers ? this.#others : profile.plugins, rows)) {
-      const { plugin, state } = scorer;
-      this.#add(scorer, rows(), (row) => plugin.score?.(pod, nodes, row, state) ?? 0);
+    const rows = (): Int32Array => (fitting ??= this.#enterFitting(question, prepared));
+    const scorers = prepareScorers(pod, nodes, answers ? this.#others : profile.plugins, rows);
+    const raw = answers?.raw ?? [];
+    // A leader of the kept ranking is a best node, if it passes the other filters and no other score prefers another node.
+    if (answers && raw.length === 0 && scorers.every(({ plugin }) => plugin.isUnbeaten)) {
+      const isUnbeaten = (row: number): boolean =>
+        scorers.every(({ plugin, state }) => plugin.isUnbeaten?.(row, state));
+      const leader = this.#leader(
+        answers.ranking,
+        (row) => fits(question, nodes, row) && isUnbeaten(row) && isFree(row),
+      );
+      if (leader !== undefined) return leader;
     }
-    return totals;
-  }
-
-  #fitting(totals: Float64Array): Int32Array {
-    const rows = this.#rows;
-    let count = 0;
-    for (let row = 0; row < totals.length; row++) if ((totals[row] ?? 0) > -Infinity) rows[count++] = row;
-    return rows.subarray(0, count);
-  }
-
-  /** Adds one plugin's scores to the totals. */
-  #add({ plugin, weight }: ReadyScorer, rows: Int32Array, scoreOf: (row: number) => number): void {
-    const scores = this.#scores.subarray(0, rows.length);
-    const totals = this.#totals;
-    for (let i = 0; i < rows.length; i++) scores[i] = scoreOf(rows[i] ?? -1);
-    plugin.normalizeScore?.(scores);
-    for (let i = 0; i < rows.length; i++) {
-      const row = rows[i] ?? -1;
-      totals[row] = (totals[row] ?? 0) + weight * (scores[i] ?? 0);
-    }
-  }
-
-  #bestFree(totals: Float64Array, isFree: (row: number) => boolean): number | undefined {
+    if (rows().length === 0) return undefined;
+    for (const column of raw) contest.add(column, (all, scores) => pick(column.byRow, all, scores));
+    for (const scorer of scorers)
+      contest.add(scorer, (all, scores) => writeScores(scorer, { pod, nodes }, all, scores));
     for (;;) {
-      const row = highestRow(totals, this.#input.randomness);
+      const row = contest.takeBest(randomness);
       if (row === undefined || isFree(row)) return row;
-      totals[row] = -Infinity;
     }
   }
 
-  #reserve(rows: number): void {
-    this.#rows = new Int32Array(rows);
-    this.#totals = new Float64Array(rows);
-    this.#scores = new Float64Array(rows);
+  /** Draws leaders until one will do, so each of those has the same chance. Undefined when the draws found none. */
+  #leader(ranking: Ranking, willDo: (row: number) => boolean): number | undefined {
+    const { leaders } = ranking;
+    for (let draws = Math.min(leaders, drawsMax); draws > 0; draws--) {
+      const row = ranking.leader(drawBelow(leaders, this.#input.randomness));
+      if (willDo(row)) return row;
+    }
+    return undefined;
+  }
+
+  /** Begins the contest with the nodes that fit, and their kept scores. @returns their rows */
+  #enterFitting({ pod, answers }: Question, { filters, rows }: AskedFilters): Int32Array {
+    const { nodes } = this.#input;
+    const contest = this.#contest;
+    const kept = answers?.ranking.scores;
+    const named = rows && Int32Array.from(rows).sort();
+    const count = named?.length ?? nodes.rowsEnd;
+    contest.begin(count);
+    for (let i = 0; i < count; i++) {
+      const row = named ? (named[i] ?? -1) : i;
+      const total = kept ? (kept[row] ?? -Infinity) : nodes.isCandidate(row) ? 0 : -Infinity;
+      if (total > -Infinity && (filters.length === 0 || passes(filters, pod, nodes, row))) contest.enter(row, total);
+    }
+    return contest.rows;
   }
 }
 
@@ -201,13 +202,10 @@ function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row:
   return prepared.outcome === 'refused' ? prepared.refusal : ask(prepared.filters, pod, nodes, row);
 }
 
-/** Takes the nodes out of the running that a filter refuses. */
-function strikeOut(totals: Float64Array, { filters, rows }: AskedFilters, pod: Pod, nodes: NodeTable): void {
-  if (filters.length === 0 && !rows) return;
-  for (let row = 0; row < totals.length; row++) {
-    if (totals[row] === -Infinity) continue;
-    if (rows?.has(row) === false || !passes(filters, pod, nodes, row)) totals[row] = -Infinity;
-  }
+/** @param row a candidate */
+function fits({ pod, answers, prepared }: Question, nodes: NodeTable, row: number): boolean {
+  if (prepared.outcome === 'refused' || answers?.refusal(row)) return false;
+  return prepared.rows?.has(row) !== false && passes(prepared.filters, pod, nodes, row);
 }
 
 function passes(filters: readonly ReadyFilter[], pod: Pod, nodes: NodeTable, row: number): boolean {
@@ -215,22 +213,6 @@ function passes(filters: readonly ReadyFilter[], pod: Pod, nodes: NodeTable, row
   return true;
 }
 
-/** The row with the highest total; among equals each has the same chance. */
-function highestRow(totals: Float64Array, randomness: Randomness): number | undefined {
-  let highest = -Infinity;
-  let first = -1;
-  let equals = 0;
-  for (let row = 0; row < totals.length; row++) {
-    const total = totals[row] ?? -Infinity;
-    if (total > highest) {
-      highest = total;
-      first = row;
-      equals = 1;
-    } else if (total === highest) equals++;
-  }
-  if (first < 0) return undefined;
-  let skipped = equals === 1 ? 0 : Math.floor(randomness.next() * equals);
-  let row = first;
-  while (skipped > 0) if (totals[++row] === highest) skipped--;
-  return row;
+function pick(byRow: Float64Array, rows: Int32Array, scores: Float64Array): void {
+  for (let i = 0; i < rows.length; i++) scores[i] = byRow[rows[i] ?? -1] ?? 0;
 }

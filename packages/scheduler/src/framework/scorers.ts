@@ -11,6 +11,8 @@ export interface ReadyScorer {
   readonly state: unknown;
 }
 
+const withoutState: PreScoreResult<unknown> = { outcome: 'score', state: undefined };
+
 /** @param fitting gives the nodes that fit */
 export function prepareScorers(
   pod: Pod,
@@ -18,12 +20,22 @@ export function prepareScorers(
   plugins: readonly Required<WeightedPlugin>[],
   fitting: () => Int32Array,
 ): readonly ReadyScorer[] {
-  return plugins.flatMap(({ plugin, weight }) => {
-    if (!plugin.score) return [];
-    const prepared: PreScoreResult<unknown> = plugin.preScore?.(pod, nodes, fitting) ?? {
-      outcome: 'score',
-      state: undefined,
-    };
-    return prepared.outcome === 'skip' ? [] : [{ plugin, weight, state: prepared.state }];
-  });
+  const scorers: ReadyScorer[] = [];
+  for (const { plugin, weight } of plugins) {
+    if (!plugin.score) continue;
+    const prepared = plugin.preScore?.(pod, nodes, fitting) ?? withoutState;
+    if (prepared.outcome === 'score') scorers.push({ plugin, weight, state: prepared.state });
+  }
+  return scorers;
+}
+
+/** Puts the raw score of each row at the row's index. */
+export function writeScores(
+  { plugin, state }: ReadyScorer,
+  { pod, nodes }: { readonly pod: Pod; readonly nodes: NodeTable },
+  rows: Int32Array,
+  scores: Float64Array,
+): void {
+  const { score } = plugin;
+  for (let i = 0; i < rows.length; i++) scores[i] = score?.call(plugin, pod, nodes, rows[i] ?? -1, state) ?? 0;
 }

@@ -5,6 +5,7 @@
 import type { Pod, PodAffinityTerm, StringMap } from '@flotilla/api';
 import type { PlacedPod } from './pod-counts.ts';
 import { type PodTerm, compileTerm } from './pod-term.ts';
+import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
 
 /**
@@ -18,11 +19,11 @@ export interface BroughtTerm extends PodTerm {
   /** For `prefers`: above 0 draws pods near, below 0 keeps them away. Otherwise 0. */
   readonly weight: number;
   /** Row → how many pods with this term are there. */
-  readonly byRow: ReadonlyMap<number, number>;
+  readonly byRow: PodsByRow;
 }
 
 interface Entry extends BroughtTerm {
-  readonly byRow: Map<number, number>;
+  readonly byRow: RowCounts;
 }
 
 type Draft = Pick<BroughtTerm, 'role' | 'weight'> & { readonly term: PodTerm };
@@ -54,11 +55,9 @@ export class AffinityTerms {
     if (!pod.spec?.affinity?.podAffinity && !pod.spec?.affinity?.podAntiAffinity) return;
     for (const { role, weight, term } of termsOf(pod)) {
       const key = `${role} ${weight} ${term.key}`;
-      const entry = this.#entries.get(key) ?? this.#begin(key, { ...term, role, weight, byRow: new Map() });
-      const pods = (entry.byRow.get(row) ?? 0) + amount;
-      if (pods > 0) entry.byRow.set(row, pods);
-      else entry.byRow.delete(row);
-      if (entry.byRow.size > 0) continue;
+      const entry = this.#entries.get(key) ?? this.#begin(key, { ...term, role, weight, byRow: new RowCounts() });
+      entry.byRow.add(row, amount);
+      if (entry.byRow.rows.length > 0) continue;
       this.#entries.delete(key);
       this.#index.delete(entry);
     }

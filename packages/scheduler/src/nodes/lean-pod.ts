@@ -97,7 +97,8 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
       ...(deletionTimestamp !== undefined && { deletionTimestamp }),
       ...(ownerReferences && { ownerReferences }),
     },
-    spec: spec.nodeName === undefined ? template : { ...template, nodeName: spec.nodeName },
+    // The name stands first. With a field after a leading spread, V8 gives each object a hidden class of its own.
+    spec: spec.nodeName === undefined ? template : { nodeName: spec.nodeName, ...template },
     status: {
       ...(phase !== undefined && { phase }),
       ...(startTime !== undefined && { startTime }),

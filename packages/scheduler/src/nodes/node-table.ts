@@ -16,6 +16,7 @@ import { PodCounts, type PodSelection } from './pod-counts.ts';
 import { type PodRequests, requestsOf } from './pod-requests.ts';
 import { type ResourceColumn, ResourceColumns } from './resource-columns.ts';
 import { RowChanges } from './row-changes.ts';
+import type { PodsByRow } from './row-counts.ts';
 import { TopologyDomains } from './topology-domains.ts';
 
 /** A pod that counts on a node. */
@@ -154,7 +155,7 @@ export class NodeTable {
   }
 
   /** Row → how many of the selected pods it has. Valid until the table changes. */
-  countsOf(selection: PodSelection): ReadonlyMap<number, number> {
+  countsOf(selection: PodSelection): PodsByRow {
     return this.#counts.of(selection, this.#places.values());
   }
 

@@ -4,6 +4,7 @@
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
+import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
 
 export interface PodSelection {
@@ -23,8 +24,7 @@ export interface PlacedPod {
 }
 
 interface Counted extends PodSelection {
-  /** Row → pods; rows without such a pod are missing. */
-  readonly byRow: Map<number, number>;
+  readonly byRow: RowCounts;
 }
 
 /** Selections whose counts are kept; the one that was not asked for longest goes first. */
@@ -38,7 +38,7 @@ export function selects({ namespaces, selector, countsTerminating }: PodSelectio
   );
 }
 
-function add<K>(counts: Map<K, number>, key: K, amount: 1 | -1): void {
+function add(counts: Map<string, number>, key: string, amount: 1 | -1): void {
   const count = (counts.get(key) ?? 0) + amount;
   if (count === 0) counts.delete(key);
   else counts.set(key, count);
@@ -51,12 +51,12 @@ export class PodCounts {
   readonly #labelled = new Map<string, number>();
 
   /** Row → how many selected pods it has. Live: valid until the next pod is placed or removed. */
-  of(selection: PodSelection, placed: Iterable<PlacedPod>): ReadonlyMap<number, number> {
+  of(selection: PodSelection, placed: Iterable<PlacedPod>): PodsByRow {
     const known = this.#counted.get(selection.key);
     if (known) return known.byRow;
-    const counted: Counted = { ...selection, byRow: new Map() };
+    const counted: Counted = { ...selection, byRow: new RowCounts() };
     if (this.#maySelectAny(selection)) {
-      for (const { pod, row } of placed) if (selects(selection, pod)) add(counted.byRow, row, 1);
+      for (const { pod, row } of placed) if (selects(selection, pod)) counted.byRow.add(row, 1);
     }
     this.#counted.set(selection.key, counted);
     this.#index.add(counted);
@@ -68,7 +68,7 @@ export class PodCounts {
     for (const [key, value] of Object.entries(pod.metadata.labels ?? {}))
       add(this.#labelled, `${key}=${value}`, amount);
     this.#index.candidates(pod.metadata.labels, (counted) => {
-      if (selects(counted, pod)) add(counted.byRow, row, amount);
+      if (selects(counted, pod)) counted.byRow.add(row, amount);
     });
   }
 

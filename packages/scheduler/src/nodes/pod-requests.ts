@@ -4,7 +4,7 @@
  * all that follow it. The overhead comes on top. While a pod is resized, a container counts with the larger of what it asks and
  * what it has.
  */
-import type { Container, ContainerStatus, Pod, ResourceList } from '@flotilla/api';
+import type { Container, ContainerStatus, Pod, PodSpec, ResourceList } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 import { amountOf } from './amount.ts';
 
@@ -26,18 +26,20 @@ export interface PodRequests {
   readonly scoringRequests: Requests;
 }
 
-const known = new WeakMap<Pod, PodRequests>();
+const known = new WeakMap<Pod | PodSpec, PodRequests>();
 /** Pods of one template share one object: a cluster has far more pods than different requests. */
 const shared = createBoundedMap<string, PodRequests>(4096);
 
-/** Computed once a pod object, which nobody changes. */
+/** Computed once a pod object, which nobody changes; once a spec for the pods whose status has no say. */
 export function requestsOf(pod: Pod): PodRequests {
-  const before = known.get(pod);
+  const { spec, status } = pod;
+  const source = status?.containerStatuses || status?.initContainerStatuses ? pod : (spec ?? pod);
+  const before = known.get(source);
   if (before) return before;
   const written = writtenRequests(pod);
   const made = shared.get(written) ?? counted(pod);
   shared.set(written, made);
-  known.set(pod, made);
+  known.set(source, made);
   return made;
 }
 

@@ -123,9 +123,11 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     }
     arm();
   };
-  const waitingOf = (queued: QueuedPod): Waiting => ({
-    ...queued,
-    key: keyOf(queued.pod),
+  const waitingOf = ({ pod, queuedMs, attempts }: QueuedPod): Waiting => ({
+    pod,
+    queuedMs,
+    attempts,
+    key: keyOf(pod),
     triedMs: clock.monotonicMs(),
     dueMs: 0,
     rejectedBy: noPlugins,

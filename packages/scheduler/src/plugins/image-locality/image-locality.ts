@@ -4,6 +4,7 @@
  */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
+import { oncePerSpec } from '../../nodes/once-per-spec.ts';
 import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
 
 const mebibyte = 1024 * 1024;
@@ -24,8 +25,9 @@ function imageName(name: string): string {
   return name.lastIndexOf(':') <= name.lastIndexOf('/') ? `${name}:latest` : name;
 }
 
-const imagesOf = ({ spec }: Pod): readonly string[] =>
-  [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].map(({ image = '' }) => imageName(image));
+const imagesOf = oncePerSpec(({ initContainers = [], containers }): readonly string[] =>
+  [...initContainers, ...containers].map(({ image = '' }) => imageName(image)),
+);
 
 function presentImages(pod: Pod, nodes: NodeTable): readonly PresentImage[] {
   return imagesOf(pod).flatMap((name) => {

@@ -4,12 +4,14 @@
  */
 import type { Pod } from '@flotilla/api';
 import type { EventsOfInterest } from '../../framework/cluster-event.ts';
+import { boundsOf } from '../../framework/normalize.ts';
 import type { PluginContext } from '../../framework/plugin-context.ts';
 import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
+import type { NodeTable } from '../../nodes/node-table.ts';
 import { type PodTerm, termSelects } from '../../nodes/pod-term.ts';
-import type { TopologyDomains } from '../../nodes/topology-domains.ts';
-import { type DomainSums, sumByDomain } from './domain-sums.ts';
+import { type PodsByRow, addByDomain } from '../../nodes/row-counts.ts';
+import { noDomain } from '../../nodes/topology-domains.ts';
 import { incomingTerms, selectionOf } from './incoming-terms.ts';
 
 const noFriends: Rejection = {
@@ -37,8 +39,10 @@ export interface InterPodAffinityArgs {
 
 /** Pods by domain, for one topology label. */
 interface Neighbours {
-  readonly domains: TopologyDomains;
-  readonly sums: DomainSums;
+  /** Row → its domain. */
+  readonly of: Int32Array;
+  /** Domain → sum. */
+  readonly sums: Float64Array;
 }
 
 interface State {
@@ -50,7 +54,17 @@ interface State {
   readonly forbidden: readonly Neighbours[];
 }
 
-const has = ({ domains, sums }: Neighbours, row: number): boolean => (sums[domains.of[row] ?? -1] ?? 0) > 0;
+function sumAt({ of, sums }: Neighbours, row: number): number {
+  const domain = of[row] ?? noDomain;
+  return domain === noDomain ? 0 : (sums[domain] ?? 0);
+}
+
+const has = (neighbours: Neighbours, row: number): boolean => sumAt(neighbours, row) > 0;
+
+function noNeighbours(nodes: NodeTable, topologyKey: string): Neighbours {
+  const { of, size } = nodes.domains(topologyKey);
+  return { of, sums: new Float64Array(size) };
+}
 
 export function interPodAffinity(
   { namespaces }: Pick<PluginContext, 'namespaces'>,
@@ -76,9 +90,9 @@ export function interPodAffinity(
     events,
     preFilter(pod, nodes) {
       const { requiredNear, requiredAway } = incomingTerms(pod);
-      const neighbours = (topologyKey: string, byRow: ReadonlyMap<number, number>): Neighbours => {
-        const domains = nodes.domains(topologyKey);
-        return { domains, sums: sumByDomain(domains, byRow) };
+      const neighbours = (topologyKey: string, byRow: PodsByRow): Neighbours => {
+        const { of, sums } = noNeighbours(nodes, topologyKey);
+        return { of, sums: addByDomain(sums, byRow, { of }) };
       };
       const forbidden: Neighbours[] = [];
       nodes.terms.candidates(pod.metadata.labels, (term) => {
@@ -86,7 +100,7 @@ export function interPodAffinity(
       });
       if (forbidden.length + requiredNear.length + requiredAway.length === 0) return { outcome: 'skip' };
       const friends = requiredNear.length === 0 ? undefined : nodes.countsOf(selectionOf(requiredNear, namespaces));
-      const near = requiredNear.map(({ topologyKey }) => neighbours(topologyKey, friends ?? new Map()));
+      const near = friends ? requiredNear.map(({ topologyKey }) => neighbours(topologyKey, friends)) : [];
       const mayBegin =
         near.every(({ sums }) => sums.every((sum) => sum === 0)) && requiredNear.every((term) => selectsPod(term, pod));
       const away = requiredAway.map((term) =>
@@ -96,7 +110,7 @@ export function interPodAffinity(
     },
     filter(_pod, _nodes, row, { near, mayBegin, away, forbidden }) {
       for (const friends of near) {
-        if ((friends.domains.of[row] ?? -1) < 0 || !(mayBegin || has(friends, row))) return noFriends;
+        if ((friends.of[row] ?? noDomain) === noDomain || !(mayBegin || has(friends, row))) return noFriends;
       }
       for (const others of away) if (has(others, row)) return foes;
       for (const others of forbidden) if (has(others, row)) return foeOfOthers;
@@ -105,11 +119,12 @@ export function interPodAffinity(
     preScore(pod, nodes) {
       const { preferred } = incomingTerms(pod);
       if (ignorePreferredTermsOfExistingPods && preferred.length === 0) return { outcome: 'skip' };
-      const state: Neighbours[] = [];
-      const weigh = (topologyKey: string, byRow: ReadonlyMap<number, number>, weight: number): void => {
-        if (byRow.size === 0 || weight === 0) return;
-        const domains = nodes.domains(topologyKey);
-        state.push({ domains, sums: sumByDomain(domains, byRow, weight) });
+      const byLabel = new Map<string, Neighbours>();
+      const weigh = (topologyKey: string, byRow: PodsByRow, weight: number): void => {
+        if (byRow.rows.length === 0 || weight === 0) return;
+        const neighbours = byLabel.get(topologyKey) ?? noNeighbours(nodes, topologyKey);
+        byLabel.set(topologyKey, neighbours);
+        addByDomain(neighbours.sums, byRow, { of: neighbours.of, weight });
       };
       for (const { term, weight } of preferred) {
         weigh(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces)), weight);
@@ -118,11 +133,11 @@ export function interPodAffinity(
         if (term.role === 'forbids' || !selectsPod(term, pod)) return;
         weigh(term.topologyKey, term.byRow, term.role === 'requires' ? hardPodAffinityWeight : term.weight);
       });
-      return state.length === 0 ? { outcome: 'skip' } : { outcome: 'score', state };
+      return byLabel.size === 0 ? { outcome: 'skip' } : { outcome: 'score', state: [...byLabel.values()] };
     },
     score(_pod, _nodes, row, neighbours) {
       let score = 0;
-      for (const { domains, sums } of neighbours) score += sums[domains.of[row] ?? -1] ?? 0;
+      for (const ofLabel of neighbours) score += sumAt(ofLabel, row);
       return score;
     },
     normalizeScore: stretch,
@@ -131,12 +146,7 @@ export function interPodAffinity(
 
 /** The lowest becomes 0, the highest 100; all 0 when they are equal. */
 function stretch(scores: Float64Array): void {
-  let lowest = Infinity;
-  let highest = -Infinity;
-  for (const score of scores) {
-    lowest = Math.min(lowest, score);
-    highest = Math.max(highest, score);
-  }
+  const { lowest, highest } = boundsOf(scores);
   const range = highest - lowest;
   for (let i = 0; i < scores.length; i++) {
     scores[i] = range === 0 ? 0 : Math.trunc(maxNodeScore * (((scores[i] ?? 0) - lowest) / range));

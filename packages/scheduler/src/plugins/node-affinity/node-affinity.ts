@@ -16,6 +16,7 @@ import type { NodeHint } from '../../framework/cluster-event.ts';
 import { normalizeProportional } from '../../framework/normalize.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
+import { oncePerSpec } from '../../nodes/once-per-spec.ts';
 
 const rejection: Rejection = { reasons: ["node(s) didn't match Pod's node affinity/selector"], resolvable: false };
 const addedRejection: Rejection = {
@@ -48,8 +49,9 @@ export function nodeAffinity({ addedAffinity }: NodeAffinityArgs = {}): Plugin<N
   return {
     name: 'NodeAffinity',
     events: { nodeAdded: nowMatches, nodeLabelsChanged: nowMatches },
-    signature: ({ spec }) =>
-      namedNodes(spec) ? undefined : JSON.stringify([spec?.nodeSelector, spec?.affinity?.nodeAffinity]),
+    signature: oncePerSpec((spec) =>
+      namedNodes(spec) ? undefined : JSON.stringify([spec.nodeSelector, spec.affinity?.nodeAffinity]),
+    ),
     preFilter({ spec }, nodes) {
       const state = requiredNodeMatcher(spec);
       if (!state) return required ? { outcome: 'filter', state: () => true } : { outcome: 'skip' };

@@ -2,6 +2,7 @@
 import type { Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
+import { oncePerSpec } from '../../nodes/once-per-spec.ts';
 
 const rejection: Rejection = {
   reasons: ["node(s) didn't have free ports for the requested pod ports"],
@@ -15,21 +16,15 @@ interface HostPort {
   readonly port: number;
 }
 
-const known = new WeakMap<Pod, readonly HostPort[]>();
-
-function hostPortsOf(pod: Pod): readonly HostPort[] {
-  const before = known.get(pod);
-  if (before) return before;
+const hostPortsOf = oncePerSpec((spec): readonly HostPort[] => {
   // Sidecars run beside the containers; other init containers are over by then.
-  const sidecars = (pod.spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  const ports = [...sidecars, ...(pod.spec?.containers ?? [])].flatMap((container) =>
+  const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
+  return [...sidecars, ...spec.containers].flatMap((container) =>
     (container.ports ?? []).flatMap(({ hostPort = 0, hostIP = '', protocol = 'TCP' }) =>
       hostPort > 0 ? [{ address: hostIP === '' ? everyAddress : hostIP, protocol, port: hostPort }] : [],
     ),
   );
-  known.set(pod, ports);
-  return ports;
-}
+});
 
 function clashes(a: HostPort, b: HostPort): boolean {
   if (a.port !== b.port || a.protocol !== b.protocol) return false;

@@ -13,6 +13,7 @@ import {
 } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import type { PodSelection } from '../../nodes/pod-counts.ts';
+import { noDomain } from '../../nodes/topology-domains.ts';
 
 export const hostnameLabel = 'kubernetes.io/hostname';
 export const zoneLabel = 'topology.kubernetes.io/zone';
@@ -99,8 +100,30 @@ export function defaultConstraints(
   }));
 }
 
+/** Row → its domain of the constraint; `noDomain` for a node whose pods the constraint does not count. */
+export function countedDomains(pod: Pod, nodes: NodeTable, constraint: Constraint, labelled?: Uint8Array): Int32Array {
+  const { of } = nodes.domains(constraint.topologyKey);
+  return within(within(of, participants(pod, nodes, constraint)), labelled);
+}
+
+function within(of: Int32Array, mask: Uint8Array | undefined): Int32Array {
+  if (!mask) return of;
+  const kept = of.slice(0, mask.length);
+  for (let row = 0; row < kept.length; row++) if (mask[row] === 0) kept[row] = noDomain;
+  return kept;
+}
+
+/** Row → 1 for the nodes that have the labels of all constraints; undefined when all do. */
+export function fullyLabelled(nodes: NodeTable, constraints: readonly Constraint[]): Uint8Array | undefined {
+  const keys = constraints.map(({ topologyKey }) => topologyKey);
+  if (keys.every((key) => nodes.domains(key).labelled === nodes.nodeCount)) return undefined;
+  return nodes.mask(JSON.stringify(['labelled', keys]), ({ metadata: { labels = {} } }) =>
+    keys.every((key) => Object.hasOwn(labels, key)),
+  );
+}
+
 /** Row → 1 for the nodes that take part in a constraint's count; undefined when all do. */
-export function participants(pod: Pod, nodes: NodeTable, constraint: Constraint): Uint8Array | undefined {
+function participants(pod: Pod, nodes: NodeTable, constraint: Constraint): Uint8Array | undefined {
   const { spec } = pod;
   const matchesAffinity = constraint.honorsAffinity ? requiredNodeMatcher(spec) : undefined;
   const tolerations = constraint.honorsTaints ? (spec.tolerations ?? []) : undefined;

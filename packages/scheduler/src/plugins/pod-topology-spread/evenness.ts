@@ -1,64 +1,73 @@
 /** ScheduleAnyway constraints with their counts: which domain has the fewest pods of the group. */
 import type { Pod } from '@flotilla/api';
+import { boundsOf } from '../../framework/normalize.ts';
 import { maxNodeScore } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
+import { type PodsByRow, addByDomain } from '../../nodes/row-counts.ts';
 import { noDomain } from '../../nodes/topology-domains.ts';
-import { type Constraint, hostnameLabel, participants } from './constraint.ts';
+import { type Constraint, countedDomains, fullyLabelled, hostnameLabel } from './constraint.ts';
 
 /** One constraint's part of a node's score. */
 interface Part {
-  /** Row → where its value lies in `values`; `noDomain` for nodes without the label. */
+  /** Row → its domain; `noDomain` for nodes without the label. */
   readonly of: Int32Array;
-  readonly values: Float64Array;
+  /** The pods of each domain; with `isByRow`, of each row. */
+  readonly pods: Float64Array;
+  readonly isByRow: boolean;
+  /** One pod counts so much. */
+  readonly weight: number;
+  readonly maxSkew: number;
+  /** No node that takes part has a lower part. */
+  readonly least: number;
 }
 
 export interface Scoring {
   readonly parts: readonly Part[];
-  /** Whether a node that lacks a label of the constraints gets nothing. */
-  readonly needsAllLabels: boolean;
+  /** Row → 1 for the nodes that take part; undefined when all do. */
+  readonly labelled: Uint8Array | undefined;
 }
 
 export interface ScoringInput {
   readonly constraints: readonly Constraint[];
+  /** Whether a node that lacks a label of the constraints gets nothing. */
   readonly needsAllLabels: boolean;
   /** The nodes that fit. */
   readonly rows: Int32Array;
 }
 
 export function scoringOf(pod: Pod, nodes: NodeTable, { constraints, needsAllLabels, rows }: ScoringInput): Scoring {
-  const domains = constraints.map(({ topologyKey }) => nodes.domains(topologyKey));
-  const allLabelled = domains.every(({ labelled }) => labelled === nodes.nodeCount);
-  const isLabelled = (row: number): boolean => domains.every(({ of }) => (of[row] ?? noDomain) !== noDomain);
-  const takesPart = needsAllLabels && !allLabelled ? isLabelled : undefined;
-  const scored = takesPart ? rows.filter(takesPart) : rows;
-  const parts = constraints.map((constraint, i): Part => {
-    const { of, size } = domains[i] ?? nodes.domains(constraint.topologyKey);
-    const byRow = nodes.countsOf(constraint.selection);
+  const labelled = needsAllLabels ? fullyLabelled(nodes, constraints) : undefined;
+  const scored = labelled ? rows.filter((row) => labelled[row] === 1) : rows;
+  const parts = constraints.map((constraint): Part => {
+    const { topologyKey, maxSkew, selection } = constraint;
+    const { of, size, labelled: havingLabel } = nodes.domains(topologyKey);
+    const byRow = nodes.countsOf(selection);
     // Pods of one machine are counted on it, whatever machines share its name.
-    if (constraint.topologyKey === hostnameLabel) {
-      const pods = new Float64Array(nodes.rowsEnd);
-      for (const [row, count] of byRow) pods[row] = count;
-      const own = of.map((domain, row) => (domain === noDomain ? noDomain : row));
-      return { of: own, values: weighted(pods, scored.length, constraint) };
-    }
-    const { pods, present } = emptyDomains(of, size, scored);
-    const taking = participants(pod, nodes, constraint);
-    for (const [row, count] of byRow) {
-      const domain = of[row] ?? noDomain;
-      if (domain !== noDomain && taking?.[row] !== 0 && takesPart?.(row) !== false) {
-        pods[domain] = (pods[domain] ?? NaN) + count;
-      }
-    }
-    return { of, values: weighted(pods, present, constraint) };
+    const isByRow = topologyKey === hostnameLabel;
+    const { pods, present } = isByRow
+      ? { pods: columnOf(byRow, nodes.rowsEnd), present: scored.length }
+      : emptyDomains(of, size, scored);
+    if (!isByRow) addByDomain(pods, byRow, { of: countedDomains(pod, nodes, constraint, labelled) });
+    // More domains make an uneven one weigh more.
+    const weight = Math.log(present + 2);
+    const allHaveLabel = needsAllLabels || havingLabel === nodes.nodeCount;
+    const least = allHaveLabel ? boundsOf(pods).lowest * weight + (maxSkew - 1) : 0;
+    return { of, pods, isByRow, weight, maxSkew, least };
   });
-  return { parts, needsAllLabels };
+  return { parts, labelled };
+}
+
+function columnOf({ rows, pods }: PodsByRow, rowsEnd: number): Float64Array {
+  const column = new Float64Array(rowsEnd);
+  for (let i = 0; i < rows.length; i++) column[rows[i] ?? -1] = pods[i] ?? 0;
+  return column;
 }
 
 /** Domains of the nodes to choose from have 0 pods yet; all others are NaN and stay so. */
 function emptyDomains(of: Int32Array, size: number, rows: Int32Array): { pods: Float64Array; present: number } {
   const pods = new Float64Array(size).fill(NaN);
   let present = 0;
-  for (let i = 0; i < rows.length; i++) {
+  for (let i = 0; i < rows.length && present < size; i++) {
     const domain = of[rows[i] ?? -1] ?? noDomain;
     if (domain === noDomain || pods[domain] === 0) continue;
     pods[domain] = 0;
@@ -67,33 +76,28 @@ function emptyDomains(of: Int32Array, size: number, rows: Int32Array): { pods: F
   return { pods, present };
 }
 
-/** More domains make an uneven one weigh more. */
-function weighted(pods: Float64Array, domains: number, { maxSkew }: Constraint): Float64Array {
-  const weight = Math.log(domains + 2);
-  for (let i = 0; i < pods.length; i++) pods[i] = (pods[i] ?? NaN) * weight + (maxSkew - 1);
-  return pods;
+/** A node's part of the score; a node without the label has none. */
+function partAt({ of, pods, isByRow, weight, maxSkew }: Part, row: number): number {
+  const domain = of[row] ?? noDomain;
+  return domain === noDomain ? 0 : (pods[isByRow ? row : domain] ?? 0) * weight + (maxSkew - 1);
 }
 
 /** The lower the better; NaN for a node that takes no part. */
-export function unevennessAt({ parts, needsAllLabels }: Scoring, row: number): number {
+export function unevennessAt({ parts, labelled }: Scoring, row: number): number {
+  if (labelled?.[row] === 0) return NaN;
   let sum = 0;
-  for (const { of, values } of parts) {
-    const at = of[row] ?? noDomain;
-    if (at !== noDomain) sum += values[at] ?? 0;
-    else if (needsAllLabels) return NaN;
-  }
+  for (const part of parts) sum += partAt(part, row);
   return Math.round(sum);
+}
+
+/** Whether the node is in an emptiest domain of every constraint, so that no node has a lower unevenness. */
+export function isEmptiest({ parts, labelled }: Scoring, row: number): boolean {
+  return labelled?.[row] !== 0 && parts.every((part) => partAt(part, row) <= part.least);
 }
 
 /** The emptiest domain gets the most. */
 export function normalizeUnevenness(scores: Float64Array): void {
-  let least = Infinity;
-  let most = 0;
-  for (const score of scores) {
-    if (Number.isNaN(score)) continue;
-    least = Math.min(least, score);
-    most = Math.max(most, score);
-  }
+  const { lowest: least, highest: most } = boundsOf(scores);
   for (let i = 0; i < scores.length; i++) {
     const score = scores[i] ?? NaN;
     if (Number.isNaN(score)) scores[i] = 0;

@@ -15,7 +15,7 @@ import {
   ownConstraints,
   systemDefaults,
 } from './constraint.ts';
-import { type Scoring, normalizeUnevenness, scoringOf, unevennessAt } from './evenness.ts';
+import { type Scoring, isEmptiest, normalizeUnevenness, scoringOf, unevennessAt } from './evenness.ts';
 import { type Skew, skewsOf } from './skew.ts';
 
 const uneven: Rejection = {
@@ -93,6 +93,7 @@ export function podTopologySpread(
       return { outcome: 'score', state: scoringOf(pod, nodes, { constraints, needsAllLabels, rows: fitting() }) };
     },
     score: (_pod, _nodes, row, scoring) => unevennessAt(scoring, row),
+    isUnbeaten: (row, scoring) => isEmptiest(scoring, row),
     normalizeScore: normalizeUnevenness,
   };
 }

@@ -1,8 +1,9 @@
 /** A DoNotSchedule constraint with its counts: is one more pod in a domain too many? */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
+import { addByDomain } from '../../nodes/row-counts.ts';
 import { type TopologyDomains, noDomain } from '../../nodes/topology-domains.ts';
-import { type Constraint, participants } from './constraint.ts';
+import { type Constraint, countedDomains, fullyLabelled } from './constraint.ts';
 
 export interface Skew {
   readonly constraint: Constraint;
@@ -15,31 +16,35 @@ export interface Skew {
 
 /** Only nodes with the labels of all constraints take part in any. */
 export function skewsOf(pod: Pod, nodes: NodeTable, constraints: readonly Constraint[]): readonly Skew[] {
-  const labels = constraints.map(({ topologyKey }) => nodes.domains(topologyKey).of);
-  const isLabelled = (row: number): boolean => labels.every((of) => (of[row] ?? noDomain) !== noDomain);
+  const labelled = fullyLabelled(nodes, constraints);
   return constraints.map((constraint) => {
     const domains = nodes.domains(constraint.topologyKey);
-    const { of } = domains;
-    const taking = participants(pod, nodes, constraint);
-    const takesPart = (row: number): boolean =>
-      (of[row] ?? noDomain) !== noDomain && taking?.[row] !== 0 && (labels.length === 1 || isLabelled(row));
-    const counts = new Float64Array(domains.size).fill(NaN);
-    for (let row = 0; row < nodes.rowsEnd; row++) if (takesPart(row)) counts[of[row] ?? noDomain] = 0;
-    for (const [row, pods] of nodes.countsOf(constraint.selection)) {
-      if (takesPart(row)) counts[of[row] ?? noDomain] = (counts[of[row] ?? noDomain] ?? 0) + pods;
-    }
+    const of = countedDomains(pod, nodes, constraint, labelled);
+    const counts = addByDomain(emptyCounts(of, domains.size), nodes.countsOf(constraint.selection), { of });
     return { constraint, domains, counts, least: leastOf(counts, constraint.minDomains) };
   });
 }
 
-/** Domains without a node that takes part are NaN. */
+/** 0 for each domain with a node that takes part; NaN for the others. */
+function emptyCounts(of: Int32Array, size: number): Float64Array {
+  const counts = new Float64Array(size).fill(NaN);
+  for (let row = 0, missing = size; row < of.length && missing > 0; row++) {
+    const domain = of[row] ?? noDomain;
+    if (domain === noDomain || counts[domain] === 0) continue;
+    counts[domain] = 0;
+    missing--;
+  }
+  return counts;
+}
+
 function leastOf(counts: Float64Array, minDomains: number): number {
   let least = Infinity;
   let domains = 0;
-  for (const count of counts) {
+  for (let domain = 0; domain < counts.length; domain++) {
+    const count = counts[domain] ?? NaN;
     if (Number.isNaN(count)) continue;
     domains++;
-    least = Math.min(least, count);
+    if (count < least) least = count;
   }
   return domains < minDomains || domains === 0 ? 0 : least;
 }

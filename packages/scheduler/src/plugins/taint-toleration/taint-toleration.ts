@@ -7,6 +7,7 @@ import type { NodeHint } from '../../framework/cluster-event.ts';
 import { normalizeInverted } from '../../framework/normalize.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
+import { oncePerSpec } from '../../nodes/once-per-spec.ts';
 
 const rejection: Rejection = { reasons: ['node(s) had untolerated taint(s)'], resolvable: false };
 
@@ -22,7 +23,7 @@ const nowTolerated: NodeHint = (pod, { node }) => !isKeptOut(pod, node.spec?.tai
 export const taintToleration: Plugin<undefined, readonly Toleration[]> = {
   name: 'TaintToleration',
   events: { nodeAdded: nowTolerated, nodeTaintsChanged: nowTolerated },
-  signature: ({ spec }) => JSON.stringify(spec?.tolerations ?? []),
+  signature: oncePerSpec(({ tolerations = [] }) => JSON.stringify(tolerations)),
   filter: (pod, nodes, row) => (isKeptOut(pod, nodes.taints(row)) ? rejection : undefined),
   preScore({ spec }) {
     const mayMatter = ({ effect = '' }: Toleration): boolean => effect === '' || effect === 'PreferNoSchedule';
