@@ -1,8 +1,15 @@
 /** Changes that a workload makes to its cluster while the scheduler works. */
 import { nodes, pods, services } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { createNode, mergePatch } from './fill.ts';
-import { type PodTemplate, initialNamespace, measuredNamespace, podOf, templates } from './templates.ts';
+import {
+  type NodeDraft,
+  type PodTemplate,
+  initialNamespace,
+  measuredNamespace,
+  nodeOf,
+  podOf,
+  templates,
+} from './templates.ts';
 
 export interface Changes {
   /** How many changes there are; `Infinity` for as many as there is time for. */
@@ -13,6 +20,13 @@ export interface Changes {
 
 const initialPod = (index: number) => ({ namespace: initialNamespace, name: `initial-0-${index}` });
 const atOnce = { gracePeriodSeconds: 0 };
+const mergePatch = (body: unknown) => ({ type: 'application/merge-patch+json', body }) as const;
+
+async function createNode(client: ApiClient, name: string, draft: NodeDraft = {}): Promise<void> {
+  await client.resource(nodes).create(nodeOf(name, 0, draft));
+  // A new node is tainted as not ready; the controller that takes the taint away does not run here.
+  await client.resource(nodes).patch({ name }, mergePatch({ spec: { taints: null } }));
+}
 
 export const newPods = (template: PodTemplate, { count = Infinity, perSecond = 5 } = {}): Changes => ({
   count,
@@ -36,7 +50,7 @@ export const mixedChurn: Changes = {
     }
     const spec = { selector: { app: 'churn' }, ports: [{ port: 80 }] };
     return Promise.all([
-      createNode(client, name, 0, { pods: 0 }),
+      createNode(client, name, { pods: 0 }),
       client.resource(pods).create(podOf(name, initialNamespace, templates.tooLarge)),
       client.resource(services).create({ apiVersion: 'v1', kind: 'Service', metadata, spec }),
     ]);
@@ -64,7 +78,7 @@ export const relabelledInitialPods = (count: number): Changes => ({
 export const newNodes = (count: number): Changes => ({
   count,
   perSecond: 100,
-  make: (client, i) => createNode(client, `new-${i}`, i),
+  make: (client, i) => createNode(client, `new-${i}`),
 });
 
 export const untaintedNodes = (count: number): Changes => ({

@@ -1,6 +1,7 @@
 /** Makes the objects of a workload, before its scheduler starts. */
 import {
   type KubeObject,
+  type Pod,
   csiNodes,
   namespaces,
   nodes,
@@ -10,7 +11,7 @@ import {
   priorityClasses,
   services,
 } from '@flotilla/api';
-import type { ApiClient } from '@flotilla/api-client';
+import { type Clients, numbered, storeCopies } from './copies.ts';
 import {
   type NodeDraft,
   type PodTemplate,
@@ -25,53 +26,43 @@ import {
 } from './templates.ts';
 import type { Workload } from './workloads.ts';
 
-/** Calls in flight while objects are made. */
-const inFlight = 128;
-
-async function forEach(count: number, work: (index: number) => Promise<unknown>): Promise<void> {
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    while (next < count) await work(next++);
-  };
-  await Promise.all(Array.from({ length: Math.min(inFlight, count) }, worker));
+async function storeNodes(clients: Clients, names: readonly string[], draft: NodeDraft): Promise<void> {
+  await storeCopies(clients, nodes, {
+    names,
+    model: (name) => nodeOf(name, 0, draft),
+    adjust(copy, index) {
+      // The spec of the draft lacks the taint of a node that is not ready yet.
+      const { metadata, spec = {} } = nodeOf(copy.metadata.name, index, draft);
+      return { ...copy, metadata: { ...copy.metadata, ...metadata }, spec };
+    },
+  });
+  const { csi } = draft;
+  if (csi) await storeCopies(clients, csiNodes, { names, model: (name) => csiNodeOf(name, csi) });
 }
 
-export const mergePatch = (body: unknown) => ({ type: 'application/merge-patch+json', body }) as const;
-
-export async function createNode(client: ApiClient, name: string, index: number, draft: NodeDraft = {}): Promise<void> {
-  const node = nodeOf(name, index, draft);
-  await client.resource(nodes).create(node);
-  // A new node is tainted as not ready; the controller that takes the taint away does not run here.
-  await client.resource(nodes).patch(node.metadata, mergePatch({ spec: { taints: node.spec?.taints ?? null } }));
-  if (draft.csi) await client.resource(csiNodes).create(csiNodeOf(name, draft.csi));
-}
-
-interface PodPlace {
-  readonly name: string;
+interface PodSeries {
+  readonly names: readonly string[];
   readonly namespace: string;
-  readonly nodeName?: string | undefined;
+  readonly template: PodTemplate;
+  readonly adjust?: (copy: Pod, index: number) => Pod;
 }
 
-async function createPod(
-  client: ApiClient,
-  { name, namespace, nodeName }: PodPlace,
-  template: PodTemplate,
-): Promise<void> {
-  if (template.volume) {
-    const { volume, claim } = storageOf(name, namespace, template.volume);
-    await client.resource(persistentVolumes).create(volume);
-    await client.resource(persistentVolumeClaims).create(claim);
+async function storePods(clients: Clients, { namespace, template, ...series }: PodSeries): Promise<void> {
+  const { names } = series;
+  const { volume: kind } = template;
+  if (kind) {
+    await storeCopies(clients, persistentVolumes, { names, model: (name) => storageOf(name, namespace, kind).volume });
+    await storeCopies(clients, persistentVolumeClaims, {
+      names,
+      model: (name) => storageOf(name, namespace, kind).claim,
+    });
   }
-  const pod = podOf(name, namespace, template);
-  await client.resource(pods).create({ ...pod, spec: { ...pod.spec, ...(nodeName !== undefined && { nodeName }) } });
+  await storeCopies(clients, pods, { ...series, model: (name) => podOf(name, namespace, template) });
 }
-
-/** Makes the pods `prefix-0`, `prefix-1`, … without a node. */
-export const createPods = (client: ApiClient, prefix: string, template: PodTemplate, count: number): Promise<void> =>
-  forEach(count, (i) => createPod(client, { name: `${prefix}-${i}`, namespace: measuredNamespace }, template));
 
 /** @returns the names of the nodes */
-export async function fill(client: ApiClient, workload: Workload): Promise<readonly string[]> {
+export async function fill(clients: Clients, workload: Workload): Promise<readonly string[]> {
+  const { client } = clients;
   const { initial = [], initialNamespaces: spaces = 1, waiting, measured } = workload;
   const spaceOf = (index: number): string => (spaces === 1 ? initialNamespace : `init-${index % spaces}`);
   const labels = { team: 'devops' };
@@ -84,22 +75,24 @@ export async function fill(client: ApiClient, workload: Workload): Promise<reado
     metadata: { name: highClass },
     value: 10,
   });
-  const made: string[] = [];
+  let made: readonly string[] = [];
   for (const { count, name, ...draft } of workload.nodes) {
-    await forEach(count, (i) => {
-      const own = name ?? `node-${made.length}`;
-      made.push(own);
-      return createNode(client, own, i, draft);
-    });
+    const own = name === undefined ? numbered('node', count, made.length) : [name];
+    await storeNodes(clients, own, draft);
+    made = [...made, ...own];
   }
+  const placed = (pod: Pod, i: number): Pod => ({
+    ...pod,
+    metadata: { ...pod.metadata, namespace: spaceOf(i) },
+    spec: { ...pod.spec, nodeName: made[i % made.length] ?? '' },
+  });
   for (const [set, { template, count }] of initial.entries()) {
-    await forEach(count, (i) =>
-      createPod(
-        client,
-        { name: `initial-${set}-${i}`, namespace: spaceOf(i), nodeName: made[i % made.length] },
-        template,
-      ),
-    );
+    await storePods(clients, {
+      names: numbered(`initial-${set}`, count),
+      namespace: spaceOf(0),
+      template,
+      adjust: placed,
+    });
   }
   if (workload.service) {
     await client.resource(services).create({
@@ -109,7 +102,13 @@ export async function fill(client: ApiClient, workload: Workload): Promise<reado
       spec: { selector: templates.labelled.labels, ports: [{ port: 80 }] },
     });
   }
-  if (waiting) await createPods(client, 'waiting', waiting.template, waiting.count);
-  await createPods(client, 'measured', measured.template, measured.count);
+  for (const [prefix, set] of Object.entries({ waiting, measured })) {
+    if (!set) continue;
+    await storePods(clients, {
+      names: numbered(prefix, set.count),
+      namespace: measuredNamespace,
+      template: set.template,
+    });
+  }
   return made;
 }

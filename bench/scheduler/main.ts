@@ -1,7 +1,7 @@
 /**
  * `make bench-scheduler [ROWS="SchedulingBasic TopologySpreading"] [SCALE=0.1]`: pods a second beside the thresholds of
  * scheduler_perf. A row passes when it reaches its threshold, the lower of ten times the threshold and 0.8 of what a plain loop
- * binds, and its goal for the decision alone. The program ends with 1 when a row fails. Each row that was run replaces its entry
+ * binds, and its goals for the decision alone and for memory. The program ends with 1 when a row fails. Each row that was run replaces its entry
  * in `bench/results/scheduler.json`.
  *
  * `SCALE` makes every count smaller, to try the program out. Such figures say nothing: they are neither judged nor kept.
@@ -43,11 +43,13 @@ interface Result {
   readonly failures: readonly string[];
 }
 
-function missedGoals({ threshold, decisionGoalMicros = Infinity }: Workload, measured: Measured): readonly string[] {
+function missedGoals(workload: Workload, measured: Measured): readonly string[] {
+  const { threshold, decisionGoalMicros = Infinity, peakGoalMiB = Infinity } = workload;
   const goal = threshold === undefined ? 0 : Math.max(threshold, Math.min(10 * threshold, 0.8 * measured.plain));
   return [
     ...(measured.scheduled >= goal ? [] : [`goal ${Math.round(goal)} pods/s`]),
     ...(measured.decisionMicros < decisionGoalMicros ? [] : [`goal ${Math.round(decisionGoalMicros)} µs`]),
+    ...(measured.peakMiB < peakGoalMiB ? [] : [`goal ${Math.round(peakGoalMiB)} MiB`]),
   ];
 }
 
@@ -71,7 +73,9 @@ const columns = [
   'threshold',
   'plain loop',
   'scheduler CPU a pod',
+  'API server CPU a pod',
   'decision',
+  'scheduler memory',
   '',
 ];
 
@@ -86,7 +90,9 @@ function cellsOf({ name, threshold }: Workload, { measured, failures }: Result):
     figure(threshold),
     figure(measured?.plain),
     figure(measured?.cpuMicros, ' µs'),
+    figure(measured?.serverCpuMicros, ' µs'),
     figure(measured?.decisionMicros, ' µs'),
+    figure(measured?.peakMiB, ' MiB'),
     failures.length === 0 ? success : `FAILS (${failures.join('; ')})`,
   ];
 }

@@ -1,31 +1,39 @@
 /**
- * One workload on a cluster of its own: a store of three members, one API server, one scheduler, and nodes that exist as objects. All
- * pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding. A plain
- * loop that writes bindings in batches as the scheduler does, on the same cluster, says what the API server and the store allow.
+ * One workload on a cluster of its own, as upstream has it: a store of one member, one API server, one scheduler, and nodes that exist as
+ * objects. All pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding. A
+ * plain loop that writes the same bindings in batches as the scheduler does, on the same cluster, says what the API server and the store allow.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
+import { createEtcdClient } from '@flotilla/etcd-client';
 import { type Teardown, startCluster } from '#e2e/cluster.js';
-import { cpuSecondsOf } from '../proc.ts';
+import { cpuSecondsOf, peakRssMiB } from '../proc.ts';
 import type { Changes } from './changes.ts';
-import { createPods, fill } from './fill.ts';
+import { type Clients, numbered, removeCopies, storeCopies } from './copies.ts';
+import { fill } from './fill.ts';
 import { type SchedulerProcess, startSchedulerProcess } from './scheduler-process.ts';
-import { initialNamespace, measuredNamespace, templates } from './templates.ts';
+import { initialNamespace, measuredNamespace, podOf } from './templates.ts';
 import type { Workload } from './workloads.ts';
 
 export interface Measured {
-  /** Pods a second. The scheduler's wait for its first lists counts too. */
+  /** Pods a second. The time in which the new leader builds its node table and its queue counts too. */
   readonly scheduled: number;
   /** Pods a second from the first binding to the last, as upstream counts. */
   readonly steady: number;
   /** Bindings a second of the plain loop. */
   readonly plain: number;
-  /** CPU time of the scheduler for a pod, microseconds. Its start and its first lists count too. */
+  /** CPU time of the scheduler for a pod while the clock runs, microseconds. */
   readonly cpuMicros: number;
+  /** The same of the API server. */
+  readonly serverCpuMicros: number;
+  /** The peak of the scheduler's resident memory. */
+  readonly peakMiB: number;
   readonly decisionMicros: number;
 }
+
+const plainPodsMax = 3_000;
 
 /** Moments of the wall clock, which the scheduler's log has too. */
 interface Bindings {
@@ -33,11 +41,17 @@ interface Bindings {
   readonly lastMs: number;
 }
 
-/** Watches from before the scheduler starts, so that no binding is missed. */
-async function bindingsSince(
+interface AwaitedPods {
+  /** The beginning of the pods' names. */
+  readonly prefix: string;
+  readonly count: number;
+  /** A version from before the first binding. */
+  readonly resourceVersion: string;
+}
+
+async function bindingsOf(
   client: ApiClient,
-  resourceVersion: string,
-  count: number,
+  { prefix, count, resourceVersion }: AwaitedPods,
   signal: AbortSignal,
 ): Promise<Bindings> {
   const bound = new Set<string>();
@@ -46,7 +60,7 @@ async function bindingsSince(
     .resource(pods)
     .watch({ namespace: measuredNamespace, resourceVersion, signal })) {
     const { metadata, spec } = object as Pod;
-    if (!metadata.name.startsWith('measured-') || (spec.nodeName ?? '') === '') continue;
+    if (!metadata.name.startsWith(prefix) || (spec.nodeName ?? '') === '') continue;
     firstMs ||= Date.now();
     bound.add(metadata.name);
     if (bound.size === count) return { firstMs, lastMs: Date.now() };
@@ -98,21 +112,35 @@ const limitSeconds = ({ threshold, measured }: Workload): number =>
 /** Rejects when the work fails, and never resolves. */
 const failureOf = (work: Promise<unknown>): Promise<never> => work.then(() => new Promise<never>(() => undefined));
 
-async function plainRate(client: ApiClient, nodes: readonly string[], count: number): Promise<number> {
-  await createPods(client, 'plain', { ...templates.light, spec: { schedulerName: 'none' } }, count);
+/** The API server's cache shows all pods once this has answered. */
+const versionNow = async (client: ApiClient): Promise<string> =>
+  (await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 })).resourceVersion;
+
+/** Binds pods like the measured ones, watches them as it does those, and removes them again. @returns bindings a second */
+async function plainRate(clients: Clients, { measured }: Workload, nodes: readonly string[]): Promise<number> {
+  const { client } = clients;
+  const names = numbered('plain', Math.min(measured.count, plainPodsMax));
+  await storeCopies(clients, pods, { names, model: (name) => podOf(name, measuredNamespace, measured.template) });
+  const awaited = { prefix: 'plain-', count: names.length, resourceVersion: await versionNow(client) };
   const gathering = client.withGatheredCreations();
-  const bind = (_none: unknown, i: number): Promise<void> => {
-    const pod = { metadata: { namespace: measuredNamespace, name: `plain-${i}` } };
-    return bindPod(gathering, { pod, node: nodes[i % nodes.length] ?? '' });
-  };
-  const startMs = performance.now();
-  await Promise.all(Array.from({ length: count }, bind));
-  return (count * 1000) / (performance.now() - startMs);
+  const bind = (name: string, i: number): Promise<void> =>
+    bindPod(gathering, {
+      pod: { metadata: { namespace: measuredNamespace, name } },
+      node: nodes[i % nodes.length] ?? '',
+    });
+  const startMs = Date.now();
+  const [{ lastMs }] = await Promise.all([
+    bindingsOf(client, awaited, AbortSignal.timeout(60_000)),
+    ...names.map(bind),
+  ]);
+  await removeCopies(clients, pods, `${measuredNamespace}/${awaited.prefix}`);
+  return (names.length * 1000) / (lastMs - startMs);
 }
 
 /** @throws Error when the scheduler ends, or does not place all pods in time */
 export async function measure(scope: Teardown, workload: Workload): Promise<Measured> {
   const cluster = await startCluster(scope, {
+    brains: 1,
     apiServers: 1,
     schedulers: 0,
     controllers: 0,
@@ -121,24 +149,38 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
     runtime: 'process',
   });
   const client = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'grpc' });
+  const clients = { client, store: createEtcdClient(cluster.store) };
   const over = new AbortController();
   const { signal } = over;
   setMaxListeners(0, signal);
   scope.teardown(() => {
     over.abort();
     client.close();
+    clients.store.close();
   });
-  const nodes = await fill(client, workload);
+  const nodes = await fill(clients, workload);
+  // An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now.
+  await plainRate(clients, workload, nodes);
   const {
     measured: { count },
     meanwhile,
   } = workload;
-  const { resourceVersion } = await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 });
+  const resourceVersion = await versionNow(client);
 
   const scheduler = startSchedulerProcess(scope, cluster);
   const started = start(scheduler, workload, signal);
-  const [startMs, { firstMs, lastMs }] = await Promise.race([
-    Promise.all([started, bindingsSince(client, resourceVersion, count, signal)]),
+  const cpuOf = async (pid: number): Promise<() => number> => {
+    await started;
+    const before = cpuSecondsOf(pid);
+    return () => ((cpuSecondsOf(pid) - before) * 1e6) / count;
+  };
+  const [startMs, { firstMs, lastMs }, schedulerCpu, serverCpu] = await Promise.race([
+    Promise.all([
+      started,
+      bindingsOf(client, { prefix: 'measured-', count, resourceVersion }, signal),
+      cpuOf(scheduler.pid),
+      cpuOf(cluster.pidOf('apiserver-1')),
+    ]),
     failureOf(buryVictims(client, resourceVersion, signal)),
     failureOf(started.then(() => meanwhile && change(client, meanwhile, signal))),
     scheduler.ended.then((log) => Promise.reject(new Error(`the scheduler ended: ${log}`))),
@@ -147,15 +189,15 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
     ),
   ]);
   over.abort();
-  const cpuMicros = (cpuSecondsOf(scheduler.pid) * 1e6) / count;
+  const used = { cpuMicros: schedulerCpu(), serverCpuMicros: serverCpu(), peakMiB: peakRssMiB(scheduler.pid) };
   const decisionMicros = await scheduler.decisionMicros();
   // The plain loop has the cluster to itself.
   await scheduler.kill();
   return {
     scheduled: (count * 1000) / (lastMs - startMs),
     steady: (count * 1000) / Math.max(1, lastMs - firstMs),
-    plain: await plainRate(client, nodes, Math.min(count, 3_000)),
+    plain: await plainRate(clients, workload, nodes),
     decisionMicros,
-    cpuMicros,
+    ...used,
   };
 }

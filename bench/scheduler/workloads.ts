@@ -39,6 +39,8 @@ export interface Workload {
   readonly threshold: number | undefined;
   /** The mean decision must take less, microseconds. */
   readonly decisionGoalMicros?: number;
+  /** The scheduler's resident memory must stay below. */
+  readonly peakGoalMiB?: number;
 }
 
 const zone1 = { zones: ['zone1'] };
@@ -309,5 +311,13 @@ export const workloads: readonly Workload[] = [
     nodes: [{ count: 200 }],
     measured: { template: plain, count: 1_000 },
     threshold: 1_500,
+  },
+  {
+    name: '150000PodsOn15000Nodes',
+    nodes: [{ ...moons, count: 15_000 }],
+    initial: [{ template: templates.labelled, count: 149_000 }],
+    measured: { template: plain, count: 1_000 },
+    threshold: undefined,
+    peakGoalMiB: 1e9 / 2 ** 20,
   },
 ];
