@@ -22,6 +22,7 @@ export interface Series<T> {
 
 const modelName = 'name-of-the-model';
 const copiesPerTransaction = 100;
+const copiesAheadMax = 1_000;
 
 export async function storeCopies<T extends KubeObject>(
   { client, store }: Clients,
@@ -37,6 +38,8 @@ export async function storeCopies<T extends KubeObject>(
   };
   for (let first = 0; first < names.length; first += copiesPerTransaction) {
     const success = names.slice(first, first + copiesPerTransaction).map((name, i) => put(name, first + i));
+    // A list waits until the API server's cache has all copies so far. A server that is far behind would answer nobody in time.
+    if (first % copiesAheadMax === 0) await client.resource(kind).list({ limit: 1 });
     await store.kv.txn({ compare: [], success });
   }
 }

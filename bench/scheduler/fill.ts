@@ -32,7 +32,7 @@ async function storeNodes(clients: Clients, names: readonly string[], draft: Nod
     model: (name) => nodeOf(name, 0, draft),
     adjust(copy, index) {
       // The spec of the draft lacks the taint of a node that is not ready yet.
-      const { metadata, spec = {} } = nodeOf(copy.metadata.name, index, draft);
+      const { metadata, spec } = nodeOf(copy.metadata.name, index, draft);
       return { ...copy, metadata: { ...copy.metadata, ...metadata }, spec };
     },
   });

@@ -15,6 +15,7 @@ import { type Clients, numbered, removeCopies, storeCopies } from './copies.ts';
 import { fill } from './fill.ts';
 import { type SchedulerProcess, startSchedulerProcess } from './scheduler-process.ts';
 import { initialNamespace, measuredNamespace, podOf } from './templates.ts';
+import { directKubeconfig, pauseSupervisor } from './without-supervisor.ts';
 import type { Workload } from './workloads.ts';
 
 export interface Measured {
@@ -148,7 +149,11 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
     // Without networks for pods there are no DNS servers either, which would watch all pods beside the scheduler.
     runtime: 'process',
   });
-  const client = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'grpc' });
+  pauseSupervisor(scope, cluster);
+  const client = createApiClient({
+    ...(await loadKubeconfig(directKubeconfig(cluster, 'kubeconfig'))),
+    transport: 'grpc',
+  });
   const clients = { client, store: createEtcdClient(cluster.store) };
   const over = new AbortController();
   const { signal } = over;

@@ -1,8 +1,8 @@
 /** A scheduler for a cluster that has none, with the scheduler's own credential, and its metrics. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { dirname, join } from 'node:path';
 import { type Cluster, type Teardown, flotillaCommand } from '#e2e/cluster.js';
+import { directKubeconfig } from './without-supervisor.ts';
 
 export interface SchedulerProcess {
   readonly pid: number;
@@ -16,13 +16,8 @@ export interface SchedulerProcess {
   decisionMicros(): Promise<number>;
 }
 
-export function startSchedulerProcess(scope: Teardown, { kubeconfig }: Cluster): SchedulerProcess {
-  const flags = [
-    '--kubeconfig',
-    join(dirname(kubeconfig), 'kubeconfigs', 'scheduler'),
-    '--health-address',
-    '127.0.0.1:0',
-  ];
+export function startSchedulerProcess(scope: Teardown, cluster: Cluster): SchedulerProcess {
+  const flags = ['--kubeconfig', directKubeconfig(cluster, 'kubeconfigs/scheduler'), '--health-address', '127.0.0.1:0'];
   const child = spawn(process.execPath, [flotillaCommand, 'scheduler', ...flags]);
   let log = '';
   const ended = once(child, 'close').then(() => log.trim().split('\n').at(-1) ?? '');
