@@ -98,10 +98,10 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   };
   const removePod = (pod: Pod): void => {
     const key = keyOf(pod);
-    const node = nodes.placeOf(key);
+    const node = nodes.placeOf(key) ?? '';
     queue.remove(key);
     nominate(pod, undefined);
-    if (nodes.removePod(key)) queue.notify({ type: 'podRemoved', pod, node: node ?? '' });
+    if (nodes.removePod(key)) queue.notify({ type: 'podRemoved', pod, node, promised: nominations.podsOn(node) });
   };
   const nodeChanged = ({ metadata }: Node, events: readonly ClusterEvent[]): void => {
     for (const event of events) queue.notify(event);

@@ -484,3 +484,16 @@ t.test('a bound claim is not read once for each node, when no node is near its l
   t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
   t.ok(readings < 20, `${readings} readings`);
 });
+
+t.test('NodeResourcesFit: the end of a victim wakes no pod for room that was promised to another', (t) => {
+  const table = tableOf(snapshotOf([node('a', { cpu: '4' })]));
+  const fit = standardProfile([]).plugins.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
+  const preemptor = pod('preemptor', { cpu: '3', priority: 10 });
+  const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', promised: [preemptor] } as const;
+  const wakes = (waiting: Pod): boolean | undefined => fit?.events?.podRemoved?.(waiting, event, table);
+  t.equal(wakes(preemptor), true);
+  t.equal(wakes(pod('equal', { cpu: '3', priority: 10 })), false);
+  t.equal(wakes(pod('small', { cpu: '1', priority: 10 })), true);
+  t.equal(wakes(pod('higher', { cpu: '3', priority: 11 })), true);
+  t.end();
+});

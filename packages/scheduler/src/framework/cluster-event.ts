@@ -23,7 +23,13 @@ export type ClusterEvent =
    */
   | { readonly type: 'podPlaced'; readonly pod: Pod; readonly node: string }
   /** A pod no longer counts on a node that it had, or that it was promised. */
-  | { readonly type: 'podRemoved'; readonly pod: Pod; readonly node: string }
+  | {
+      readonly type: 'podRemoved';
+      readonly pod: Pod;
+      readonly node: string;
+      /** The pods that were promised a place on the node: the freed room is theirs first. */
+      readonly promised?: readonly Pod[];
+    }
   | { readonly type: 'namespaceLabelsChanged' }
   /** A claim, volume, storage class, CSIDriver, CSINode or CSIStorageCapacity came or changed. */
   | { readonly type: 'storageChanged'; readonly object: KubeObject };

@@ -8,6 +8,10 @@ import { requestsOf } from '../nodes/pod-requests.ts';
 
 export const priorityOf = ({ spec }: Pod): number => spec?.priority ?? 0;
 
+/** Whether a pod has to leave the place free that `promised` was promised. */
+export const goesBefore = (promised: Pod, pod: Pod): boolean =>
+  promised.metadata.uid !== pod.metadata.uid && priorityOf(promised) >= priorityOf(pod);
+
 interface Nomination {
   readonly key: string;
   readonly pod: Pod;
@@ -46,13 +50,16 @@ export class Nominations {
     return [...(this.#byNode.get(node) ?? [])].map(({ key }) => key);
   }
 
+  podsOn(node: string): readonly Pod[] {
+    return [...(this.#byNode.get(node) ?? [])].map(({ pod }) => pod);
+  }
+
   /** The pods that were promised a place on a row and go before `pod`, as if they had it. */
   placesBefore(pod: Pod, nodes: NodeTable, row: number): readonly Place[] {
     if (this.#byNode.size === 0) return [];
     const places: Place[] = [];
     for (const { key, pod: other } of this.#byNode.get(nodes.nameOf(row)) ?? []) {
-      if (other.metadata.uid === pod.metadata.uid || priorityOf(other) < priorityOf(pod)) continue;
-      places.push({ key, pod: other, row, requests: requestsOf(other) });
+      if (goesBefore(other, pod)) places.push({ key, pod: other, row, requests: requestsOf(other) });
     }
     return places;
   }

@@ -1,7 +1,7 @@
 /** NodeResourcesFit: a node must have room for what the pod asks; a strategy says which of those nodes are better. */
 import type { Pod } from '@flotilla/api';
 import type { NodeHint, QueueingHint } from '../../framework/cluster-event.ts';
-import { priorityOf } from '../../framework/nominations.ts';
+import { goesBefore, priorityOf } from '../../framework/nominations.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection, Shortfall } from '../../framework/rejection.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
@@ -59,6 +59,15 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
     const { requests } = requestsOf(pod);
     return ignoresSome ? new Map([...requests].filter(([resource]) => !isIgnored(resource))) : requests;
   };
+  /** The pod's requests, with those of the promised pods that go before it. */
+  const wantedBeside = (pod: Pod, promised: readonly Pod[] = []): Requests => {
+    const sums = new Map(wantedOf(pod));
+    for (const other of promised.filter((one) => goesBefore(one, pod))) {
+      const { requests } = requestsOf(other);
+      for (const [resource, amount] of sums) if (amount > 0) sums.set(resource, amount + (requests.get(resource) ?? 0));
+    }
+    return sums;
+  };
   const nodeHasRoom: NodeHint = (pod, { node }, nodes) => {
     const row = nodes.rowOf(node.metadata.name);
     if (row === undefined) return false;
@@ -67,7 +76,7 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
   const podLeftRoom: QueueingHint<'podRemoved'> = (pod, event, nodes) => {
     const row = nodes.rowOf(event.node);
     if (row === undefined) return false;
-    if (!lackOf(wantedOf(pod), nodes, row)) return true;
+    if (!lackOf(wantedOf(pod), nodes, row) && !lackOf(wantedBeside(pod, event.promised), nodes, row)) return true;
     // The pod needs new victims, here or elsewhere, when the last one on its promised node has ended and was not enough.
     const isPromised = pod.status?.nominatedNodeName === event.node;
     if (isPromised && ![...nodes.podsOn(row)].some((place) => isPreempted(place.pod))) return true;
