@@ -323,6 +323,22 @@ await t.test('nothing of a world is left when its owner is killed', whereAllowed
   test.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mountsBefore);
 });
 
+await t.test('no file is left of a process that is killed during its trial pod', whereAllowed, async (test) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
+  test.teardown(() => rmSync(directory, { recursive: true }));
+  const trial = new URL('../dist/runtime/sandbox/trial.js', import.meta.url).href;
+  const program = `import { watch } from 'node:fs';
+    import { trySandbox } from '${trial}';
+    watch(process.env.TMPDIR, () => process.kill(process.pid, 'SIGKILL'));
+    await trySandbox();`;
+  const owner = spawn(process.execPath, ['--input-type=module', '-e', program], {
+    env: { PATH: process.env['PATH'], TMPDIR: directory },
+    stdio: 'inherit',
+  });
+  test.same(await once(owner, 'exit'), [null, 'SIGKILL']);
+  await until(() => readdirSync(directory).length === 0);
+});
+
 await t.test('where a sandbox is forbidden, the setting that forbids it is named', (test) => {
   const settings = new Map([
     ['kernel/unprivileged_userns_clone', '1'],

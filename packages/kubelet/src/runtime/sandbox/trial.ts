@@ -1,9 +1,11 @@
 /** Whether this machine lets its user have pods of their own: one is tried, because no setting tells for sure. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RuntimeService } from '../cri.ts';
-import { codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
+import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
+import { leaveLastWill } from './last-will.ts';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { missingPackages } from './tools.ts';
 import { type OwnWorld, openWorld } from './world.ts';
@@ -15,7 +17,7 @@ export interface SandboxRefusal {
   readonly remedy: string;
 }
 
-/** Starts a world and a pod in it, and ends them; some 100 ms. Leaves nothing. */
+/** Starts a world and a pod in it, and ends them; some 100 ms. Leaves nothing, also when this process is killed meanwhile. */
 export async function trySandbox(): Promise<{ readonly works: true } | SandboxRefusal> {
   const trial = await tryWorld();
   if (trial.works) await trial.world.close();
@@ -50,10 +52,16 @@ async function openTriedWorld(): Promise<OwnWorld> {
   }
 }
 
+/** The processes of the pod may write for a moment longer than their world's owner lives. */
+const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
+
 async function startTrialPod(world: OwnWorld): Promise<void> {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-trial-'));
-  const endings: (() => Promise<void> | void)[] = [() => rmSync(directory, { recursive: true })];
+  // The will comes before the directory, so that there is no moment in which a kill leaves the directory.
+  const directory = join(tmpdir(), `flotilla-trial-${randomUUID()}`);
+  const will = leaveLastWill(removal, [directory]);
+  const endings: EndStep[] = [() => will.execute()];
   try {
+    mkdirSync(directory, { mode: 0o700 });
     const runtime = await openSandboxRuntime({
       world,
       directory: join(directory, 'runtime'),
