@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -321,6 +322,36 @@ await t.test('nothing of a world is left when its owner is killed', whereAllowed
   });
   // Mounts and links belong to namespaces, which end with their last process.
   test.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mountsBefore);
+});
+
+/** The namespaces of pods that a world keeps. */
+function namespacesOf({ world }: SandboxBench): readonly string[] {
+  const kept = readdirSync(`/proc/${world.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
+  return kept.filter((name) => /^(netns|pids)\//.test(name));
+}
+
+await t.test('the next runtime removes a pod that a killed one had half opened', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const [records, atKill] = [join(bench.directory, 'runtime/sandboxes'), join(bench.directory, 'at kill')];
+  const linux = { security_context: { namespace_options: { pid: 'POD' } } } as const;
+  const opening = bench.node.containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
+  cpSync(records, atKill, { recursive: true });
+  await opening;
+  await bench.node.close();
+  rmSync(records, { recursive: true });
+  cpSync(atKill, records, { recursive: true });
+  test.not(namespacesOf(bench).length, 0);
+  await bench.reopen();
+  await until(() => namespacesOf(bench).length === 0);
+});
+
+await t.test('the network of a pod that has deleted its link ends with the pod', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const { containers } = bench.node;
+  const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
+  await bench.world.run('nsenter --net="/run/netns/$1" ip link delete eth0', [id]);
+  await containers.removePodSandbox({ pod_sandbox_id: id });
+  test.same(namespacesOf(bench), []);
 });
 
 await t.test('no file is left of a process that is killed during its trial pod', whereAllowed, async (test) => {

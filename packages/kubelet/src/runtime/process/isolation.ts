@@ -17,6 +17,8 @@ export interface Isolation {
   /** A sandbox that an earlier runtime opened keeps its address. */
   holdPod(pod: SandboxRecord): void;
   closePod(pod: SandboxRecord): Promise<void>;
+  /** Removes what is left of a sandbox if an earlier runtime was killed while it opened or closed that sandbox. Absent: nothing can be left. */
+  sweepPod?(id: string): Promise<void>;
   /**
    * Brings what a new container needs to its folder, which is there, and completes its config.
    * @throws OperatingError `INVALID_CONTAINER`

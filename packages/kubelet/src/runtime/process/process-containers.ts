@@ -7,7 +7,15 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, createAsyncQueue, messageOf, type AsyncQueue, type Clock, type Logger } from '@flotilla/base';
+import {
+  OperatingError,
+  createAsyncQueue,
+  endAfter,
+  messageOf,
+  type AsyncQueue,
+  type Clock,
+  type Logger,
+} from '@flotilla/base';
 import { isRecord, readJson, writeJson } from '../../durable-file.ts';
 import { removeTree } from '../../remove-tree.ts';
 import type {
@@ -110,7 +118,12 @@ export class ProcessContainers implements RuntimeService {
       throw new OperatingError('RUNTIME_HANDLER_UNKNOWN', message);
     }
     const id = drawId();
-    const place = await isolation.openPod(id, config);
+    // A folder without a record tells the next runtime that this one was killed while it opened the sandbox.
+    const directory = this.#sandboxStore.directoryOf(id);
+    mkdirSync(directory);
+    const place = await isolation
+      .openPod(id, config)
+      .catch((error: unknown) => endAfter(error, [() => removeTree(directory)]));
     const record: SandboxRecord = {
       id,
       createdAtMs: clock.wallMs(),
@@ -299,14 +312,25 @@ export class ProcessContainers implements RuntimeService {
 
   #restoreSandboxes(): void {
     const { records, damaged } = this.#sandboxStore.readAll();
-    for (const id of damaged) this.#forget(this.#sandboxStore.directoryOf(id));
+    for (const id of damaged) {
+      this.#sweep(id);
+      this.#forget(this.#sandboxStore.directoryOf(id));
+    }
     for (const record of records) {
       const sandbox: Sandbox = { record, containers: new Set() };
       if (record.state === 'ready' && record.epoch !== this.#options.isolation.epoch)
         sandbox.record = { ...record, state: 'stopped' };
       this.#sandboxes.set(record.id, sandbox);
-      if (record.state !== 'released') this.#options.isolation.holdPod(record);
+      if (record.state === 'released') this.#sweep(record.id);
+      else this.#options.isolation.holdPod(record);
     }
+  }
+
+  #sweep(sandbox: string): void {
+    const { isolation, logger } = this.#options;
+    isolation.sweepPod?.(sandbox).catch((error: unknown) => {
+      logger.warn('parts of an ended sandbox stay', { sandbox, reason: messageOf(error) });
+    });
   }
 
   /** Each marked process belongs to a container that runs or just started; all others are ended here and now. */

@@ -14,7 +14,7 @@ import { prepareImageVolumes } from './image-volumes.ts';
 import { mountOf } from './machine-mounts.ts';
 import { closePodIpc, enterPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
 import type { PodLinks } from './pod-links.ts';
-import { closePodProcesses, enterPodProcesses, openPodProcesses } from './pod-processes.ts';
+import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod-processes.ts';
 import { userSpaceRemedy, type UserSpace } from './user-space.ts';
 import { enterContainer, enterWorld, podNetwork, type World } from './world.ts';
 
@@ -68,6 +68,10 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
       warned.delete(id);
       if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(world, id);
       if (ownAddress) await links.remove({ id, address, isInWorld: openedIn === epoch });
+    },
+    async sweepPod(id) {
+      if (hasPodProcesses(world, id)) await closePodProcesses(world, id);
+      if (existsSync(podNetwork(world, id))) await links.discard(id);
     },
     async prepare({ config: asked, directory, pod }) {
       const config = await prepareImageVolumes(asked, directory, images);

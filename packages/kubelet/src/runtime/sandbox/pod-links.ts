@@ -3,7 +3,7 @@ import { endAfter, endAll } from '@flotilla/base';
 import type { Cni } from '../../network/cni.ts';
 import type { PodSandboxMetadata } from '../cri.ts';
 import type { AddressPool } from '../process/address-pool.ts';
-import { addPodLink, removePodLink } from './pod-network.ts';
+import { addPodLink, removePodLink, removePodNetwork } from './pod-network.ts';
 import { type World, podNetwork } from './world.ts';
 
 export interface PodLinks {
@@ -13,6 +13,8 @@ export interface PodLinks {
   hold(address: string): void;
   /** `isInWorld` is false for a pod whose world has ended, and has taken the pod's namespace along. */
   remove(pod: { readonly id: string; readonly address: string; readonly isInWorld: boolean }): Promise<void>;
+  /** Removes the network namespace of a pod that holds no address. */
+  discard(id: string): Promise<void>;
 }
 
 export interface Ipv6Links {
@@ -47,6 +49,7 @@ export function routedLinks(world: World, { addresses, router, ipv6 }: RoutedLin
       if (isInWorld) await removePodLink(world, { id, address });
       addresses.release(address);
     },
+    discard: (id) => removePodNetwork(world, id),
   };
 }
 
@@ -55,15 +58,16 @@ echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
 ip link set lo up'`;
 
 export function pluginLinks(world: World, cni: Cni): PodLinks {
-  const removeNetwork = (id: string): Promise<void> => world.run('ip netns delete "$1"', [id]);
+  const discard = (id: string): Promise<void> => endAll([() => cni.remove(id), () => removePodNetwork(world, id)]);
   return {
     async add(id, metadata) {
       await world.run(emptyNetwork, [id]);
       const pod = { id, metadata, namespacePath: podNetwork(world, id) };
-      return cni.add(pod).catch((error: unknown) => endAfter(error, [() => removeNetwork(id)]));
+      return cni.add(pod).catch((error: unknown) => endAfter(error, [() => removePodNetwork(world, id)]));
     },
     // The plugins keep their own books.
     hold: () => undefined,
-    remove: ({ id, isInWorld }) => endAll([() => cni.remove(id), ...(isInWorld ? [() => removeNetwork(id)] : [])]),
+    remove: ({ id, isInWorld }) => (isInWorld ? discard(id) : cni.remove(id)),
+    discard,
   };
 }

@@ -59,9 +59,14 @@ export function addPodLink(world: World, { id, address, router, ipv6 }: PodLink)
   return world.run(podScript, [id, address, router, linkName(address), ...second]);
 }
 
-/** The link and its route go with the namespace once the pod's last process has ended. */
+/** The address is free for another pod at once. A pod with `NET_ADMIN` may have deleted its link itself. */
 export function removePodLink(world: World, { id, address }: Pick<PodLink, 'id' | 'address'>): Promise<void> {
-  return world.run('ip link delete "$2" && ip netns delete "$1"', [id, linkName(address)]);
+  return world.run('ip link delete "$2"; ip netns delete "$1"', [id, linkName(address)]);
+}
+
+/** The kernel removes the links and their routes a moment after the namespace. */
+export function removePodNetwork(world: World, id: string): Promise<void> {
+  return world.run('ip netns delete "$1"', [id]);
 }
 
 /** A link's name has 15 characters at most: `pod` and the address in hexadecimal digits. The proxy knows the links of pods by this beginning. */

@@ -2,6 +2,7 @@
  * The PID namespace that the containers of a pod share if the pod wants so (`shareProcessNamespace`). Its first process does nothing but hold it:
  * a shell, which collects the ends of orphans while it waits for its own child. A container may kill that child.
  */
+import { existsSync } from 'node:fs';
 import type { World } from './world.ts';
 
 /** `unshare` keeps the namespace at a file, as `ip netns` does with networks. */
@@ -14,7 +15,7 @@ until [ -s "/run/pids/$1.ready" ]; do kill -0 $!; sleep 0.01; done`;
 
 const closeScript = `kill -9 "$(cat "/run/pids/$1.holder")" || :
 umount "/run/pids/$1"
-rm "/run/pids/$1" "/run/pids/$1.ready" "/run/pids/$1.holder"`;
+rm -f "/run/pids/$1" "/run/pids/$1.ready" "/run/pids/$1.holder"`;
 
 export function openPodProcesses(world: World, id: string): Promise<void> {
   return world.run(openScript, [id]);
@@ -26,6 +27,14 @@ export function closePodProcesses(world: World, id: string): Promise<void> {
 }
 
 /** The argument of `nsenter` that leads to it. */
-export function enterPodProcesses({ identity }: World, id: string): string {
-  return `--pid=/proc/${identity.pid}/root/run/pids/${id}`;
+export function enterPodProcesses(world: World, id: string): string {
+  return `--pid=${namespacePath(world, id)}`;
+}
+
+export function hasPodProcesses(world: World, id: string): boolean {
+  return existsSync(namespacePath(world, id));
+}
+
+function namespacePath({ identity }: World, id: string): string {
+  return `/proc/${identity.pid}/root/run/pids/${id}`;
 }
