@@ -106,6 +106,11 @@ export const kubeletOptions = {
     help: 'Where containerd listens (containerd runtime)',
     placeholder: 'ENDPOINT',
   },
+  'cluster-state-dir': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: 'State of the cluster that `flotilla up` runs. The sandbox hides it, and the states beside it, from containers',
+  },
   'sandbox-world': {
     kind: 'integer',
     min: 1,

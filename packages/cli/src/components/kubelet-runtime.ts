@@ -32,7 +32,8 @@ export interface RuntimeChoice {
   readonly endsWhenKilled: boolean;
   /** The first process of the world in which this kubelet was started; without one a sandbox has a world of its own. */
   readonly worldPid: number | undefined;
-  /** Only the sandbox runtime uses `imageDirectory`, `registries` and `registryProxy`. */
+  /** Only the sandbox runtime uses `privatePaths`, `imageDirectory`, `registries` and `registryProxy`. */
+  readonly privatePaths: readonly string[];
   readonly imageDirectory: string | undefined;
   readonly registries: RegistrySettings | undefined;
   readonly registryProxy: string | undefined;
@@ -64,7 +65,7 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
     };
     return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress });
   }
-  const more = { ipv6, imageDirectory, registries, registryProxy };
+  const more = { ipv6, imageDirectory, registries, registryProxy, privatePaths: choice.privatePaths };
   if (worldPid !== undefined) {
     return openSandboxRuntime({ ...common, ...more, world: joinWorld(worldPid, nodeName), podCidr, nodeAddress });
   }

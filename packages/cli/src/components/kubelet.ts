@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
+import { dirname } from 'node:path';
 import {
   OperatingError,
   type OptionTable,
@@ -70,6 +71,7 @@ export const kubeletComponent: Component = {
         network,
         endsWhenKilled: flags['end-pods-when-killed'],
         worldPid: flags['sandbox-world'],
+        privatePaths: privatePathsOf(flags),
         imageDirectory: flags['image-dir'],
         registries: flags.registries === undefined ? undefined : readRegistrySettings(flags.registries),
         registryProxy: flags['registry-proxy'],
@@ -135,6 +137,15 @@ function familiesOf(
 }
 
 export type KubeletFlags = OptionValues<typeof options>;
+
+/** Returns the files and directories that hold keys or state. */
+function privatePathsOf(flags: KubeletFlags): readonly string[] {
+  const state = flags['cluster-state-dir'];
+  const own = (['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const).flatMap(
+    (flag) => flags[flag] ?? [],
+  );
+  return state === undefined ? own : [...own, state, dirname(state)];
+}
 
 /** @throws OperatingError `INVALID_OPTIONS`, naming every file that is missing or cannot be read */
 async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly clientCa: string }> {

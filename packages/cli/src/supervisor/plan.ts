@@ -187,6 +187,7 @@ function planNodes(input: CredentialsInput): readonly PlannedComponent[] {
           ...(world && {
             runtime: 'sandbox',
             'sandbox-world': world.pid,
+            'cluster-state-dir': state.root,
             'resolv-conf': state.resolver,
             ...(network.dns && { 'cluster-dns': network.dns.address }),
             'registry-proxy': world.registriesSocket,

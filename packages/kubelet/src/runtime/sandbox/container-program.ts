@@ -7,7 +7,7 @@ import type { Mount } from '../cri.ts';
 import { markerVariable } from '../process/environment.ts';
 import type { Command, ContainerPlace, Program } from '../process/isolation.ts';
 import { onTerminal, terminalType } from '../process/terminal.ts';
-import { defaultPath, prepareMachineRoot, readOnlyBind } from './container-root.ts';
+import { defaultPath, prepareMachineRoot, readOnlyBind, type RootPlace } from './container-root.ts';
 import { completeImage, imageOf, mountImage, prepareImageRoot, type KeptImage } from './image-root.ts';
 import { mountImageVolumes } from './image-volumes.ts';
 import { sharesIpc } from './pod-ipc.ts';
@@ -79,7 +79,7 @@ export interface Doorway {
   readonly sharesProcesses?: boolean;
 }
 
-export function firstProgram(place: ContainerPlace, doorway: Doorway): Program {
+export function firstProgram(place: RootPlace, doorway: Doorway): Program {
   const { enter, hasOtherUsers, sharesProcesses = false } = doorway;
   const { config, pod } = place;
   const image = imageOf(place);

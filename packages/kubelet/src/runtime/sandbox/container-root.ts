@@ -23,7 +23,7 @@ import type { ContainerPlace } from '../process/isolation.ts';
 import { lockedOptions } from './machine-mounts.ts';
 import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from './pod-ipc.ts';
 
-/** Where the running Node is for containers, if it lies neither below /usr nor below /opt. */
+/** The directory in which containers find the running Node, unless it lies on their PATH anyway. */
 const nodeDirectory = '/node';
 /** The variable PATH of containers that bring none. */
 export const defaultPath = `/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${nodeDirectory}`;
@@ -58,6 +58,11 @@ export function isSeenByContainers(path: string): boolean {
   return [...programDirectories, ...programLinks].some((directory) => normalize(path).startsWith(`${directory}/`));
 }
 
+export interface RootPlace extends ContainerPlace {
+  /** Files and directories among the machine's programs that the container sees as empty (`private-paths.ts`). */
+  readonly covered: readonly string[];
+}
+
 export interface ContainerRoot {
   readonly path: string;
   /** The mounts that make it whole, as a file for `mount -a`. */
@@ -65,7 +70,7 @@ export interface ContainerRoot {
 }
 
 /** Makes the outer root of a container that was never started, with an empty `/image`. */
-export function prepareOuterRoot(place: ContainerPlace): ContainerRoot {
+export function prepareOuterRoot(place: RootPlace): ContainerRoot {
   // A program that a container's root user marks as setuid must be out of reach for the machine's users.
   const directory = join(place.directory, 'sandbox');
   mkdirSync(directory, { mode: 0o700 });
@@ -74,13 +79,14 @@ export function prepareOuterRoot(place: ContainerPlace): ContainerRoot {
   linkStandardStreams(path);
   writeSettings(path, place);
   const mountTable = join(directory, 'fstab');
-  const mounts = [...programMounts(toolFiles, { root: path, volumes: [] }), ...kernelMounts(path, place)];
+  const tools = programMounts(toolFiles, { root: path, volumes: [], covered: place.covered });
+  const mounts = [...tools, ...kernelMounts(path, place)];
   writeFileSync(mountTable, mounts.map(formatMount).join(''));
   return { path, mountTable };
 }
 
 /** Makes both roots of a container without an image. */
-export function prepareMachineRoot(place: ContainerPlace): ContainerRoot {
+export function prepareMachineRoot(place: RootPlace): ContainerRoot {
   const outer = prepareOuterRoot(place);
   const root = join(outer.path, 'image');
   for (const name of ownDirectories) mkdirSync(join(root, name), { recursive: true });
@@ -91,7 +97,8 @@ export function prepareMachineRoot(place: ContainerPlace): ContainerRoot {
   mkdirSync(join(root, '/root'), { mode: 0o700 });
   symlinkSync('../run', join(root, '/var/run'));
   writeSettings(root, place);
-  const programs = programMounts([...programDirectories, ...publicSettings], { root, volumes: place.config.mounts });
+  const view = { root, volumes: place.config.mounts, covered: place.covered };
+  const programs = programMounts([...programDirectories, ...publicSettings], view);
   appendFileSync(outer.mountTable, [...programs, ...runningNode(root)].map(formatMount).join(''));
   return outer;
 }
@@ -104,13 +111,23 @@ interface TableMount {
 }
 
 /** The mounts that put files of the machine into a root, in the order in which they are done; makes what they are mounted on. */
-function programMounts(files: readonly string[], { root, volumes }: ContainerVolumes): TableMount[] {
+function programMounts(files: readonly string[], view: MachineView): TableMount[] {
+  const { root, covered } = view;
   const links = programLinks.filter((link) => existsSync(link));
   for (const link of links.filter(isLink)) symlinkSync(relativeLink(link), join(root, link));
   const readOnly = [...files, ...links.filter((link) => !isLink(link))]
     .filter((source) => existsSync(source))
-    .map((source) => machineMount(source, { root, volumes }));
+    .flatMap((source) => [
+      machineMount(source, view),
+      ...covered.filter((path) => path.startsWith(`${source}/`) && existsSync(path)).map((path) => cover(path, root)),
+    ]);
   return [{ source: root, target: root, options: 'bind,nodev' }, ...readOnly];
+}
+
+function cover(path: string, root: string): TableMount {
+  const target = join(root, path);
+  if (!statSync(path).isDirectory()) return { source: '/dev/null', target, options: 'bind' };
+  return { source: 'empty', target, type: 'tmpfs', options: 'ro,mode=755' };
 }
 
 /** The same for /dev and /proc. */
@@ -142,15 +159,16 @@ function kernelMounts(root: string, { config: { linux }, pod }: ContainerPlace):
   ];
 }
 
-interface ContainerVolumes {
+interface MachineView {
   readonly root: string;
   readonly volumes: readonly Mount[];
+  readonly covered: readonly string[];
 }
 
 /**
  * A directory of the machine, read-only. A volume below it may need a directory that the machine lacks: that one lies in a layer over it.
  */
-function machineMount(source: string, { root, volumes }: ContainerVolumes): TableMount {
+function machineMount(source: string, { root, volumes }: MachineView): TableMount {
   const target = makeTarget(root, { source });
   const missing = volumes
     .map((mount) => ({ source: mount.host_path, path: normalize(mount.container_path) }))
@@ -164,7 +182,7 @@ function machineMount(source: string, { root, volumes }: ContainerVolumes): Tabl
 /** Only the program: the directory around it may be somebody's home. */
 function runningNode(root: string): TableMount[] {
   const source = process.execPath;
-  if (programDirectories.some((directory) => source.startsWith(`${directory}/`))) return [];
+  if (defaultPath.split(':').some((directory) => source === join(directory, 'node'))) return [];
   const target = makeTarget(root, { source, path: join(nodeDirectory, 'node') });
   return [{ source, target, options: readOnlyBind(source) }];
 }

@@ -10,7 +10,7 @@ import type { PreparedImage } from '../../images/images.ts';
 import { isRecord, readJson, writeJson } from '../../durable-file.ts';
 import { whiteoutsName } from '../../images/layer-unpacking.ts';
 import type { ContainerPlace } from '../process/isolation.ts';
-import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot } from './container-root.ts';
+import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot, type RootPlace } from './container-root.ts';
 import { starterPath } from './starter.ts';
 
 /** The facts about a container's image that the container's directory keeps. */
@@ -35,7 +35,7 @@ export function imageOf({ directory }: Pick<ContainerPlace, 'directory'>): KeptI
 }
 
 /** Makes the directories of a container that was never started. */
-export function prepareImageRoot(place: ContainerPlace, { layers, starter }: KeptImage): ContainerRoot {
+export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImage): ContainerRoot {
   const root = prepareOuterRoot(place);
   const target = join(root.path, starterPath);
   mkdirSync(target);

@@ -15,6 +15,7 @@ import { mountOf } from './machine-mounts.ts';
 import { closePodIpc, enterPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
 import type { PodLinks } from './pod-links.ts';
 import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod-processes.ts';
+import { pathsToCover } from './private-paths.ts';
 import { userSpaceRemedy, type UserSpace } from './user-space.ts';
 import { enterContainer, enterWorld, podNetwork, type World } from './world.ts';
 
@@ -27,6 +28,8 @@ export interface NamespacesOptions {
   readonly images: Images;
   /** Directory of the programs that begin those of images. */
   readonly starter: string;
+  /** The paths of the machine that no container may see. */
+  readonly privatePaths: readonly string[];
   /** Takes a notice that the owner of a pod should read. */
   tell(notice: RuntimeNotice): void;
 }
@@ -94,7 +97,8 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
       const enter = [...enterWorld({ ...world, network }), ...ipc];
       const shared = processesOf(place);
       // The last of several such arguments counts.
-      return firstProgram(place, { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 });
+      const doorway = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
+      return firstProgram({ ...place, covered: pathsToCover(options.privatePaths) }, doorway);
     },
     programBeside(place, command, leader) {
       const first = firstOfNamespace(leader);

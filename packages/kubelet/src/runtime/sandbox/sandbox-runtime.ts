@@ -49,6 +49,8 @@ export interface SandboxRuntimeOptions {
   readonly registries?: RegistrySettings | undefined;
   /** Socket in the file system of a proxy that leads to registries. Default: the network of this process does. */
   readonly registryProxy?: string | undefined;
+  /** Files and directories that containers must not see, even below /usr or /opt. The home, `directory` and the images are private anyway. */
+  readonly privatePaths?: readonly string[];
   readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -67,7 +69,7 @@ export interface Ipv6Place {
  */
 export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promise<NodeRuntime> {
   const { world, directory, owner, podCidr, clock } = options;
-  const { imageDirectory = imageDirectoryFor(directory), registries, registryProxy } = options;
+  const { imageDirectory = imageDirectoryFor(directory), registries, registryProxy, privatePaths = [] } = options;
   const firstAddress = ipv4Text(parseCidr(podCidr).first);
   const { nodeAddress = firstAddress } = options;
   claimDirectory(directory, owner);
@@ -88,6 +90,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
         users,
         images,
         starter: makeStarter(directory),
+        privatePaths: [...privatePaths, directory, imageDirectory, process.env['HOME'] ?? '/'],
         tell: notices.tell,
       }),
     });
