@@ -1,4 +1,4 @@
-/** The settings that a member's process gives V8 and its threads, on the Node whose threads have names: `make test` brings one. */
+/** The settings that the process of a member or a kubelet gives V8 and its threads, on the Node whose threads have names: `make test` brings one. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { arch, getPriority } from 'node:os';
@@ -52,4 +52,19 @@ t.test("V8's own threads get what the others leave", { skip }, async (t) => {
 
 t.test('threads of a process that was begun with less keep that', { skip }, async (t) => {
   t.strictSame(await nicenessOf('V8Worker', ['nice', '-n', '15']), [String(Math.max(10, Math.min(own + 15, 19)))]);
+});
+
+t.test("a burst of work does not make a kubelet's young generation grow", async (t) => {
+  const component = new URL('../dist/components/kubelet.js', import.meta.url).href;
+  const burst = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { kubeletComponent } from '${component}';
+    const young = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
+    kubeletComponent.whenReady();
+    const before = young();
+    const kept = Array.from({ length: 500_000 }, (_, index) => ({ index, list: [index] }));
+    console.log(young() <= before, kept.length);`;
+  const { stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', burst]);
+  t.equal(stdout, 'true 500000\n');
+  t.equal(stderr, '', 'V8 knows each flag');
 });

@@ -20,6 +20,9 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { setFlagsFromString } from 'node:v8';
 
+/** Whether V8 decides by a function's runs when to optimise it. */
+export const countsRuns = Number.parseInt(process.versions.v8, 10) >= 12;
+
 /**
  * From V8 12 on (Node 22): runs of a function before each of the two optimising compilers takes it; V8's own are 400 and 3000. The second
  * one takes ten times as long for a function: sooner, it would keep the first hundreds of writes from the processors.
@@ -38,7 +41,6 @@ const collectsAlone = '--no-parallel-scavenge';
 
 /** For the rest of the process. V8 looks at each of these whenever it decides. */
 export function runStoreFast(): void {
-  const countsRuns = Number.parseInt(process.versions.v8, 10) >= 12;
   const optimising = countsRuns ? runsUntilOptimised : bytesUntilOptimised;
   for (const flag of [...optimising, runsOfSameTypes, heapGrowth]) setFlagsFromString(flag);
   if (lowerCompilers()) setFlagsFromString(collectsAlone);

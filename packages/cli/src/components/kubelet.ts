@@ -30,6 +30,7 @@ import { clientOptionTable, logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
 import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';
 import { openNodeClient } from './node-client.ts';
+import { runSmall } from './small-engine.ts';
 import { startOver } from './with-client.ts';
 
 const options = { ...kubeletOptions, ...clientOptionTable } as const satisfies OptionTable;
@@ -117,6 +118,7 @@ export const kubeletComponent: Component = {
       return { stopped: kubelet.stopped, ready: kubelet.registered, close, endsWithinMs };
     });
   },
+  whenReady: runSmall,
 };
 
 /** Reads `10.0.0.5,fd00::5` and `10.244.1.0/24,fd00:10:244:1::/64`. @throws OperatingError `INVALID_OPTIONS` */
@@ -141,9 +143,9 @@ export type KubeletFlags = OptionValues<typeof options>;
 /** Returns the files and directories that hold keys or state. */
 function privatePathsOf(flags: KubeletFlags): readonly string[] {
   const state = flags['cluster-state-dir'];
-  const own = (['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const).flatMap(
-    (flag) => flags[flag] ?? [],
-  );
+  const own = (
+    ['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const
+  ).flatMap((flag) => flags[flag] ?? []);
   return state === undefined ? own : [...own, state, dirname(state)];
 }
 
