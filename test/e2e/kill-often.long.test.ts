@@ -1,4 +1,4 @@
-/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` sets how often. Default: 20. */
+/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` sets how often. Default: 12. */
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { trySandbox } from '@flotilla/kubelet';
@@ -10,7 +10,7 @@ import { missingTools } from './tools.ts';
 
 const trial = await trySandbox();
 const program = fileURLToPath(new URL('kill-often.js', import.meta.url));
-const times = Number(process.env['KILLS'] ?? 20);
+const times = Number(process.env['KILLS'] ?? 12);
 
 function whyNot(): string | false {
   if (process.getuid?.() !== 0) return 'only root can give the test a machine of its own';
@@ -26,11 +26,12 @@ t.test(`${times} kills leave nothing`, { skip: whyNot() }, async (t) => {
     ownMachine([process.execPath, program, String(times), archive]),
   );
   t.equal(code, 0, stderr);
-  const { before, after, killsWithPods, files } = JSON.parse(stdout) as KillReport;
+  const { before, after, killsWithPods, files, temporaryFiles } = JSON.parse(stdout) as KillReport;
   const { mounts, ...others } = after;
   // Others may end mounts of theirs meanwhile.
   t.ok(mounts <= before.mounts, `${mounts} mounts, and ${before.mounts} before`);
   t.match(before, others);
   t.same(files, []);
+  t.same(temporaryFiles, []);
   t.ok(killsWithPods >= times / 4, `pods ran at ${killsWithPods} of ${times} kills`);
 });

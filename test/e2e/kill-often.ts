@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
@@ -20,6 +20,8 @@ export interface KillReport {
   readonly killsWithPods: number;
   /** Files of images and containers that were there when image and pods had been removed. */
   readonly files: readonly string[];
+  /** Names in the temporary directory and in shared memory that were there after a kill. */
+  readonly temporaryFiles: readonly string[];
 }
 
 /** A start takes about a second on an idle machine: some kills come before its end, some after it. */
@@ -31,6 +33,7 @@ const sleeper = 'sleep 86399';
 
 const [times = '1', archive = ''] = process.argv.slice(2);
 spawnSync('ip', ['link', 'set', 'lo', 'up']);
+spawnSync('mount', ['-t', 'tmpfs', 'shm', '/dev/shm']);
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-kills-'));
 const user = unprivilegedUser(flotillaCommand);
 const config = join(directory, 'kills.yaml');
@@ -43,7 +46,25 @@ const rest = { apiServers: [{ name: 'apiserver-1' }], schedulers: 1, controllers
 const network = { podRange: '127.20.0.0/16', serviceRange: '127.21.0.0/16', loadBalancerRange: '127.22.0.0/16' };
 copyFileSync(archive, join(directory, 'box.tar'));
 give(directory, user);
-const settings = { ...user, cwd: directory, env: { ...process.env, HOME: directory, KUBECONFIG: kubeconfig } };
+const temporary = join(directory, 'tmp');
+mkdirSync(temporary);
+give(temporary, user);
+const env = { ...process.env, HOME: directory, KUBECONFIG: kubeconfig, TMPDIR: temporary };
+const settings = { ...user, cwd: directory, env };
+const container = {
+  name: 'box',
+  image: 'box:1',
+  command: sleeper.split(' '),
+  volumeMounts: [{ name: 'fast', mountPath: '/fast' }],
+};
+const pod = { containers: [container], volumes: [{ name: 'fast', emptyDir: { medium: 'Memory' } }] };
+const labels = { app: 'box' };
+const spec = { replicas: 2, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } };
+writeFileSync(
+  join(directory, 'box.yaml'),
+  stringify({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'box' }, spec }),
+  { mode: 0o644 },
+);
 
 async function run(command: string, ...args: string[]): Promise<void> {
   const { code, stderr } = await runCommand(command, args, settings);
@@ -75,10 +96,11 @@ async function withCluster(use: () => Promise<void>): Promise<void> {
 const podsRun = (): boolean => tracesOnMachine(0).processes.some((words) => words.includes(sleeper));
 const before = tracesOnMachine(user.uid ?? 0);
 let killsWithPods = 0;
+const namesAfterKills = new Set<string>();
 try {
   await flotilla('image', 'load', 'box.tar');
   await withCluster(async () => {
-    await run('kubectl', 'create', 'deployment', 'box', '--image=box:1', '--replicas=2', '--', ...sleeper.split(' '));
+    await run('kubectl', 'create', '-f', 'box.yaml');
     await until('pods run', podsRun);
   });
   for (let i = 0; i < Number(times); i++) {
@@ -91,6 +113,7 @@ try {
     cluster.kill('SIGKILL');
     await ended;
     await until('all processes have ended', () => tracesOnMachine(0).processes.length === before.processes.length);
+    for (const name of [temporary, '/dev/shm'].flatMap((place) => readdirSync(place))) namesAfterKills.add(name);
   }
   await withCluster(async () => {
     await until('pods run', podsRun);
@@ -105,7 +128,10 @@ try {
   // Each set of users that containers can have unpacks for itself.
   const places = [...readdirSync(layers).map((users) => join(layers, users)), join(images, 'blobs/sha256')];
   const files = places.flatMap((place) => readdirSync(place));
-  const report: KillReport = { before, after: tracesOnMachine(user.uid ?? 0), killsWithPods, files };
+  // Compiled code is kept on purpose.
+  const temporaryFiles = [...namesAfterKills].filter((name) => !name.startsWith('flotilla-code-'));
+  const after = tracesOnMachine(user.uid ?? 0);
+  const report: KillReport = { before, after, killsWithPods, files, temporaryFiles };
   process.stdout.write(JSON.stringify(report));
 } finally {
   rmSync(directory, { recursive: true, force: true });

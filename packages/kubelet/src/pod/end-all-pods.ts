@@ -1,6 +1,6 @@
 /** Ends everything that runs on the node, for a kubelet that is not to leave anything behind. */
 import type { Pod } from '@flotilla/api';
-import { messageOf, sleep } from '@flotilla/base';
+import { endAll, messageOf, sleep } from '@flotilla/base';
 import { createContainerStops } from './container-stops.ts';
 import { endSandbox } from './end-sandbox.ts';
 import { createPodEnd } from './pod-end.ts';
@@ -27,8 +27,15 @@ export async function endAllPods(surroundings: PodSurroundings, { pods, graceSec
   ]);
   await Promise.race([ends, sleep(clock, graceSeconds * 1000, over.signal)]);
   over.abort();
-  await Promise.all(items.map(({ id }) => endSandbox(runtime, { sandboxId: id, graceSeconds: 0 })));
-  await surroundings.directories.freeMemory().catch((error: unknown) => {
-    surroundings.logger.warn('volumes in memory could not be removed', { reason: messageOf(error) });
+  const killAll = async (): Promise<void> => {
+    await Promise.all(items.map(({ id }) => endSandbox(runtime, { sandboxId: id, graceSeconds: 0 })));
+  };
+  // The runtime fails when the pods' world has ended with a killed `flotilla up`; the memory is given back then too.
+  await endAll([killAll, () => freeMemory(surroundings)]);
+}
+
+async function freeMemory({ directories, logger }: PodSurroundings): Promise<void> {
+  await directories.freeMemory().catch((error: unknown) => {
+    logger.warn('volumes in memory could not be removed', { reason: messageOf(error) });
   });
 }
