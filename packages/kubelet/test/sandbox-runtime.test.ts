@@ -17,6 +17,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { findKeptWorld, keepWorld, openWorld, remedyFor, type ContainerConfig } from '@flotilla/kubelet';
+import { descendantsOf } from '../dist/runtime/process/process-table.js';
 import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
@@ -285,25 +286,18 @@ await t.test('the name of a capability is never run as a command', whereAllowed,
   );
 });
 
-/** The machine's processes whose network namespace is another than ours, and what tells them apart. */
-function strangers(): Map<string, string> {
-  const own = readlinkSync('/proc/self/ns/net');
-  const found = new Map<string, string>();
-  for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
-    try {
-      const namespace = readlinkSync(`/proc/${pid}/ns/net`);
-      if (namespace !== own) found.set(pid, namespace);
-    } catch {
-      // It ended, or it is not ours to look at.
-    }
+/** Undefined for a process that has ended. */
+function networkOf(pid: number): string | undefined {
+  try {
+    return readlinkSync(`/proc/${pid}/ns/net`);
+  } catch {
+    return undefined;
   }
-  return found;
 }
 
 await t.test('nothing of a world is left when its owner is killed', whereAllowed, async (test) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
   test.teardown(() => rmSync(directory, { recursive: true }));
-  const before = strangers();
   const mountsBefore = readFileSync('/proc/self/mountinfo', 'utf8');
   const owner = spawn(
     process.execPath,
@@ -313,13 +307,12 @@ await t.test('nothing of a world is left when its owner is killed', whereAllowed
     },
   );
   await once(owner.stdout, 'data');
-  const ofWorld = [...strangers()].filter(([pid]) => !before.has(pid));
+  const ofWorld = descendantsOf(owner.pid ?? 0)
+    .map((pid) => ({ pid, network: networkOf(pid) }))
+    .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
   test.ok(ofWorld.length >= 5, 'the world, two programs of a container, who waits for them, the way into the network');
   owner.kill('SIGKILL');
-  await until(() => {
-    const left = strangers();
-    return ofWorld.every(([pid, namespace]) => left.get(pid) !== namespace);
-  });
+  await until(() => ofWorld.every(({ pid, network }) => networkOf(pid) !== network));
   // Mounts and links belong to namespaces, which end with their last process.
   test.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mountsBefore);
 });

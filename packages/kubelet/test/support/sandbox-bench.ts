@@ -3,7 +3,14 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { endAll, silentLogger, systemClock } from '@flotilla/base';
-import { openSandboxRuntime, openWorld, removeTree, trySandbox, type NodeRuntime, type World } from '@flotilla/kubelet';
+import {
+  openSandboxRuntime,
+  openWorld,
+  removeTree,
+  trySandbox,
+  type NodeRuntime,
+  type OwnWorld,
+} from '@flotilla/kubelet';
 import type { Test } from 'tap';
 import { openKubelet, type KubeletBench } from './kubelet-bench.ts';
 
@@ -14,7 +21,7 @@ export const whereAllowed = { skip: trial.works ? false : `${trial.reason}; ${tr
 export interface SandboxBench {
   readonly directory: string;
   readonly logDirectory: string;
-  readonly world: World;
+  readonly world: OwnWorld;
   readonly node: NodeRuntime;
   /** A second runtime in the same world, as after a restart of the kubelet. */
   reopen(): Promise<NodeRuntime>;
