@@ -1,4 +1,4 @@
-/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` sets how often. Default: 12. */
+/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` sets how often. Default: 20. */
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { trySandbox } from '@flotilla/kubelet';
@@ -10,7 +10,7 @@ import { missingTools } from './tools.ts';
 
 const trial = await trySandbox();
 const program = fileURLToPath(new URL('kill-often.js', import.meta.url));
-const times = Number(process.env['KILLS'] ?? 12);
+const times = Number(process.env['KILLS'] ?? 20);
 
 function whyNot(): string | false {
   if (process.getuid?.() !== 0) return 'only root can give the test a machine of its own';

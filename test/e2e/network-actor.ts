@@ -151,8 +151,8 @@ async function ask(
     socket.bind(clientPort).connect(port, host, () => socket.send('who is there?'));
     return Promise.race([answer, silence]).finally(() => socket.close());
   }
-  const program = spawn('python3', ['-c', sctpClient, host, String(port)], { stdio: ['ignore', 'pipe', 'ignore'] });
-  return Promise.race([text(program.stdout), silence]).finally(() => program.kill());
+  const words = ['-c', sctpClient, host, String(port), String(patienceMs)];
+  return text(spawn('python3', words, { stdio: ['ignore', 'pipe', 'ignore'] }).stdout);
 }
 
 /** @returns milliseconds until the services are in force */

@@ -38,11 +38,17 @@ while s.type == socket.SOCK_STREAM:
 while True:
     client, _ = receive(INIT, at[1]); send(INIT_ACK, at[1], client, f'{at[0]} {client[0]}'.encode())`;
 
-/** Prints the answer, if the answer comes from the address and port that were asked. */
+/**
+ * Prints the answer, if the answer comes from the address and port that were asked. A third argument is its patience in milliseconds. The
+ * client measures that itself: in an emulated machine, the start of Python alone takes longer.
+ */
 export const sctpClient = `${common}
-if s.type == socket.SOCK_STREAM:
-    s.connect(at); server, text = at, s.recv(99)
-else:
-    import random; port = random.randrange(1024, 65536)
-    send(INIT, port, at, b''); server, text = receive(INIT_ACK, port)
+s.settimeout(int(sys.argv[3]) / 1000)
+try:
+    if s.type == socket.SOCK_STREAM:
+        s.connect(at); server, text = at, s.recv(99)
+    else:
+        import random; port = random.randrange(1024, 65536)
+        send(INIT, port, at, b''); server, text = receive(INIT_ACK, port)
+except socket.timeout: server, text = at, b'silence'
 if server == at: print(text.decode(), end='')`;

@@ -12,7 +12,7 @@ import { firstProgram, followsMachine, notedExitCode, programBeside } from './co
 import { keepImage } from './image-root.ts';
 import { prepareImageVolumes } from './image-volumes.ts';
 import { mountOf } from './machine-mounts.ts';
-import { closePodIpc, enterPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
+import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
 import type { PodLinks } from './pod-links.ts';
 import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod-processes.ts';
 import { pathsToCover } from './private-paths.ts';
@@ -74,6 +74,7 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
     },
     async sweepPod(id) {
       if (hasPodProcesses(world, id)) await closePodProcesses(world, id);
+      if (hasPodIpc(world, id)) await closePodIpc(world, id);
       if (existsSync(podNetwork(world, id))) await links.discard(id);
     },
     async prepare({ config: asked, directory, pod }) {

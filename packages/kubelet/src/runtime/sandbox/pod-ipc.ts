@@ -2,6 +2,7 @@
  * The IPC namespace and the `/dev/shm` that the containers of a pod share. A pod with one container needs neither: its container has its own, and
  * the pod starts sooner.
  */
+import { existsSync } from 'node:fs';
 import type { PodSandboxConfig } from '../cri.ts';
 import type { World } from './world.ts';
 
@@ -14,7 +15,8 @@ mkdir -p "$1"
 : > "$2"
 exec unshare --ipc="$2" mount -t tmpfs -o ${sharedMemoryOptions} shm "$1"`;
 
-const closeScript = 'umount "$1" "$2" && rm -d "$1" "$2"';
+/** A killed kubelet may have mounted only a part. */
+const closeScript = 'umount -q "$1" "$2"; rm -df "$1" "$2"';
 
 export function sharesIpc({ has_several_containers: hasSeveral }: PodSandboxConfig): boolean {
   return hasSeveral === true;
@@ -29,8 +31,12 @@ export function closePodIpc(world: World, id: string): Promise<void> {
 }
 
 /** The argument of `nsenter` that leads to the namespace. */
-export function enterPodIpc({ identity }: World, id: string): string {
-  return `--ipc=/proc/${identity.pid}/root${namespaceOf(id)}`;
+export function enterPodIpc(world: World, id: string): string {
+  return `--ipc=${fromOutside(world, id)}`;
+}
+
+export function hasPodIpc(world: World, id: string): boolean {
+  return existsSync(fromOutside(world, id));
 }
 
 /** The path of the pod's `/dev/shm` in the world. */
@@ -40,4 +46,8 @@ export function sharedMemoryOf(id: string): string {
 
 function namespaceOf(id: string): string {
   return `/run/ipc/${id}`;
+}
+
+function fromOutside({ identity }: World, id: string): string {
+  return `/proc/${identity.pid}/root${namespaceOf(id)}`;
 }
