@@ -65,12 +65,13 @@ export function createCaller(options: CallerOptions): Caller {
       for (let attempts = 1; ; attempts++) {
         const endpoint = endpoints.current();
         try {
-          if (endpoints.count > 1 && !endpoint.isConnected) {
+          if (endpoints.all.length > 1 && !endpoint.isConnected) {
             await endpoint.connect({ timeoutMs: leftMs(), signal: limits?.signal });
           }
           throwIfAborted(limits?.signal);
           // A write is not cut short: the attempt's end would leave its outcome unknown.
-          const attemptMs = repeatable && endpoints.count > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
+          const attemptMs =
+            repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
           return await call.attempt(endpoint, attemptOptions(call, attemptMs));
         } catch (error) {
           if (!isPassing(error)) throw verdict(error, repeatable);
@@ -78,7 +79,7 @@ export function createCaller(options: CallerOptions): Caller {
           endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
           // Only after a whole round of endpoints is there a reason to wait.
-          const pauseMs = attempts % endpoints.count === 0 ? backoff.nextMs() : 0;
+          const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
           if (pauseMs >= leftMs()) throw verdict(error, repeatable);
           if (pauseMs > 0) await sleep(clock, pauseMs, limits?.signal);
         }

@@ -5,6 +5,7 @@ import { type Clock, type Logger, type Randomness, silentLogger, systemClock, sy
 import type { ChannelTls } from '@flotilla/wire';
 import { createCaller } from './caller.ts';
 import { createEndpoints } from './endpoints.ts';
+import { heavyWriter } from './heavy-writer.ts';
 import { createKv } from './kv.ts';
 import type { Kv } from './kv-shapes.ts';
 import { createLease } from './lease.ts';
@@ -23,6 +24,11 @@ export interface EtcdClientOptions {
   readonly timeoutMs?: number;
   /** Milliseconds after which a read that one endpoint does not answer is tried on the next; 3,000 unless told. */
   readonly attemptTimeoutMs?: number;
+  /**
+   * For a client that writes much, such as an API server: it moves to the leader, and writes that it makes at a time leave together.
+   * Default: false.
+   */
+  readonly isHeavyWriter?: boolean;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly logger?: Logger;
@@ -58,7 +64,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     attemptTimeoutMs: options.attemptTimeoutMs ?? 3_000,
   });
   return {
-    kv: createKv(caller),
+    kv: createKv(caller, options.isHeavyWriter === true ? heavyWriter(caller, endpoints, clock) : caller),
     lease: createLease({ caller, endpoints, clock }),
     maintenance: createMaintenance(caller),
     cluster: createCluster(caller),

@@ -3,6 +3,7 @@
  * reads its own writes from one place and batches well) and moves to the next when a call found it at fault. Where
  * it begins is drawn at random: many clients spread over the members.
  */
+import { setMaxListeners } from 'node:events';
 import { type Logger, OperatingError, type Randomness } from '@flotilla/base';
 import {
   type Channel,
@@ -40,16 +41,22 @@ export interface Endpoint {
    *   member that has not caught up yet: nothing was sent then.
    */
   connect(limits: ConnectLimits): Promise<void>;
+  /** Ends the connection. The calls on it fail with `UNAVAILABLE`, and the next call connects anew. */
+  disconnect(reason: string): void;
 }
 
 export interface Endpoints {
-  readonly count: number;
+  readonly all: readonly Endpoint[];
   /** The endpoint in use. @throws OperatingError `ETCD_CLOSED` */
   current(): Endpoint;
   /** The endpoint of that name. @throws OperatingError `ETCD_ENDPOINTS` when the client has none such. */
   named(name: string): Endpoint;
   /** A call found `endpoint` at fault: if it is still the one in use, the next one is used from now on. */
   failed(endpoint: Endpoint, reason: string): void;
+  /** Uses this endpoint from now on. */
+  moveTo(endpoint: Endpoint, reason: string): void;
+  /** Aborted when another endpoint is used than now. */
+  readonly moved: AbortSignal;
   /** Aborted by `close`. */
   readonly closed: AbortSignal;
   close(): void;
@@ -70,6 +77,9 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   }));
   const endpoints = channels.map(({ name, channel }) => connectEndpoint(name, channel));
   const closing = new AbortController();
+  // Calls to all endpoints may listen to it at a time.
+  setMaxListeners(0, closing.signal);
+  let moving = new AbortController();
   let inUse = Math.floor(randomness.next() * endpoints.length);
 
   const at = (index: number): Endpoint => {
@@ -78,8 +88,15 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     return endpoint;
   };
 
+  const use = (index: number): void => {
+    const left = moving;
+    inUse = index;
+    moving = new AbortController();
+    left.abort();
+  };
+
   return {
-    count: endpoints.length,
+    all: endpoints,
     current: () => at(inUse),
     named(name) {
       const index = endpoints.findIndex((endpoint) => endpoint.name === name);
@@ -88,8 +105,16 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     },
     failed(endpoint, reason) {
       if (closing.signal.aborted || endpoints[inUse] !== endpoint || endpoints.length === 1) return;
-      inUse = (inUse + 1) % endpoints.length;
+      use((inUse + 1) % endpoints.length);
       logger.info('etcd endpoint failed', { endpoint: endpoint.name, next: endpoints[inUse]?.name, reason });
+    },
+    moveTo(endpoint, reason) {
+      if (closing.signal.aborted || endpoints[inUse] === endpoint) return;
+      use(endpoints.indexOf(endpoint));
+      logger.info('moved to another etcd endpoint', { endpoint: endpoint.name, reason });
+    },
+    get moved() {
+      return moving.signal;
     },
     closed: closing.signal,
     close() {
@@ -117,6 +142,7 @@ function connectEndpoint(name: string, channel: Channel): Endpoint {
         throw new RpcError(StatusCode.UNAVAILABLE, 'no connection in time', { wasNeverSent: true });
       }
     },
+    disconnect: (reason) => channel.calls.disconnect(reason),
   };
 }
 

@@ -9,10 +9,12 @@ import {
   txnRequestToWire,
 } from './kv-requests.ts';
 import { deleteRangeResponseOf, putResponseOf, rangeResponseOf, txnResponseOf } from './kv-responses.ts';
+import type { Writer } from './heavy-writer.ts';
 import type { Kv } from './kv-shapes.ts';
 import { headerOf } from './header.ts';
 
-export function createKv(caller: Caller): Kv {
+/** @param writer makes the calls that change keys. */
+export function createKv(caller: Caller, writer: Writer): Kv {
   return {
     async range(request, limits) {
       const wire = rangeRequestToWire(request);
@@ -26,7 +28,7 @@ export function createKv(caller: Caller): Kv {
     },
     async put(request, limits) {
       const wire = putRequestToWire(request);
-      const response = await caller.call({
+      const response = await writer.call({
         repeatable: false,
         needsLeader: true,
         limits,
@@ -36,7 +38,7 @@ export function createKv(caller: Caller): Kv {
     },
     async deleteRange(request, limits) {
       const wire = deleteRangeRequestToWire(request);
-      const response = await caller.call({
+      const response = await writer.call({
         repeatable: false,
         needsLeader: true,
         limits,
@@ -46,8 +48,9 @@ export function createKv(caller: Caller): Kv {
     },
     async txn(request, limits) {
       const wire = txnRequestToWire(request);
-      const response = await caller.call({
-        repeatable: isReadOnly(request),
+      const isRead = isReadOnly(request);
+      const response = await (isRead ? caller : writer).call({
+        repeatable: isRead,
         needsLeader: true,
         limits,
         attempt: (endpoint, options) => endpoint.kv.Txn(wire, options),

@@ -51,16 +51,18 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
     const backoff = createBackoff({ initialMs: 20, maxMs: 1000 }, randomness);
     while (!signal.aborted) {
       const endpoint = endpoints.current();
+      // The watch moves with its client: the member that the client has left may hang, or hear of commits later.
+      const stay = AbortSignal.any([signal, endpoints.moved]);
       requests = createAsyncQueue(requestCapacity);
       requests.push({ create_request: createRequest(options, position.next) });
       try {
-        if (endpoints.count > 1) await endpoint.connect({ timeoutMs: Infinity, signal });
-        for await (const batch of readStream(endpoint, requests, position, signal)) {
+        if (endpoints.all.length > 1) await endpoint.connect({ timeoutMs: Infinity, signal: stay });
+        for await (const batch of readStream(endpoint, requests, position, stay)) {
           backoff.reset();
           yield batch;
         }
       } catch (error) {
-        if (signal.aborted) return;
+        if (stay.aborted) continue;
         if (!isWorthResuming(error)) throw operatingErrorOf(error);
         endpoints.failed(endpoint, error.message);
         logger.warn('watch stream lost', { endpoint: endpoint.name, reason: error.message, next: position.next });

@@ -1,10 +1,9 @@
-import { once } from 'node:events';
-import { type Server, type Socket, createConnection, createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
 import { codeOf, silentLogger, systemClock } from '@flotilla/base';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
+import { listenMute, listenRelay } from './support/faulty-peers.ts';
+import { until } from './support/until.ts';
 
 void t.test('an endpoint that nobody listens on is passed over, for reads and for writes', async (t) => {
   const cluster = await startEtcd(1);
@@ -184,80 +183,4 @@ function deadClient(onFailure: (failures: number) => void) {
     logger: { ...silentLogger, info: () => onFailure(++failures) },
   });
   return { client, failures: () => failures, pass: (ms: number) => void (passedMs += ms) };
-}
-
-/** @throws when `end` is aborted before the condition holds: nobody waits for it any more. */
-async function until(condition: () => boolean, end: AbortSignal): Promise<void> {
-  while (!condition()) {
-    end.throwIfAborted();
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
-async function listenOn(server: Server): Promise<string> {
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
-
-/** Accepts connections and never writes a byte. */
-async function listenMute(): Promise<{ endpoint: string; close(): void }> {
-  const sockets = new Set<Socket>();
-  const server = createServer((socket) => {
-    sockets.add(socket);
-    socket.on('error', () => socket.destroy());
-  });
-  const endpoint = await listenOn(server);
-  return {
-    endpoint,
-    close() {
-      for (const socket of sockets) socket.destroy();
-      server.close();
-    },
-  };
-}
-
-/** Passes bytes both ways; can hold back what the server answers, then cut all connections. */
-async function listenRelay(target: string) {
-  const [host = '', port = ''] = target.split(':');
-  const sockets = new Set<Socket>();
-  let holding = false;
-  let held = (): void => undefined;
-  const heldAnswer = new Promise<void>((resolve) => {
-    held = resolve;
-  });
-  const server = createServer((near) => {
-    const far = createConnection({ host, port: Number(port) });
-    for (const socket of [near, far]) {
-      sockets.add(socket);
-      socket.on('error', () => socket.destroy());
-      socket.on('close', () => {
-        sockets.delete(socket);
-        near.destroy();
-        far.destroy();
-      });
-    }
-    near.pipe(far);
-    far.on('data', (bytes) => {
-      if (holding) held();
-      else near.write(bytes);
-    });
-  });
-  const endpoint = await listenOn(server);
-  const cut = (): void => {
-    holding = false;
-    for (const socket of sockets) socket.destroy();
-  };
-  return {
-    endpoint,
-    heldAnswer,
-    holdAnswers() {
-      holding = true;
-    },
-    cut,
-    close() {
-      cut();
-      server.close();
-    },
-  };
 }

@@ -88,6 +88,11 @@ export class CallChannel {
     else onSettled();
   }
 
+  /** Ends the connection as if it were lost: the calls on it fail, and the next call opens another. */
+  disconnect(reason: string): void {
+    if ('socket' in this.#state) this.#state.socket.destroy(new Error(reason));
+  }
+
   /** No more calls; those under way may end. */
   close(): void {
     const state = this.#state;

@@ -1,0 +1,26 @@
+/** The way of writes for a client that makes many: they are gathered, and they go to the leader. */
+import type { Clock } from '@flotilla/base';
+import type { Caller, UnaryCall } from './caller.ts';
+import type { Endpoints } from './endpoints.ts';
+import { LeaderFollowing, type Written } from './leader-following.ts';
+import { gatherWrites } from './write-gathering.ts';
+
+/** A plain `Caller` is one too. */
+export interface Writer {
+  call<Res extends Written>(call: UnaryCall<Res>): Promise<Res>;
+}
+
+export function heavyWriter(caller: Caller, endpoints: Endpoints, clock: Clock): Writer {
+  const gathered = gatherWrites(clock);
+  if (endpoints.all.length === 1) return { call: (call) => gathered(() => caller.call(call)) };
+  const following = new LeaderFollowing(endpoints, clock);
+  return {
+    call: (call) =>
+      gathered(() =>
+        caller.call({
+          ...call,
+          attempt: (endpoint, options) => following.observe(endpoint, call.attempt(endpoint, options)),
+        }),
+      ),
+  };
+}

@@ -1,0 +1,109 @@
+/**
+ * Moves a client that writes much to the leader. A follower passes each write on to the leader and waits for the news of its commit,
+ * which doubles the messages on the way of a write.
+ *
+ * A leader that hangs would then stop all such clients. So a client whose writes stay unanswered looks for the leader too, and gives up
+ * its connection when the other members have elected a new one.
+ */
+import type { Clock, Timer } from '@flotilla/base';
+import { RpcError, type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
+import type { Endpoint, Endpoints } from './endpoints.ts';
+
+/** The client looks for the leader after so many writes to one endpoint in one term. */
+const writesUntilSearch = 32;
+/** The client looks for a new leader when no write is answered for this time, milliseconds. A member has as long to tell its role. */
+const silenceMs = 500;
+
+/** The answer to a write. */
+export interface Written {
+  readonly header?: etcdserverpb.ResponseHeader.$Properties | null;
+}
+
+/** A member's own view. A deposed leader may still say that it leads, with an older term. */
+interface Role {
+  readonly endpoint: Endpoint;
+  readonly term: number;
+  readonly leads: boolean;
+}
+
+/** The last answers, as far back as they came from one endpoint in one term. */
+interface Streak {
+  readonly endpoint: Endpoint | undefined;
+  readonly term: number;
+  writes: number;
+}
+
+export class LeaderFollowing {
+  readonly #endpoints: Endpoints;
+  readonly #clock: Clock;
+  #streak: Streak = { endpoint: undefined, term: 0, writes: 0 };
+  #unanswered = 0;
+  /** Runs while writes are unanswered, from the last answer on. */
+  #silence: Timer | undefined;
+
+  constructor(endpoints: Endpoints, clock: Clock) {
+    this.#endpoints = endpoints;
+    this.#clock = clock;
+  }
+
+  /** Observes one attempt of a write, and returns its outcome. */
+  async observe<Res extends Written>(endpoint: Endpoint, attempt: Promise<Res>): Promise<Res> {
+    this.#unanswered++;
+    this.#silence ??= this.#timeSilence(endpoint);
+    try {
+      const answer = await attempt;
+      this.#count(endpoint, toSafeInteger(answer.header?.raft_term));
+      return answer;
+    } finally {
+      this.#silence?.cancel();
+      this.#silence = --this.#unanswered > 0 ? this.#timeSilence(endpoint) : undefined;
+    }
+  }
+
+  #count(endpoint: Endpoint, term: number): void {
+    if (this.#streak.endpoint !== endpoint || this.#streak.term !== term) this.#streak = { endpoint, term, writes: 0 };
+    if (++this.#streak.writes === writesUntilSearch) void this.#join();
+  }
+
+  #timeSilence(endpoint: Endpoint): Timer {
+    return this.#clock.every(silenceMs, () => void this.#escape(endpoint));
+  }
+
+  async #join(): Promise<void> {
+    const leader = leaderAmong(await this.#roles());
+    if (leader && leader.term >= this.#streak.term) this.#endpoints.moveTo(leader.endpoint, 'it leads');
+  }
+
+  /** A member that knows the leader's term is only slow: its writes may still be answered. */
+  async #escape(silent: Endpoint): Promise<void> {
+    const silence = this.#silence;
+    const roles = await this.#roles();
+    const leader = leaderAmong(roles);
+    const knownTerm = roles.find(({ endpoint }) => endpoint === silent)?.term ?? this.#streak.term;
+    if (this.#silence !== silence || !leader || leader.term <= knownTerm) return;
+    this.#endpoints.moveTo(leader.endpoint, 'it was elected');
+    silent.disconnect('the member is silent, and another one was elected');
+  }
+
+  /** The roles of the members that answer in time. */
+  async #roles(): Promise<readonly Role[]> {
+    const { all, closed } = this.#endpoints;
+    const roles = await Promise.all(all.map((endpoint) => roleOf(endpoint, closed)));
+    return roles.filter((role) => role !== undefined);
+  }
+}
+
+function leaderAmong(roles: readonly Role[]): Role | undefined {
+  const newest = Math.max(...roles.map(({ term }) => term));
+  return roles.find(({ leads, term }) => leads && term === newest);
+}
+
+async function roleOf(endpoint: Endpoint, signal: AbortSignal): Promise<Role | undefined> {
+  try {
+    const { header, leader, raftTerm } = await endpoint.maintenance.Status({}, { timeoutMs: silenceMs, signal });
+    return { endpoint, term: toSafeInteger(raftTerm), leads: toId(leader) === toId(header?.member_id) };
+  } catch (error) {
+    if (error instanceof RpcError) return undefined;
+    throw error;
+  }
+}
