@@ -29,6 +29,7 @@ function depthOf(text: string): number {
 /** Throws `SyntaxError` on what is no JSON, and on what is nested too deep. */
 export function parseJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
-  if (depthOf(text) > jsonMaxDepth) throw new SyntaxError('exceeded max depth');
+  // Each level takes two characters.
+  if (text.length > 2 * jsonMaxDepth && depthOf(text) > jsonMaxDepth) throw new SyntaxError('exceeded max depth');
   return value;
 }

@@ -7,7 +7,7 @@
  */
 import { ApiError, type Kind, type KubeObject, type Resource, type Target } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { type Version, parseVersion } from '../cache/version.ts';
+import { type Version, objectOf } from '../cache/version.ts';
 import type { Freshness } from '../registry/freshness.ts';
 import { collectionPrefix, objectKey } from '../registry/request.ts';
 import type { ClusterReader } from './plugin.ts';
@@ -38,14 +38,7 @@ export function clusterReaders(
   freshness: Freshness,
 ): ClusterReaders {
   const written = new Map<Resource, number>();
-  const parsed = new WeakMap<Version, KubeObject>();
 
-  const objectOf = <T extends KubeObject>(version: Version): T => {
-    const object = parsed.get(version) ?? parseVersion(version);
-    parsed.set(version, object);
-    // The cache of a kind holds objects of that kind.
-    return object as T;
-  };
   /** The cache once it knows what this server itself has written. */
   const current = async (kind: Kind, signal: AbortSignal): Promise<KindCache> => {
     const cache = cacheOf({ kind });
@@ -66,7 +59,8 @@ export function clusterReaders(
     const read = async <T extends KubeObject>(kind: Kind, look: Look): Promise<readonly T[]> => {
       const versions = look(await cacheFor(kind));
       readings?.push({ kind, look, versions });
-      return versions.map((version) => objectOf<T>(version));
+      // The cache of a kind holds objects of that kind.
+      return versions.map((version) => objectOf(version) as T);
     };
     return {
       async get<T extends KubeObject>(typed: Kind<T>, name: string, namespace = '') {
