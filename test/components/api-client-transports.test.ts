@@ -277,3 +277,30 @@ t.test('rest: without elections a plain Lease decides', async (t) => {
   const lease = await client.resource(leases).get({ namespace: 'kube-system', name: 'kube-plain' });
   t.equal(lease.spec?.holderIdentity, '');
 });
+
+t.test('the caches of a winner are at the revision of its victory without a new watch', async (t) => {
+  const client = server.client('grpc', 'system:kube-controller-manager');
+  const group = createTaskGroup();
+  t.teardown(() => group.close());
+  const informer = createInformer(client, nodes);
+  informer.start(group);
+  await informer.waitForSync(group.signal);
+  // A version beyond the list shows that the watch stands.
+  const node = await server
+    .client('grpc')
+    .resource(nodes)
+    .create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'seen' }, spec: {} });
+  await informer.waitForRevision(Number(node.metadata.resourceVersion), group.signal);
+  const stop = new AbortController();
+  const onStartedLeading = async ({ electedRevision }: LeaderTerm): Promise<void> => {
+    t.ok(informer.revision >= electedRevision);
+    stop.abort();
+  };
+  await createLeaderElector({
+    client,
+    name: 'kube-controller-manager',
+    identity: 'a',
+    ttlSeconds: 15,
+    onStartedLeading,
+  }).run(stop.signal);
+});

@@ -2,6 +2,7 @@
  * `flotilla.v1.Lease` and `flotilla.v1.Election` as the elector needs them. The messages are etcd's; ids and revisions are
  * converted here and nowhere else.
  */
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import {
   type CallOptions as RpcOptions,
   type Channel,
@@ -68,6 +69,8 @@ export function grpcElections(channel: Channel, calls: GrpcCalls): ElectionServi
       const request = { name: Buffer.from(name), lease: fromId(lease), value: Buffer.from(identity) };
       const { header, leader } = await calls.unary(options, false, (rpc) => elections.Campaign(request, rpc));
       assert(leader !== null && leader !== undefined, 'a won campaign names its leader key');
+      // The server has sent a bookmark on each of the winner's watches. Those that came in the same read are still on their way to the caches.
+      await yieldTurn();
       return {
         fence: { key: Uint8Array.from(leader.key ?? []), createRevision: toSafeInteger(leader.rev) },
         electedRevision: toSafeInteger(header?.revision),

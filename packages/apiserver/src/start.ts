@@ -70,6 +70,7 @@ import { type Behaviour, plainBehaviour } from './registry/behaviour.ts';
 import { sharedLeases } from './registry/event-leases.ts';
 import { createFreshness } from './registry/freshness.ts';
 import { createRegistry } from './registry/registry.ts';
+import { StandingWatches } from './registry/standing-watches.ts';
 import type { WriteContext } from './registry/request.ts';
 import { addressRanges } from './registry/services/address-range.ts';
 import { serviceAllotment } from './registry/services/index.ts';
@@ -146,6 +147,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   const store = createEtcdClient({
     endpoints: options.etcdServers,
     ...(options.etcdTls && { tls: options.etcdTls }),
+    isHeavyWriter: true,
     clock,
     randomness,
     logger,
@@ -160,6 +162,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
     : store;
 
   const storeWatch = createStoreWatch(client, logger);
+  const standing = new StandingWatches();
   const { serviceNodePortRange: nodePortRange = '30000-32767' } = options;
   const services = serviceAllotment({ client, storeWatch, ownRanges, nodePortRange, clock, randomness, logger });
   const caches = createKindCaches(kinds, {
@@ -179,6 +182,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   const access = createAccess(options, { caches, freshness, clock, randomness, logger, address: () => address });
   const { authenticator, authorizer, accounts, legacyUses } = access;
   const registry = createRegistry({
+    standing,
     kinds,
     client,
     clock,
@@ -399,7 +403,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
       resourcesHandlers({ registry, missing, dispatch, named, callers, flow, auditor, seat, requestTimeoutMs, onBug }),
     );
     server.add(flotillaLeaseService, leaseHandlers(client, leaseHolder));
-    server.add(flotillaElectionService, electionHandlers({ client, storeWatch, campaigner, observer }));
+    server.add(flotillaElectionService, electionHandlers({ client, storeWatch, standing, campaigner, observer }));
     return server;
   }
 

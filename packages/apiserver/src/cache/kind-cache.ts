@@ -181,8 +181,8 @@ export class KindCache implements Subscriber {
       after: Math.max(after ?? 0, this.revision),
       initial: after === undefined ? this.#present(start) : this.#since(after, selects),
       limits: this.#options.queue,
-      onEnd: (ended) => this.#watchers.delete(ended),
     });
+    watcher.onEnd(() => this.#watchers.delete(watcher));
     this.#watchers.add(watcher);
     return watcher;
   }

@@ -26,12 +26,14 @@ export interface QueueLimits {
 /** The most that a batch holds: a message of the wire must stay moderate. */
 const batchMax = 128;
 
-export class Watcher implements AsyncIterable<readonly WatchOutput[]> {
+export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
   readonly #selects: Selects;
   readonly #after: number;
   readonly #limits: QueueLimits;
-  readonly #onEnd: (watcher: Watcher) => void;
-  #initial: readonly WatchOutput[];
+  readonly #onEnd: (() => void)[] = [];
+  /** The initial versions, and later the queue as it was when the reader last came. The reader has those before `#takenFrom`. */
+  #taken: readonly WatchOutput[];
+  #takenFrom = 0;
   #queue: WatchOutput[] = [];
   #queuedBytes = 0;
   #hasEnded = false;
@@ -39,18 +41,16 @@ export class Watcher implements AsyncIterable<readonly WatchOutput[]> {
   #wake: () => void = () => undefined;
 
   /** @param after events up to this revision are not for this watcher. */
-  constructor(options: {
-    selects: Selects;
-    after: number;
-    initial: readonly WatchOutput[];
-    limits: QueueLimits;
-    onEnd: (watcher: Watcher) => void;
-  }) {
+  constructor(options: { selects: Selects; after: number; initial: readonly WatchOutput[]; limits: QueueLimits }) {
     this.#selects = options.selects;
     this.#after = options.after;
-    this.#initial = options.initial;
+    this.#taken = options.initial;
     this.#limits = options.limits;
-    this.#onEnd = options.onEnd;
+  }
+
+  /** Calls back once, when the watcher takes no more events. */
+  onEnd(callback: () => void): void {
+    this.#onEnd.push(callback);
   }
 
   offer(event: CacheEvent): void {
@@ -68,7 +68,7 @@ export class Watcher implements AsyncIterable<readonly WatchOutput[]> {
   /** Ends after what is queued. */
   end(): void {
     this.#hasEnded = true;
-    this.#onEnd(this);
+    for (const callback of this.#onEnd.splice(0)) callback();
     this.#wake();
   }
 
@@ -91,29 +91,40 @@ export class Watcher implements AsyncIterable<readonly WatchOutput[]> {
     });
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<readonly WatchOutput[], void> {
-    try {
-      const initial = this.#initial;
-      // A stream of hours must not keep the versions it began with.
-      this.#initial = [];
-      yield* batchesOf(initial);
-      for (;;) {
-        const queued = this.#queue;
-        this.#queue = [];
-        this.#queuedBytes = 0;
-        yield* batchesOf(queued);
-        if (this.#queue.length > 0) continue;
-        if (this.#hasEnded) return;
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
-      }
-    } finally {
-      this.end();
+  /** Written by hand: each layer of generators costs several promises for each event and watcher. */
+  async next(): Promise<IteratorResult<readonly WatchOutput[], undefined>> {
+    while (this.#taken.length === 0) {
+      if (this.#queue.length > 0) this.#takeQueue();
+      else if (this.#hasEnded) return { done: true, value: undefined };
+      else await new Promise<void>((resolve) => (this.#wake = resolve));
     }
+    return { done: false, value: this.#nextBatch() };
   }
-}
 
-function* batchesOf(outputs: readonly WatchOutput[]): Generator<readonly WatchOutput[], void> {
-  for (let start = 0; start < outputs.length; start += batchMax) yield outputs.slice(start, start + batchMax);
+  /** The reader leaves. */
+  return(): Promise<IteratorResult<never, undefined>> {
+    this.end();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  #takeQueue(): void {
+    this.#taken = this.#queue;
+    this.#queue = [];
+    this.#queuedBytes = 0;
+  }
+
+  #nextBatch(): readonly WatchOutput[] {
+    const batch = this.#taken.slice(this.#takenFrom, this.#takenFrom + batchMax);
+    this.#takenFrom += batch.length;
+    if (this.#takenFrom === this.#taken.length) {
+      // A stream of hours must not keep the versions that it began with.
+      this.#taken = [];
+      this.#takenFrom = 0;
+    }
+    return batch;
+  }
 }

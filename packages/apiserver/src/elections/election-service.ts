@@ -17,6 +17,7 @@ import {
 } from '@flotilla/wire';
 import type { Identify, IdentifyCandidate } from '../auth/user.ts';
 import type { StoreWatch } from '../cache/store-watch.ts';
+import type { StandingWatches } from '../registry/standing-watches.ts';
 import { campaignKey, candidateKey, electionName, electionPrefix } from './keys.ts';
 import { checkOwner, headerOf, limitsOf } from './lease-service.ts';
 import { prefixChanges } from './prefix-changes.ts';
@@ -32,6 +33,7 @@ interface Candidate {
 export interface ElectionOptions {
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
+  readonly standing: StandingWatches;
   /** Returns the caller, if he may stand in the election. */
   readonly campaigner: IdentifyCandidate;
   /** Returns the caller, if he may know the leader. */
@@ -157,8 +159,8 @@ async function enter(
 
 /** The answer that showed the candidate to be the oldest, or undefined when the caller went away first. */
 async function awaitElection(
-  { client, storeWatch }: ElectionOptions,
-  { name, key }: Candidate,
+  { client, storeWatch, standing }: ElectionOptions,
+  { identity, name, key }: Candidate,
   createRevision: number,
   context: CallContext,
 ): Promise<RangeResponse | undefined> {
@@ -170,7 +172,9 @@ async function awaitElection(
     if (own?.createRevision !== createRevision) {
       throw new RpcError(StatusCode.FAILED_PRECONDITION, 'election: session expired');
     }
-    if (found.kvs[0] === own) return found;
+    if (found.kvs[0] !== own) continue;
+    if (await storeWatch.reached(found.header.revision, context.signal)) await standing.bookmark(identity);
+    return context.signal.aborted ? undefined : found;
   }
   return undefined;
 }

@@ -37,7 +37,7 @@ export const everything: ListOptions = {
 
 export interface WatchOptions extends ReadOptions {
   readonly allowWatchBookmarks: boolean;
-  /** Whether the first bookmark comes as soon as the watch has caught up. */
+  /** Whether the first bookmark comes as soon as the watch has caught up, and another when its user wins an election. */
   readonly bookmarksAtOnce?: boolean;
   readonly sendInitialEvents: boolean | undefined;
   /** 0: the server decides. */

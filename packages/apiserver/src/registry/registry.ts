@@ -35,6 +35,7 @@ import { namespaceLife } from './namespace-guard.ts';
 import { type ListOptions, type WatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, type Write, type WriteContext, collectionPrefix, objectKey } from './request.ts';
 import { servedObject, servedOutputs, servedVersions } from './served-versions.ts';
+import type { StandingWatches } from './standing-watches.ts';
 import { readCached, readStored } from './stored-object.ts';
 import { type Transacted, transact } from './transact.ts';
 import { watchObjects } from './watch.ts';
@@ -50,6 +51,7 @@ import {
 export interface RegistryOptions extends Omit<WriteSources, 'lives' | 'known' | 'clusterReaders'> {
   readonly kinds: LiveKinds;
   readonly freshness: Freshness;
+  readonly standing: StandingWatches;
   readonly caches: KindCaches;
 }
 
@@ -190,7 +192,7 @@ export function createRegistry(options: RegistryOptions): Registry {
 
     async watch(target, watchOptions, context) {
       const random = (): number => randomness.next();
-      const sources = { cache: cacheOf(target), freshness, clock, random };
+      const sources = { cache: cacheOf(target), freshness, standing: options.standing, clock, random };
       const outputs = await watchObjects(sources, target, watchOptions, context);
       return target.kind.conversion ? servedOutputs(target.kind, outputs) : outputs;
     },

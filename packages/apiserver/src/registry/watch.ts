@@ -2,16 +2,17 @@
 import { type Clock } from '@flotilla/base';
 import { type Target, expired, resourceOf } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
-import type { Watcher } from '../cache/watcher.ts';
-import type { WatchOutput } from '../cache/watcher.ts';
+import type { WatchOutput, Watcher } from '../cache/watcher.ts';
 import type { Freshness } from './freshness.ts';
 import { type WatchOptions, checkWatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, collectionPrefix } from './request.ts';
 import { selection } from './selection.ts';
+import type { StandingWatches } from './standing-watches.ts';
 
 export interface WatchSources {
   readonly cache: KindCache;
   readonly freshness: Freshness;
+  readonly standing: StandingWatches;
   readonly clock: Clock;
   /** A number in [0, 1). */
   readonly random: () => number;
@@ -59,31 +60,34 @@ export async function watchObjects(
     ...(start !== undefined && { after: start }),
     markInitialEnd: options.sendInitialEvents === true && options.allowWatchBookmarks,
   });
-  return timed(sources, watcher, options, context.signal);
+  limit(sources, watcher, options, context);
+  return watcher;
 }
 
-async function* timed(
-  { cache, clock, random }: WatchSources,
+/** Gives the watcher its bookmarks, and ends it when its time is over or its client has gone. */
+function limit(
+  { cache, standing, clock, random }: WatchSources,
   watcher: Watcher,
   { timeoutSeconds, allowWatchBookmarks, bookmarksAtOnce = false }: WatchOptions,
-  signal: AbortSignal,
-): AsyncGenerator<readonly WatchOutput[], void> {
+  { user, signal }: RequestContext,
+): void {
   const asked = timeoutSeconds > 0 ? timeoutSeconds : minTimeoutSeconds * (1 + random());
   const seconds = Math.min(asked, maxTimeoutSeconds);
   const bookmark = (): void => watcher.bookmark(cache.revision);
   const end = (): void => watcher.end();
   const timers = [clock.after(seconds * 1_000, end)];
   if (allowWatchBookmarks) {
-    if (bookmarksAtOnce) bookmark();
+    if (bookmarksAtOnce) {
+      bookmark();
+      watcher.onEnd(standing.add(user.name, bookmark));
+    }
     timers.push(clock.every(bookmarkEveryMs, bookmark));
     timers.push(clock.after(Math.max(0, seconds * 1_000 - bookmarkBeforeEndMs), bookmark));
   }
-  signal.addEventListener('abort', end, { once: true });
-  if (signal.aborted) end();
-  try {
-    yield* watcher;
-  } finally {
+  watcher.onEnd(() => {
     for (const timer of timers) timer.cancel();
     signal.removeEventListener('abort', end);
-  }
+  });
+  signal.addEventListener('abort', end, { once: true });
+  if (signal.aborted) end();
 }
