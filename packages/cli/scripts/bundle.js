@@ -215,7 +215,9 @@ const dashboard = {
   metafile: true,
 };
 const built = await Promise.all(
-  [threads, starters, ...libraries, ...doorFiles, program, ...processes, clusterScript, dashboard].map((one) => build(one)),
+  [threads, starters, ...libraries, ...doorFiles, program, ...processes, clusterScript, dashboard].map((one) =>
+    build(one),
+  ),
 );
 const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {

@@ -2,6 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
 import { type OptionTable, parseOptions } from '@flotilla/base';
 import { logLevelOf, logLevelOption } from './common-options.ts';
+import { runServerFast } from './engine.ts';
 import type { Component } from './component.ts';
 
 const options = { ...apiServerOptionTable, 'log-level': logLevelOption } as const satisfies OptionTable;
@@ -19,4 +20,5 @@ export const apiServerComponent: Component = {
       logger: logger(logLevelOf(flags['log-level'])),
     });
   },
+  whenReady: runServerFast,
 };

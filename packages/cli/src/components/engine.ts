@@ -1,19 +1,19 @@
 /**
- * How V8 runs a process that holds a store: what it compiles how early, and how often it collects the whole heap.
+ * How V8 runs a member of the store, or an API server: what it compiles how early, and how often it collects the whole heap.
  *
  * **When.** Node brings its own modules compiled, and V8 refuses compiled code that was made with other flags: a module that is loaded
- * after this takes several times as long. So it waits until a member is ready.
+ * after this takes several times as long. So it waits until the process is ready.
  *
  * **Compiling.** V8 optimises a function once it has run some thousand times. With one write at a time that is many seconds during
  * which every write runs through slow code, and later ones beside the compiler, on processors that the other members want too. The
  * way of a write is the same few hundred functions each time, so there is little to be learnt from more runs.
  *
- * **Collecting.** What passes through a store (requests, entries, frames, pages) lies outside of V8's heap, which is small. V8
+ * **Collecting.** The bytes that pass through a store (requests, entries, frames, pages) lie outside of V8's heap, which is small. V8
  * counts it all the same, and by its own rule it collects each time that a part of the small heap's size has passed, which is
  * several times a second when values are large.
  *
  * **Threads.** V8 compiles and marks on threads of its own, which share the processors with the members and their clients. An answer
- * must not wait for a compiler: these threads get what the others leave. A collection of what is young, which the store waits for, must
+ * must not wait for a compiler: these threads get what the others leave. A collection of what is young, which the process waits for, must
  * not wait for them then.
  */
 import { readFileSync, readdirSync } from 'node:fs';
@@ -40,10 +40,16 @@ const compilerNiceness = 10;
 const collectsAlone = '--no-parallel-scavenge';
 
 /** For the rest of the process. V8 looks at each of these whenever it decides. */
-export function runStoreFast(): void {
+export function runServerFast(): void {
   const optimising = countsRuns ? runsUntilOptimised : bytesUntilOptimised;
-  for (const flag of [...optimising, runsOfSameTypes, heapGrowth]) setFlagsFromString(flag);
+  for (const flag of [...optimising, runsOfSameTypes]) setFlagsFromString(flag);
   if (lowerCompilers()) setFlagsFromString(collectsAlone);
+}
+
+/** The same for a process that holds a store. An API server gains nothing by rarer collections. */
+export function runStoreFast(): void {
+  runServerFast();
+  setFlagsFromString(heapGrowth);
 }
 
 /**
