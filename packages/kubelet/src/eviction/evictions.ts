@@ -65,6 +65,8 @@ interface Eviction {
 
 const reason = 'Evicted';
 const lookEveryMs = 10_000;
+/** To read all containers is most of what an idle kubelet does. While nothing is short, only the rates of CPU need it. */
+const readContainersEveryMs = 30_000;
 /** As soon as the usage is read anew. */
 const lookAgainMs = 1_000;
 /** A pod that does not end must not keep the others. */
@@ -80,6 +82,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   let conditions: ReadonlySet<PressureCondition> = new Set();
   let hasFreedDisk = false;
   let measureLimitsAtMs = 0;
+  let readContainersAtMs = 0;
 
   const evict = async ({ pod, message, graceSeconds, isDisruption }: Eviction): Promise<void> => {
     logger.warn('evicting a pod', { ...identityOf(pod), reason: message });
@@ -129,21 +132,27 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     return lookAgainMs;
   };
 
-  const look = async (): Promise<number> => {
+  const activePods = async (): Promise<readonly ActivePod[]> => {
+    readContainersAtMs = clock.monotonicMs() + readContainersEveryMs;
     const current = await usage.read();
     const byUid = new Map(options.pods().map((pod) => [identityOf(pod).uid, pod]));
-    const active = podUsages(current).flatMap(({ pod: { uid }, containers }): ActivePod[] => {
+    return podUsages(current).flatMap(({ pod: { uid }, containers }): ActivePod[] => {
       const pod = byUid.get(uid);
       return pod ? [{ pod, containers }] : [];
     });
-    const observations = observationsOf(current);
+  };
+
+  const look = async (): Promise<number> => {
+    const observations = observationsOf(await usage.totals());
     const verdict = pressure?.observe(observations, clock.monotonicMs());
     if (verdict && !deepEqual([...conditions], [...verdict.conditions])) {
       ({ conditions } = verdict);
       options.changed();
     }
-    if (await endBreakersOfLimits(active)) return lookAgainMs;
     const threshold = verdict?.due[0];
+    const needsPods = threshold || options.pods().some(hasStorageLimit) || clock.monotonicMs() >= readContainersAtMs;
+    const active = needsPods ? await activePods() : [];
+    if (await endBreakersOfLimits(active)) return lookAgainMs;
     if (threshold) return relieve(threshold, observations, active);
     hasFreedDisk = false;
     return lookEveryMs;

@@ -1,6 +1,6 @@
 /** The resources that a node can run out of, by Kubernetes' names. */
 import type { DiskUsage } from '../stats/machine-usage.ts';
-import type { NodeUsage } from '../stats/usage.ts';
+import type { NodeTotals } from '../stats/usage.ts';
 
 export type PressureCondition = 'MemoryPressure' | 'DiskPressure' | 'PIDPressure';
 export type StarvedResource = 'memory' | 'ephemeral-storage' | 'inodes' | 'pids';
@@ -36,7 +36,7 @@ export interface Observation {
 export type Observations = Partial<Readonly<Record<Signal, Observation>>>;
 
 /** Resources whose amounts are not known are absent. */
-export function observationsOf({ machine, disk, imageDisk }: NodeUsage): Observations {
+export function observationsOf({ machine, disk, imageDisk }: NodeTotals): Observations {
   const { memory, processes } = machine;
   return {
     'memory.available': memory,

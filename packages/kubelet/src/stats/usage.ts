@@ -1,5 +1,5 @@
 /**
- * The usage of the node and its containers, read from machine and runtime when somebody asks. The node itself asks every ten seconds (`evictions.ts`),
+ * The usage of the node and its containers, read from machine and runtime when somebody asks. The node itself asks every 30 s (`evictions.ts`),
  * so that there is always an earlier reading to take a rate from.
  */
 import { rememberedAnswers, type Clock } from '@flotilla/base';
@@ -32,14 +32,18 @@ export interface ContainerUsage {
   readonly interfaces: readonly NetworkInterfaceUsage[];
 }
 
-export interface NodeUsage {
-  readonly atMs: number;
+/** The part of a node's usage that takes no look at any process. */
+export interface NodeTotals {
   readonly machine: MachineUsage;
-  readonly cpuRate: CpuRate | undefined;
   /** The disk with volumes and logs. */
   readonly disk: DiskUsage;
   /** The disk with the images; absent for a runtime without any. */
   readonly imageDisk: DiskUsage | undefined;
+}
+
+export interface NodeUsage extends NodeTotals {
+  readonly atMs: number;
+  readonly cpuRate: CpuRate | undefined;
   /** Those that run. */
   readonly containers: readonly ContainerUsage[];
 }
@@ -72,6 +76,7 @@ export interface UsageOptions {
 export interface Usage {
   /** Not older than a second. Whoever asks at the same time gets the same. */
   read(): Promise<NodeUsage>;
+  totals(): Promise<NodeTotals>;
 }
 
 const freshMs = 1_000;
@@ -81,16 +86,22 @@ export function createUsage(options: UsageOptions): Usage {
   const { clock } = options;
   const rates = new CpuRates(clock.wallMs());
   const readings = rememberedAnswers<NodeUsage>({ clock, capacity: 1, ttlMs: () => freshMs });
-  return { read: async () => readings.get('', () => readUsage(options, rates)) };
+  return { read: async () => readings.get('', () => readUsage(options, rates)), totals: () => readTotals(options) };
 }
 
-async function readUsage({ runtime, directory, clock }: UsageOptions, rates: CpuRates): Promise<NodeUsage> {
+async function readTotals({ runtime, directory }: UsageOptions): Promise<NodeTotals> {
+  const imageDirectory = (await runtime.images?.imageFsInfo())?.image_filesystems[0]?.fs_id.mountpoint;
+  const imageDisk = imageDirectory === undefined ? undefined : diskUsage(imageDirectory);
+  return { machine: machineUsage(), disk: diskUsage(directory), imageDisk };
+}
+
+async function readUsage(options: UsageOptions, rates: CpuRates): Promise<NodeUsage> {
+  const { runtime, clock } = options;
   const { stats } = await runtime.stats.listContainerStats({});
   const { containers } = await runtime.containers.listContainers({ filter: { state: 'CONTAINER_RUNNING' } });
   const known = new Map(containers.map((container) => [container.id, container]));
-  const imageDirectory = (await runtime.images?.imageFsInfo())?.image_filesystems[0]?.fs_id.mountpoint;
+  const totals = await readTotals(options);
   const atMs = clock.wallMs();
-  const machine = machineUsage();
   const usages = stats.flatMap((one): ContainerUsage[] => {
     const container = known.get(one.attributes.id);
     if (!container) return [];
@@ -98,14 +109,8 @@ async function readUsage({ runtime, directory, clock }: UsageOptions, rates: Cpu
     return [usageOf(one, { image: container.image.image, startedAtMs, rates })];
   });
   rates.keep(new Set([machineKey, ...usages.map(({ id }) => id)]));
-  return {
-    atMs,
-    machine,
-    cpuRate: rates.rateOf(machineKey, { atMs, totalNs: machine.cpuNs }, 0),
-    disk: diskUsage(directory),
-    imageDisk: imageDirectory === undefined ? undefined : diskUsage(imageDirectory),
-    containers: usages,
-  };
+  const cpuRate = rates.rateOf(machineKey, { atMs, totalNs: totals.machine.cpuNs }, 0);
+  return { ...totals, atMs, cpuRate, containers: usages };
 }
 
 interface ContainerFacts {
