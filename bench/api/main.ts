@@ -84,6 +84,8 @@ async function measureSpeed(scope: Teardown): Promise<void> {
   }
   for (const row of wants('calls') ? rows : []) {
     const rates = new Map(sides.map((side): [ApiSide, number[]] => [side, []]));
+    // The first turn of a row is not counted: caches fill, and V8 compiles.
+    for (const side of sides) await measure(row, side);
     for (let run = 0; run < runs; run++) for (const [side, samples] of rates) samples.push(await measure(row, side));
     const theirs = rates.get(real) ?? [];
     for (const pair of pairs) {

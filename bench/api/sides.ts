@@ -1,7 +1,7 @@
 /**
  * The two API servers that are compared, each on three members of its own store and with no other clients: ours with config maps and with
  * custom resources that look like them, and `apiextensions-apiserver`, the code that kube-apiserver runs on, on etcd 3.7, with the same
- * custom resources. Ours speaks TLS to its store, as `flotilla up` sets it up; theirs speaks clear text, which costs less.
+ * custom resources. Both speak TLS to their clients. Both stores speak clear text, to their server and among their members.
  */
 import { join } from 'node:path';
 import { loadKubeconfig } from '@flotilla/api-client';
@@ -38,7 +38,8 @@ export interface Sides {
 }
 
 export async function startSides(scope: Teardown): Promise<Sides> {
-  const cluster = await startCluster(scope, { apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 });
+  const alone = { apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
+  const cluster = await startCluster(scope, { ...alone, storeTls: false });
   const { tls: { ca = '', cert = '', key = '' } = {} } = await loadKubeconfig(cluster.kubeconfig);
   // The server itself, as on the other side, and not what forwards to any that lives.
   const server = `https://${cluster.running().apiServers[0]?.endpoint}`;

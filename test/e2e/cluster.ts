@@ -22,6 +22,8 @@ export interface Teardown {
 export interface ClusterShape {
   readonly processes?: 'separate' | 'one';
   readonly brains?: number;
+  /** Whether the store speaks TLS. Default: true. */
+  readonly storeTls?: boolean;
   readonly apiServers?: number;
   readonly schedulers?: number;
   readonly controllers?: number;
@@ -139,7 +141,7 @@ function configOf(shape: ClusterShape): unknown {
     name: 'e2e',
     processes: shape.processes ?? 'separate',
     ports: 'auto',
-    brain: { members: named('brain', shape.brains ?? 3) },
+    brain: { members: named('brain', shape.brains ?? 3), tls: shape.storeTls ?? true },
     apiServers: named('apiserver', shape.apiServers ?? 2),
     schedulers: shape.schedulers ?? 2,
     controllers: shape.controllers ?? 2,
@@ -219,7 +221,9 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   return {
     directory,
     kubeconfig,
-    store: storeAccess(running()),
+    get store() {
+      return storeAccess(running());
+    },
     running,
     pidOf,
     kill: (name, signal = 'SIGKILL') => void process.kill(pidOf(name), signal),
