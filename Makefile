@@ -54,8 +54,9 @@ LONG = $(filter %.long.test.ts,$(TESTS))
 SHORT = $(filter-out $(LONG),$(TESTS))
 # These tests kill parts of whole clusters, so they run one at a time. All others run two at a time.
 ALONE := test/e2e/% test/chaos/%
-# The simulator only computes. Its long tests take the processor time that the clusters leave, on Node 24, which computes faster.
-SIMULATED := packages/simulator/%
+# The simulator and the controllers' histories only compute. Their long tests take the processor time that all others leave, on Node 24,
+# which computes faster. They may wait long for it, so their time limit is that of the whole run.
+SIMULATED := packages/simulator/% packages/controllers/test/histories.%
 RUN := node dist-test/run.js
 
 test: build ## every test that takes less than minutes
@@ -68,9 +69,9 @@ test: build ## every test that takes less than minutes
 test-long: build tools ## simulated clusters, chaos, every known bug, clients of other languages
 	@$(MAKE) --no-print-directory $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
 	@status=0; output=$$(mktemp); \
-	$(RUN) 2 $(filter-out $(ALONE) $(SIMULATED),$(LONG)) || status=1; \
-	nice -n 19 $(NODE24) dist-test/run.js 1 $(filter $(SIMULATED),$(LONG)) >$$output 2>&1 & simulator=$$!; \
+	TAP_TIMEOUT=$${TAP_TIMEOUT:-3600} nice -n 19 $(NODE24) dist-test/run.js 2 $(filter $(SIMULATED),$(LONG)) >$$output 2>&1 & simulator=$$!; \
 	trap 'kill $$simulator; rm $$output; exit 130' INT TERM; \
+	$(RUN) 2 $(filter-out $(ALONE) $(SIMULATED),$(LONG)) || status=1; \
 	$(RUN) 1 $(filter $(ALONE),$(LONG)) || status=1; \
 	wait $$simulator || status=1; \
 	cat $$output; rm $$output; \
