@@ -214,6 +214,7 @@ export { parseLabelSelector } from './selector/parse-label-selector.ts';
 export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from './scheduling/node-selector.ts';
 export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';
+export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
 export { servedColumns, isStorageVersion, servedSubresources, servesVerb } from './served-version.ts';
 export { portEndpoints } from './service/port-endpoints.ts';

@@ -110,3 +110,12 @@ t.test('a start that waits can be given up', async (t) => {
   controller.abort();
   await t.rejects(starting);
 });
+
+t.test('a request ends after the time that its client names', async (t) => {
+  const body = { method: 'POST', body: configMap('hurried') };
+  t.match(await near.send(`${configMaps}?timeout=soon`, body), { code: 400, text: 'invalid timeout' });
+  t.equal((await near.send(`${configMaps}?timeout=1m`, body)).code, 201);
+  // The server would wait for this version for seconds, and then call it too large.
+  const ahead = await near.get(`${configMaps}?resourceVersion=999999999&timeout=10ms`);
+  t.match(ahead, { code: 504, text: 'within the allotted timeout' });
+});

@@ -443,7 +443,7 @@ t.test('logs are served whole, in part, with times, and as they come', async (t)
   t.equal(await logOf(bench, 'logs', '?tailLines=1'), 'two\n');
   t.equal(await logOf(bench, 'logs', '?tailLines=0'), '');
   t.equal(await logOf(bench, 'logs', '?limitBytes=5'), 'one\nt');
-  t.match(await logOf(bench, 'logs', '?timestamps=true&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
+  t.match(await logOf(bench, 'logs', '?timestamps=True&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
   t.equal(await logOf(bench, 'logs', '?sinceSeconds=3600'), 'one\ntwo\n');
   t.equal(await logOf(bench, 'logs', `?sinceTime=${new Date(Date.now() + 60_000).toISOString()}`), '');
   const following = logOf(bench, 'logs', '?follow=true');

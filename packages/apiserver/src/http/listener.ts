@@ -22,6 +22,7 @@ import type { Answer, Exchange, Headers, StreamAnswer } from './exchange.ts';
 import type { KnownHosts } from './known-hosts.ts';
 import type { RequestMetrics } from './metrics.ts';
 import { failureFormat } from './negotiate.ts';
+import { timeoutMsOf } from './query.ts';
 import type { Asked, Route } from './router.ts';
 import { ownBytes, sendStream, sendWhole } from './send.ts';
 import { isTakenOver } from './taken-over.ts';
@@ -134,8 +135,9 @@ async function answerOf(
         return readBody(request);
       },
     };
+    const limitMs = route.isLongRunning ? undefined : Math.min(options.requestTimeoutMs, timeoutMsOf(url.searchParams));
     const work = route.answer(exchange);
-    const made = route.isLongRunning ? await work : await inTime(options, work, controller);
+    const made = await (limitMs === undefined ? work : inTime(work, { clock: options.clock, limitMs, controller }));
     const answer = 'body' in made ? await compressed(request, made) : made;
     if ('body' in answer) seat?.hold(ownBytes(answer.body));
     return { answer: traced(answer, seat, audited), verb, resource, seat, audited };
@@ -200,15 +202,18 @@ function labelsOf({ attributes, isLongRunning }: Route): { verb: string; resourc
 
 /** The work goes on when its time is over, but is told by its signal, and nobody waits for it. */
 async function inTime<T>(
-  { clock, requestTimeoutMs }: ListenerOptions,
   work: Promise<T>,
-  controller: AbortController,
+  {
+    clock,
+    limitMs,
+    controller,
+  }: { readonly clock: Clock; readonly limitMs: number; readonly controller: AbortController },
 ): Promise<T> {
   let expire: (error: Error) => void = () => undefined;
   const expiry = new Promise<never>((_, reject) => {
     expire = reject;
   });
-  const timer = clock.after(requestTimeoutMs, () => {
+  const timer = clock.after(limitMs, () => {
     expire(timeout('request did not complete within the allotted timeout', 1));
     controller.abort();
   });

@@ -1,4 +1,5 @@
 /** Query parameters, typed. A value that can't be read is the client's mistake and is told as such. */
+import { durationMs } from '@flotilla/base';
 import {
   type DeleteOptions,
   type FieldValidation,
@@ -7,6 +8,7 @@ import {
   badRequest,
   invalidField,
   invalidObject,
+  queryFlag,
   unsupportedField,
 } from '@flotilla/api';
 import type { Exchange } from './exchange.ts';
@@ -20,15 +22,17 @@ function integer(query: URLSearchParams, name: string): number | undefined {
   throw badRequest(`the query parameter ${name} must be a whole number, not ${JSON.stringify(text)}`);
 }
 
-function boolean(query: URLSearchParams, name: string): boolean | undefined {
-  const text = query.get(name);
-  if (text === null) return undefined;
-  // Go's own reading: everything but these is true, also the empty string. Python's clients write `False`.
-  return text.toLowerCase() !== 'false' && text !== '0';
+/** The time that the client allows its request, milliseconds; Infinity when it names none. @throws ApiError BadRequest. */
+export function timeoutMsOf(query: URLSearchParams): number {
+  const text = query.get('timeout') ?? '';
+  const timeoutMs = text === '' ? 0 : durationMs(text);
+  if (timeoutMs === undefined)
+    throw badRequest(`invalid timeout specified in the request URL - ${JSON.stringify(text)}`);
+  return timeoutMs === 0 ? Infinity : timeoutMs;
 }
 
 export function isWatch(query: URLSearchParams): boolean {
-  return boolean(query, 'watch') === true;
+  return queryFlag(query, 'watch') === true;
 }
 
 export function listOptionsOf(query: URLSearchParams): ListOptions {
@@ -39,7 +43,7 @@ export function listOptionsOf(query: URLSearchParams): ListOptions {
     fieldSelector: query.get('fieldSelector') ?? '',
     limit: Math.max(0, integer(query, 'limit') ?? 0),
     continue: query.get('continue') ?? '',
-    sendInitialEvents: boolean(query, 'sendInitialEvents'),
+    sendInitialEvents: queryFlag(query, 'sendInitialEvents'),
   };
 }
 
@@ -50,7 +54,7 @@ export function watchOptionsOf(query: URLSearchParams, name: string): WatchOptio
   return {
     ...options,
     fieldSelector: selectors.filter((selector) => selector !== '').join(','),
-    allowWatchBookmarks: boolean(query, 'allowWatchBookmarks') ?? false,
+    allowWatchBookmarks: queryFlag(query, 'allowWatchBookmarks') ?? false,
     timeoutSeconds: Math.max(0, integer(query, 'timeoutSeconds') ?? 0),
   };
 }
@@ -87,7 +91,7 @@ export function fieldManagementOf({ request, url }: Pick<Exchange, 'request' | '
   readonly fieldManager: string;
   readonly force: boolean;
 } {
-  const force = boolean(url.searchParams, 'force') === true;
+  const force = queryFlag(url.searchParams, 'force') === true;
   const given = url.searchParams.get('fieldManager') ?? '';
   if (given.length > fieldManagerMaxLength || !/^\P{C}*$/u.test(given)) {
     const detail = `must be printable characters, no more than ${fieldManagerMaxLength}`;
@@ -116,7 +120,7 @@ export function dryRunOf(query: URLSearchParams): boolean {
 export function deleteOptionsOf(query: URLSearchParams, body: DeleteOptions): DeleteOptions {
   const gracePeriodSeconds = integer(query, 'gracePeriodSeconds');
   const propagationPolicy = query.get('propagationPolicy') ?? undefined;
-  const orphanDependents = boolean(query, 'orphanDependents');
+  const orphanDependents = queryFlag(query, 'orphanDependents');
   return {
     ...(gracePeriodSeconds !== undefined && { gracePeriodSeconds }),
     ...(propagationPolicy !== undefined && { propagationPolicy }),

@@ -1,6 +1,6 @@
 /** `pods/log`: forwards to the kubelet of the pod's node. */
 import type { IncomingMessage } from 'node:http';
-import { type Pod, type Target, badRequest, internalError, notFound, resourceOf } from '@flotilla/api';
+import { type Pod, type Target, badRequest, internalError, notFound, queryFlag, resourceOf } from '@flotilla/api';
 import { textAnswer } from '../http/exchange.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { SubresourceHandler } from './dispatch.ts';
@@ -37,7 +37,7 @@ export function podLogHandler(registry: Registry, kubelets: KubeletAccess): Subr
       const response = await kubelets.get(address, {
         path: `/${path}?${options.toString()}`,
         signal: exchange.signal,
-        skipsVerification: query.get('insecureSkipTLSVerifyBackend') === 'true',
+        skipsVerification: queryFlag(query, 'insecureSkipTLSVerifyBackend') === true,
       });
       if ((response.statusCode ?? 500) >= 400) throw await refusalOf(response, target);
       return { code: 200, headers: { 'content-type': 'text/plain' }, chunks: chunksOf(response, exchange.signal) };

@@ -1,7 +1,7 @@
 /** `GET /containerLogs/<namespace>/<pod>/<container>`: the query is PodLogOptions, as the API server forwards it. */
 import type { ServerResponse } from 'node:http';
 import { once } from 'node:events';
-import type { Pod } from '@flotilla/api';
+import { type Pod, queryFlag } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { LogStream } from '../logs/cri-log.ts';
 import { readLog, type LogRequest } from '../logs/read-log.ts';
@@ -26,7 +26,7 @@ export async function serveLog(
   }: { readonly target: ContainerTarget; readonly query: URLSearchParams; readonly response: ServerResponse },
 ): Promise<void> {
   const request = parseQuery(query, clock.wallMs());
-  const previous = flag(query, 'previous');
+  const previous = queryFlag(query, 'previous') === true;
   const found = (await startedContainers(runtime, target))[previous ? 1 : 0];
   if (!found) throw absence({ target, previous, pods: pods() });
   const { id } = found;
@@ -84,17 +84,12 @@ function parseQuery(query: URLSearchParams, nowMs: number): LogRequest {
   }
   return {
     stream: stream === 'all' ? undefined : stream,
-    follow: flag(query, 'follow'),
-    timestamps: flag(query, 'timestamps'),
+    follow: queryFlag(query, 'follow') === true,
+    timestamps: queryFlag(query, 'timestamps') === true,
     tailLines: count(query, 'tailLines'),
     limitBytes: count(query, 'limitBytes'),
     sinceMs: sinceSeconds === undefined ? sinceTimeMs : nowMs - sinceSeconds * 1000,
   };
-}
-
-function flag(query: URLSearchParams, name: string): boolean {
-  const text = query.get(name);
-  return text === 'true' || text === '1';
 }
 
 function count(query: URLSearchParams, name: string): number | undefined {
