@@ -156,6 +156,14 @@ t.test('each API of events has its own words for the fields that select', async 
   t.equal((await client.get(`${core}?fieldSelector=regarding.name%3Dtwo`)).code, 400);
 });
 
+t.test('a delete with an empty name deletes nothing', async (t) => {
+  const path = '/api/v1/namespaces/spared/configmaps';
+  await client.create('/api/v1/namespaces', { metadata: { name: 'spared' } });
+  await client.create(path, { metadata: { name: 'spared' } });
+  for (const name of ['', '%2e', '%2e%2e']) t.equal((await client.remove(`${path}/${name}`)).code, 404, name);
+  t.equal((await client.get(`${path}/spared`)).code, 200);
+});
+
 t.test('a path may end with a slash, and a kind without namespaces may be selected by namespace', async (t) => {
   const { json } = await client.get(
     '/apis/rbac.authorization.k8s.io/v1/clusterroles/?fieldSelector=metadata.namespace!%3Da&limit=1',

@@ -23,7 +23,7 @@ const namespaceSubresources = new Set(['status', 'finalize']);
 
 /** Undefined for a path that is no resource, or of no known kind. */
 export function parseResourcePath(kinds: KindRegistry, path: string): ResourcePath | undefined {
-  const [root, ...parts] = path.replace(/\/$/u, '').split('/').slice(1).map(decodePart);
+  const [root, ...parts] = path.split('/').slice(1).map(decodePart);
   const group = root === 'api' ? '' : root === 'apis' ? parts.shift() : undefined;
   const version = parts.shift();
   const isOldWatch = parts.length > 1 && parts[0] === 'watch';

@@ -91,7 +91,7 @@ export function createRouter(options: RouterOptions): (asked: Asked) => Route {
     const { method, url } = asked;
     const elsewhere = aggregatedPath(options.aggregated, url.pathname);
     if (elsewhere) return aggregatedRoute(elsewhere, asked);
-    const path = parseResourcePath(kinds.current, url.pathname);
+    const path = parseResourcePath(kinds.current, withoutLastSlash(url.pathname, method));
     if (path) return resourceRoute(path, method, url);
     const attributes: Attributes = { type: 'path', verb: method.toLowerCase(), path: url.pathname };
     return { attributes, apiVersion: '', isLongRunning: false, isMutating: false, width: 1, answer: pathAnswer };
@@ -101,4 +101,12 @@ export function createRouter(options: RouterOptions): (asked: Asked) => Route {
 /** The limit of a list; 0 without one. An invalid limit counts as 0 here, and the request is refused later. */
 function limitOf(query: URLSearchParams): number {
   return Number(query.get('limit')) || 0;
+}
+
+/**
+ * A path may end with a slash, but not in a request that changes what is there. `DELETE …/pods/NAME` with an empty name, `.` or `..`
+ * would delete all pods, or their namespace.
+ */
+function withoutLastSlash(path: string, method: string): string {
+  return readMethods.has(method) || method === 'POST' ? path.replace(/\/$/u, '') : path;
 }
