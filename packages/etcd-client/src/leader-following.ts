@@ -5,11 +5,11 @@
  * A leader that hangs would then stop all such clients. So a client whose writes stay unanswered looks for the leader too, and gives up
  * its connection when the other members have elected a new one.
  */
-import type { Clock, Timer } from '@flotilla/base';
+import { type Clock, type Timer, assert } from '@flotilla/base';
 import { RpcError, type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 
-/** The client looks for the leader after so many writes to one endpoint in one term. */
+/** The client looks for the leader after so many writes to one endpoint in one term, and again whenever that count has doubled. */
 const writesUntilSearch = 32;
 /** The client looks for a new leader when no write is answered for this time, milliseconds. A member has as long to tell its role. */
 const silenceMs = 500;
@@ -33,13 +33,19 @@ interface Streak {
   writes: number;
 }
 
+/** An endpoint has one while it owes answers. Each answer begins a new one. */
+interface Silence {
+  unanswered: number;
+  /** The last term that the client had heard of when the silence began; 0 for none. */
+  readonly term: number;
+  readonly timer: Timer;
+}
+
 export class LeaderFollowing {
   readonly #endpoints: Endpoints;
   readonly #clock: Clock;
   #streak: Streak = { endpoint: undefined, term: 0, writes: 0 };
-  #unanswered = 0;
-  /** Runs while writes are unanswered, from the last answer on. */
-  #silence: Timer | undefined;
+  readonly #silences = new Map<Endpoint, Silence>();
 
   constructor(endpoints: Endpoints, clock: Clock) {
     this.#endpoints = endpoints;
@@ -48,25 +54,35 @@ export class LeaderFollowing {
 
   /** Observes one attempt of a write, and returns its outcome. */
   async observe<Res extends Written>(endpoint: Endpoint, attempt: Promise<Res>): Promise<Res> {
-    this.#unanswered++;
-    this.#silence ??= this.#timeSilence(endpoint);
+    (this.#silences.get(endpoint) ?? this.#beginSilence(endpoint, 0)).unanswered++;
     try {
       const answer = await attempt;
       this.#count(endpoint, toSafeInteger(answer.header?.raft_term));
       return answer;
     } finally {
-      this.#silence?.cancel();
-      this.#silence = --this.#unanswered > 0 ? this.#timeSilence(endpoint) : undefined;
+      this.#endSilence(endpoint);
     }
   }
 
   #count(endpoint: Endpoint, term: number): void {
     if (this.#streak.endpoint !== endpoint || this.#streak.term !== term) this.#streak = { endpoint, term, writes: 0 };
-    if (++this.#streak.writes === writesUntilSearch) void this.#join();
+    const writes = ++this.#streak.writes;
+    if (writes >= writesUntilSearch && Number.isInteger(Math.log2(writes / writesUntilSearch))) void this.#join();
   }
 
-  #timeSilence(endpoint: Endpoint): Timer {
-    return this.#clock.every(silenceMs, () => void this.#escape(endpoint));
+  #beginSilence(endpoint: Endpoint, unanswered: number): Silence {
+    const timer = this.#clock.every(silenceMs, () => void this.#escape(endpoint));
+    const silence = { unanswered, term: this.#streak.term, timer };
+    this.#silences.set(endpoint, silence);
+    return silence;
+  }
+
+  #endSilence(endpoint: Endpoint): void {
+    const silence = this.#silences.get(endpoint);
+    assert(silence !== undefined, 'a write that ends was counted');
+    silence.timer.cancel();
+    if (silence.unanswered > 1) this.#beginSilence(endpoint, silence.unanswered - 1);
+    else this.#silences.delete(endpoint);
   }
 
   async #join(): Promise<void> {
@@ -76,11 +92,11 @@ export class LeaderFollowing {
 
   /** A member that knows the leader's term is only slow: its writes may still be answered. */
   async #escape(silent: Endpoint): Promise<void> {
-    const silence = this.#silence;
+    const silence = this.#silences.get(silent);
     const roles = await this.#roles();
     const leader = leaderAmong(roles);
-    const knownTerm = roles.find(({ endpoint }) => endpoint === silent)?.term ?? this.#streak.term;
-    if (this.#silence !== silence || !leader || leader.term <= knownTerm) return;
+    const knownTerm = roles.find(({ endpoint }) => endpoint === silent)?.term ?? silence?.term ?? 0;
+    if (this.#silences.get(silent) !== silence || !leader || knownTerm === 0 || leader.term <= knownTerm) return;
     this.#endpoints.moveTo(leader.endpoint, 'it was elected');
     silent.disconnect('the member is silent, and another one was elected');
   }

@@ -48,7 +48,8 @@ void t.test('writes are gathered', async (t) => {
 });
 
 void t.test('a client that writes much follows the leader', async (t) => {
-  const cluster = await startEtcd(3);
+  // A busy machine must not cause an election.
+  const cluster = await startEtcd(3, ['--election-timeout=2000']);
   t.teardown(cluster.close);
   const observer = connect(t, { endpoints: cluster.endpoints });
   const statusOf = ({ endpoint }: EtcdMember) => observer.maintenance.status(endpoint);
