@@ -24,8 +24,8 @@ interface KeptRecord {
   readonly layout: string;
 }
 
-/** Argument: the file. The file of a later world at the same path names another keeper. */
-const keeperScript = 'while sleep 5 && grep -qF "\\"pid\\":$$," "$1"; do :; done';
+/** Argument: the file. The file of a later world at the same path names another keeper. A `sleep` or `grep` that is killed ends nothing. */
+const keeperScript = 'while sleep 5; grep -qF "\\"pid\\":$$," "$1"; [ $? != 1 ] && [ -e "$1" ]; do :; done';
 
 /** The kernel ends a world at once, unless it holds one of the processes (a dead network disk). */
 const endTimeoutMs = 10_000;
