@@ -1,5 +1,6 @@
 /** Pods as users of a laptop have them: ports of their own, services, the API server and what the machine reaches, without root. */
 import { execFile } from 'node:child_process';
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -27,6 +28,7 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
   const cluster = await startCluster(t, { runtime: 'sandbox', kubelets: 2, schedulers: 1, controllers: 1 });
   await cluster.kubectl('apply', '-f', exampleManifest);
   const pods = await untilReady(cluster, 3);
+  const host = machineAddress();
 
   await t.test('each pod has the same port, an address of its node, and all reach each other', async (t) => {
     const places = pods.map(({ spec, status }) => `${spec.nodeName} ${status?.podIP?.replace(/\.\d+$/, '')}`);
@@ -41,7 +43,6 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
 
   await t.test('a pod reaches services, the API server, and what this machine reaches', async (t) => {
     const { stdout: address } = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
-    const host = machineAddress();
     const server = createServer((_, response) => response.end('from outside\n')).listen(0, '0.0.0.0');
     await once(server, 'listening');
     t.teardown(() => server.close());
@@ -53,6 +54,15 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
       `curl -s http://${address}:8080/; curl -sk https://10.96.0.1/healthz; echo; ${outside}`,
     );
     t.match(output, /^hello from web-[\w-]+\nok\nfrom outside\n$/);
+  });
+
+  await t.test('a pod reaches this machine by UDP', { skip: host === undefined && 'no address' }, async (t) => {
+    const server = createSocket('udp4').bind(0);
+    server.on('message', (message, from) => server.send(`heard ${message.toString()}`, from.port, from.address));
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const ask = `exec 3<>/dev/udp/${host}/${server.address().port}; echo pod >&3; head -c 10 <&3`;
+    t.equal(await outputOf(cluster, 'caller', `bash -c '${ask}'`), 'heard pod\n');
   });
 
   await t.test('a pod finds services by name, and a node port answers on this machine', async (t) => {

@@ -34,3 +34,4 @@ export { createLiveScreen } from './view/screen.ts';
 export { renderSummary } from './view/summary.ts';
 export { environmentOf } from './supervisor/launcher.ts';
 export { untilNamespaceChanges } from './components/namespace-change.ts';
+export { forwardOutward } from './supervisor/outward.ts';

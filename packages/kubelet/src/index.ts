@@ -37,6 +37,7 @@ export { type Ipv6Place, type SandboxRuntimeOptions, openSandboxRuntime } from '
 export { type SandboxRefusal, remedyFor, trySandbox, tryWorld } from './runtime/sandbox/trial.ts';
 export { type OwnWorld, type World, enterNetwork, joinWorld, nodeNetwork, openWorld } from './runtime/sandbox/world.ts';
 export { endKeptWorld, findKeptWorld, keepWorld } from './runtime/sandbox/kept-world.ts';
+export type { LeavingDatagram, TransparentDatagrams } from './runtime/sandbox/transparent-sockets.ts';
 export { openWayOut } from './runtime/sandbox/way-out.ts';
 export {
   type WorldNode,

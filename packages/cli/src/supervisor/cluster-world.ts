@@ -26,7 +26,6 @@ import {
   findKeptWorld,
   keepWorld,
   nodeNetwork,
-  openWayOut,
   openWorldNodes,
   serviceRangeRoutes,
   tryWorld,
@@ -139,14 +138,13 @@ interface WaysOutOptions extends ClusterWorldOptions {
 /** Lets pods reach what this machine reaches. @returns why they can't */
 async function openWaysOut(
   world: OwnWorld,
-  { network, state, logger, endings }: WaysOutOptions,
+  { network, state, clock, logger, endings }: WaysOutOptions,
 ): Promise<string | undefined> {
   endings.unshift(await relayDns(world, gateway.host, logger));
   const resolver = { ...(await machineResolver()), servers: [gateway.host] };
   replaceFile(state.resolver, formatResolverFile(resolver), 0o644);
   try {
-    const ranges = [gatewayCidr, network.serviceRange, ...network.nodes.map(({ podCidr }) => podCidr)];
-    endings.unshift(forwardOutward(await openWayOut(world, ranges), logger));
+    endings.unshift(await forwardOutward(world, network, { clock, logger }));
     return undefined;
   } catch (error) {
     if (codeOf(error) !== 'WAY_OUT_FAILED') throw error;

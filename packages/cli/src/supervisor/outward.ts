@@ -1,5 +1,5 @@
 /**
- * The pods' way out of their cluster: pods reach whatever this machine reaches over TCP, and the machine's name servers. A pod's
+ * The pods' way out of their cluster: pods reach whatever this machine reaches over TCP and UDP, and the machine's name servers. A pod's
  * connection ends here, and a second one goes on from the machine's own network.
  */
 import { type RemoteInfo, createSocket } from 'node:dgram';
@@ -9,22 +9,66 @@ import {
   type Clock,
   type DialTarget,
   type EndStep,
+  type IpFamily,
   type Logger,
   type ResolverSettings,
   dialTcp,
+  endAfter,
+  endAll,
+  ipText,
   joinSockets,
   messageOf,
   parseResolverFile,
   systemClock,
 } from '@flotilla/base';
-import type { OwnWorld } from '@flotilla/kubelet';
+import { type OwnWorld, openWayOut } from '@flotilla/kubelet';
+import { type ClusterNetwork, gatewayCidr } from './cluster-network.ts';
+import { type OutwardSurroundings, forwardDatagrams } from './outward-datagrams.ts';
 
-/** Serves what the world's way out takes in. @param listener connections whose own address is the one that was wanted */
-export function forwardOutward(listener: Server, logger: Logger): EndStep {
-  return serve(listener, logger, ({ localAddress = '', localPort = 0 }) => ({
-    host: localAddress.replace(/^::ffff:/, ''),
-    port: localPort,
-  }));
+/** Opens the world's way out for each family of the cluster, and serves it. @throws OperatingError `WAY_OUT_FAILED` */
+export async function forwardOutward(
+  world: OwnWorld,
+  network: ClusterNetwork,
+  surroundings: OutwardSurroundings,
+): Promise<EndStep> {
+  const own = ownRanges(network);
+  const endings: EndStep[] = [];
+  const open = async (family: IpFamily, outside: readonly string[]): Promise<void> => {
+    const { connections, datagrams } = await openWayOut(world, { family, own, outside });
+    endings.push(serve(connections, surroundings.logger, wantedTarget), forwardDatagrams(datagrams, surroundings));
+  };
+  try {
+    await open('IPv4', ['0.0.0.0/0']);
+    if (network.ipv6) await open('IPv6', await machineIpv6Ranges());
+    return () => endAll(endings);
+  } catch (error) {
+    return await endAfter(error, endings);
+  }
+}
+
+function wantedTarget({ localAddress = '', localPort = 0 }: Socket): DialTarget {
+  return { host: localAddress, port: localPort };
+}
+
+function ownRanges({ serviceRange, nodes, ipv6 }: ClusterNetwork): readonly string[] {
+  const pods = nodes.flatMap((node) => [node.podCidr, ...(node.ipv6 ? [node.ipv6.podCidr] : [])]);
+  return [gatewayCidr, serviceRange, ...pods, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
+}
+
+/** RTF_REJECT: the route says that there is no way. */
+const rejectFlag = 0x200;
+
+/**
+ * The ranges of IPv6 to which this machine has a route now. The way out accepts a connection before it has tried the target, so on a machine
+ * without IPv6 a pod would take IPv6 for working, and never fall back to IPv4.
+ */
+async function machineIpv6Ranges(): Promise<readonly string[]> {
+  const rows = (await readFile('/proc/net/ipv6_route', 'utf8')).split('\n').map((line) => line.split(/\s+/));
+  return rows.flatMap(([address, length, , , , , , , flags]) =>
+    flags === undefined || Number(`0x${flags}`) & rejectFlag
+      ? []
+      : `${ipText(BigInt(`0x${address}`), 'IPv6')}/${Number(`0x${length}`)}`,
+  );
 }
 
 const resolverFile = '/etc/resolv.conf';

@@ -64,6 +64,7 @@ export function openWorldNodes(world: OwnWorld, options: WorldNodesOptions): Pro
       ...(ipv6 && node.ipv6
         ? [
             `address add ${node.ipv6.nodeAddress}/${ipv6.gateway.split('/')[1]} dev eth0 nodad`,
+            `route add default via ${ipv6.gateway.split('/')[0]}`,
             `route add local ${ipv6.serviceCidr} dev lo`,
             ...others.flatMap(ipv6Route),
           ]
