@@ -29,17 +29,21 @@ export async function* servedOutputs(
   kind: Kind,
   batches: AsyncIterable<readonly WatchOutput[]>,
 ): AsyncGenerator<readonly WatchOutput[], void> {
-  for await (const outputs of batches) {
-    const versions = await servedVersions(
-      kind,
-      outputs.flatMap((output) => (output.type === 'BOOKMARK' ? [] : [output.version])),
-    );
-    const next = versions[Symbol.iterator]();
-    yield outputs.map((output) => {
-      if (output.type === 'BOOKMARK') return output;
-      return { ...output, version: next.next().value ?? output.version };
-    });
-  }
+  const isServed = (output: WatchOutput): boolean =>
+    output.type === 'BOOKMARK' || output.version.apiVersion === kind.apiVersion;
+  for await (const outputs of batches) yield outputs.every(isServed) ? outputs : convertedOutputs(kind, outputs);
+}
+
+async function convertedOutputs(kind: Kind, outputs: readonly WatchOutput[]): Promise<readonly WatchOutput[]> {
+  const versions = await servedVersions(
+    kind,
+    outputs.flatMap((output) => (output.type === 'BOOKMARK' ? [] : [output.version])),
+  );
+  const next = versions[Symbol.iterator]();
+  return outputs.map((output) => {
+    if (output.type === 'BOOKMARK') return output;
+    return { ...output, version: next.next().value ?? output.version };
+  });
 }
 
 /** A stored object in the version of a kind. */
