@@ -71,6 +71,7 @@ async function offerUnknownProtocol(port: number): Promise<string | undefined> {
   }
 }
 
+/** Its name is the command, a digest of the script, and one of the engine. */
 function isKeptCode(file: string | Buffer): boolean {
-  return /-process[.]cjs-/.test(String(file));
+  return /[/][a-z]+-\w{32,}-\w+$/.test(String(file));
 }
