@@ -48,6 +48,8 @@ t.test('a cluster on the oldest Node', { skip }, async (t) => {
     t.ok(before > 0);
     const other = await startCluster(t, shape);
     t.ok(other.running().processes.every(({ restarts }) => restarts === 0));
+    // A process keeps its code just after it has said that it is ready.
+    await other.stop();
     t.equal(filesKept(), 2 * before);
   });
 });
@@ -71,7 +73,7 @@ async function offerUnknownProtocol(port: number): Promise<string | undefined> {
   }
 }
 
-/** Its name is the command, a digest of the script, and one of the engine. */
+/** Finds the files of components. `up` keeps its code later, and may be stopped before. */
 function isKeptCode(file: string | Buffer): boolean {
-  return /[/][a-z]+-\w{32,}-\w+$/.test(String(file));
+  return /[/](?!up-)[a-z]+-\w{32,}-/.test(String(file));
 }

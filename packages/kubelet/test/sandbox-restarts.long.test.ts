@@ -7,6 +7,8 @@ import { openSandboxBench, whereAllowed, type SandboxBench } from './support/san
 import { temporaryDirectory } from './support/image-bench.ts';
 
 const [worlds, podsAWorld, startsAPod] = [25, 4, 10];
+/** A world holds itself open by a shell and its `cat`. */
+const ownProcesses = 2;
 /** Each container leaves an orphan in a session of its own. Every other container ends by itself. */
 const programs = ['setsid sleep 3600 & exit 1', 'setsid sleep 3600 & exec sleep 3600'] as const;
 
@@ -36,7 +38,7 @@ function contentsOf({ world, directory }: SandboxBench) {
   const holder = `/proc/${world.identity.pid}`;
   const firstWords = (file: string) => readFileSync(join(holder, file), 'utf8').match(/^ *\S+/gm);
   return {
-    processes: pidsIn(join(holder, 'root/proc')),
+    processes: pidsIn(join(holder, 'root/proc')).length,
     // Mounts of the machine come and go meanwhile; those of pods lie below /run.
     mounts: readFileSync(join(holder, 'mounts'), 'utf8').match(/ \/run\/(netns|pids)\/\S+/g),
     links: firstWords('net/dev'),
@@ -81,8 +83,8 @@ await t.test(
       const before = contentsOf(bench);
       await Promise.all(Array.from({ length: podsAWorld }, (_, index) => restartOften(bench, `pod-${index}`)));
       // The kernel ends a killed process a moment after the signal.
-      await until(() => contentsOf(bench).processes.length === 1);
-      test.strictSame(contentsOf(bench), { ...before, processes: ['1'], records: [] });
+      await until(() => contentsOf(bench).processes === ownProcesses);
+      test.strictSame(contentsOf(bench), { ...before, processes: ownProcesses, records: [] });
 
       const id = await startContainer(bench, await openPod(bench, 'last'), programs[1]);
       test.ok(runsOnMachine(id));
