@@ -37,15 +37,6 @@ t.test('a write whose answer the client would not take is not done', async (t) =
   t.equal((await client.get(`${configMaps}/unseen`)).code, 404);
 });
 
-t.test('JSON is indented for a client that asks for that', async (t) => {
-  await client.create(configMaps, configMap('pretty'));
-  for (const path of [configMaps, `${configMaps}/pretty`]) {
-    const { text, json } = await client.get(`${path}?pretty=true`);
-    t.equal(text, `${JSON.stringify(json, undefined, 2)}\n`);
-    t.notMatch((await client.get(`${path}?pretty=False`)).text, '\n');
-  }
-});
-
 t.test('weights decide among the types that a client takes', async (t) => {
   const typeFor = async (header: string) => (await client.send(pods, accept(header))).headers['content-type'];
   t.equal(await typeFor(`${protobufType};q=0.5,application/json`), 'application/json');

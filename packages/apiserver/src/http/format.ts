@@ -29,9 +29,6 @@ export const json: Format = {
   frame: (type, object) => Buffer.from(`${JSON.stringify({ type, object })}\n`),
 };
 
-/** For people, who ask for it by `pretty=true`. The events of a watch stay on a line each. */
-export const prettyJson: Format = { ...json, encode: (value) => `${JSON.stringify(value, undefined, 2)}\n` };
-
 /** JSON is YAML. */
 export const yaml: Format = { ...json, contentType: 'application/yaml' };
 

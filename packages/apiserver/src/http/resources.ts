@@ -8,7 +8,6 @@ import {
   type Target,
   isReason,
   methodNotAllowed,
-  queryFlag,
   resourceOf,
   servesVerb,
 } from '@flotilla/api';
@@ -23,7 +22,6 @@ import type { Dispatch } from '../subresources/dispatch.ts';
 import { readObject, readPatch } from './body.ts';
 import type { Answer, Body, Exchange, StreamAnswer } from './exchange.ts';
 import { fenceOf } from './fence-headers.ts';
-import { json, prettyJson } from './format.ts';
 import { negotiate } from './negotiate.ts';
 import {
   deleteOptionsOf,
@@ -139,12 +137,10 @@ class ResourceRequest {
     this.#exchange = exchange;
     this.#subresource = subresource;
     this.target = { kind, namespace, name };
-    const { shape, format } = negotiate(exchange.request.headers.accept, kind);
     this.#rendering = {
       kind,
       subresource,
-      shape,
-      format: format === json && queryFlag(this.#query, 'pretty') === true ? prettyJson : format,
+      ...negotiate(exchange.request.headers.accept, kind),
       includeObject: includeObjectOf(this.#query),
       nowMs: () => options.clock.wallMs(),
     };
