@@ -39,7 +39,7 @@ function sendOn(session: ClientHttp2Session, request: ForgedRequest, isEndless: 
     stream.on('response', (given) => {
       status = given[':status'];
       // The first changes are enough of a watch.
-      if (status === 200 && path.includes('watch=')) setTimeout(() => stream.close(), 20);
+      if (status === 200 && /watch[=/]/.test(path)) setTimeout(() => stream.close(), 20);
     });
     stream.setEncoding('latin1').on('data', (part: string) => (text += part));
     stream.on('error', () => undefined);
