@@ -129,7 +129,7 @@ async function serve({ transport, host, port }: Place): Promise<void> {
     });
     await once(socket.bind(port, host), 'listening');
   } else {
-    const program = spawn('python3', ['-uc', sctpServer, host, String(port)], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const program = spawn('python3', ['-uc', sctpServer, host, String(port)], { stdio: ['pipe', 'pipe', 'inherit'] });
     programs.add(program);
     await once(program.stdout, 'data');
   }

@@ -28,8 +28,10 @@ def receive(kind, own_port):
         if (its_kind, to_port) == (kind, own_port): return (address, port), packet[52:].rstrip(bytes(1))
 `;
 
-/** Prints a line when it listens, and answers with its own address and the client's. */
+/** Prints a line when it listens, and answers with its own address and the client's. It ends with its input, and so with its parent. */
 export const sctpServer = `${common}
+import os, threading
+threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0)), daemon=True).start()
 s.bind(at)
 if s.type == socket.SOCK_STREAM: s.listen()
 print('serving')
