@@ -15,7 +15,7 @@ export interface MediaType {
   readonly parameters: Readonly<Record<string, string>>;
 }
 
-/** By weight, and then in the client's order. A client that says nothing takes anything. */
+/** Returns the types by weight, and then in the client's order. A client that says nothing takes anything. */
 export function parseAccept(header: string | undefined): readonly MediaType[] {
   const accepted = (header || '*/*').split(',').map((entry) => {
     const [type = '', ...parameters] = entry.split(';').map((part) => part.trim());

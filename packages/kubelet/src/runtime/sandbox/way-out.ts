@@ -36,7 +36,7 @@ const families = {
 } as const;
 
 /**
- * Where a bridge filters its frames like packets, they pass these rules too early, and the socket that was chosen for them is forgotten. A
+ * A bridge must not filter its frames like packets: they would pass these rules too early, and the socket that was chosen for them is forgotten. A
  * kept world has the rules and routes of its earlier owner, which are replaced.
  */
 const script = `set -e
