@@ -7,6 +7,7 @@ import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
+import { timeoutSignal } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { type Teardown, startCluster } from '#e2e/cluster.js';
 import { cpuSecondsOf, peakRssMiB } from '../proc.ts';
@@ -130,10 +131,7 @@ async function plainRate(clients: Clients, { measured }: Workload, nodes: readon
       node: nodes[i % nodes.length] ?? '',
     });
   const startMs = Date.now();
-  const [{ lastMs }] = await Promise.all([
-    bindingsOf(client, awaited, AbortSignal.timeout(60_000)),
-    ...names.map(bind),
-  ]);
+  const [{ lastMs }] = await Promise.all([bindingsOf(client, awaited, timeoutSignal(60_000)), ...names.map(bind)]);
   await removeCopies(clients, pods, `${measuredNamespace}/${awaited.prefix}`);
   return (names.length * 1000) / (lastMs - startMs);
 }

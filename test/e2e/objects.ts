@@ -2,6 +2,7 @@
 import { type IncomingMessage, get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import type { Pod, Service } from '@flotilla/api';
+import { timeoutSignal } from '@flotilla/base';
 import type { Cluster } from './cluster.ts';
 import { patienceMs, until } from './until.ts';
 
@@ -54,7 +55,7 @@ export async function serviceUrl(cluster: Cluster, name = 'web'): Promise<string
  */
 export async function fetchText(url: string): Promise<string> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, { agent: false, signal: AbortSignal.timeout(patienceMs) }, resolve).on('error', reject);
+    get(url, { agent: false, signal: timeoutSignal(patienceMs) }, resolve).on('error', reject);
   });
   return await text(response);
 }

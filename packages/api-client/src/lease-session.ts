@@ -4,7 +4,7 @@
  * The holder's view is the cautious one: the lease counts as lost when a whole TTL has passed since the last keep-alive that
  * was answered was *sent*. A lost connection alone loses nothing.
  */
-import { type Clock, type Logger, messageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { type Clock, type Logger, messageOf, sleep, timeoutSignal, untilSharedMoment } from '@flotilla/base';
 import type { ElectionService } from './election-service.ts';
 
 export interface LeaseSession {
@@ -75,7 +75,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       expiry.cancel();
       await running;
       // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
-      await farewell(elections.revoke(lease, { signal: AbortSignal.timeout(farewellMs) }), logger);
+      await farewell(elections.revoke(lease, { signal: timeoutSignal(farewellMs) }), logger);
     },
   };
 }

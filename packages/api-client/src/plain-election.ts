@@ -65,7 +65,7 @@ export function plainElection(options: ElectionOptions): Election {
       async release() {
         stop.abort();
         await lost;
-        await farewell(release(AbortSignal.timeout(farewellMs)), logger);
+        await farewell(release(timeoutSignal(farewellMs)), logger);
       },
     };
   };

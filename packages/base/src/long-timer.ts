@@ -36,8 +36,14 @@ export function startInterval(periodMs: number, callback: () => void, options?: 
   return { cancel: () => clearInterval(handle) };
 }
 
-/** Aborted after `delayMs`, or after 24.8 days if that is sooner: no call lasts that long. Keeps no process alive. */
+/**
+ * A signal that is aborted after `delayMs`. Its timer keeps no process alive. Use it in place of `AbortSignal.timeout`: Node 20 collects such a
+ * signal as garbage when only `AbortSignal.any` refers to it, and then the time never ends.
+ */
 export function timeoutSignal(delayMs: number): AbortSignal {
-  // Node takes whole milliseconds only, and the monotonic clock has fractions.
-  return AbortSignal.timeout(Math.min(Math.ceil(delayMs), longestDelayMs));
+  const controller = new AbortController();
+  const abort = (): void =>
+    controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'));
+  startTimer(delayMs, abort, { unref: true });
+  return controller.signal;
 }

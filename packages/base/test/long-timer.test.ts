@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { systemClock, timeoutSignal, type Timer } from '@flotilla/base';
 import t, { type Test } from 'tap';
 
@@ -65,4 +68,16 @@ t.test('a signal with a long time limit is not aborted at once', async (t) => {
   });
   await new Promise((resolve) => setTimeout(resolve, 5));
   t.notOk(long.aborted);
+});
+
+t.test('a time limit outlives a garbage collection while only a combined signal refers to it', async (t) => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const combined = AbortSignal.any([new AbortController().signal, timeoutSignal(50)]);
+  // Timers fire in the order of their times, however busy the machine is.
+  const later = new Promise((resolve) => setTimeout(resolve, 100));
+  await setImmediate();
+  collect();
+  await later;
+  t.ok(combined.aborted);
 });

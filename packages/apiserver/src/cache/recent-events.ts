@@ -3,7 +3,7 @@
  * the past when a watch begins before it, by what the store remembers and the window can hold. So a server that has just
  * started takes up the watches of its predecessor.
  */
-import { type Clock, type Logger, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, messageOf, timeoutSignal } from '@flotilla/base';
 import { CompactedError, type EtcdClient, type KeyValue } from '@flotilla/etcd-client';
 import { CacheEvent } from './cache-event.ts';
 import { type EventWindow, type WindowLimits, createEventWindow } from './event-window.ts';
@@ -107,7 +107,7 @@ export class RecentEvents {
   async #read(after: number, upTo: number): Promise<EventWindow> {
     const { client, prefix, decode } = this.#options;
     const window = this.#windowFrom(after);
-    const signal = AbortSignal.timeout(historyTimeoutMs);
+    const signal = timeoutSignal(historyTimeoutMs);
     for await (const { type, kv, prevKv } of changesBetween(client, { prefix, after, upTo }, signal)) {
       const previous = prevKv && decode(prevKv);
       const current = type === 'put' ? decode(kv) : undefined;

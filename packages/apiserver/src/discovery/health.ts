@@ -1,5 +1,5 @@
 /** `/healthz`, `/livez`, `/readyz`: `ok`, a list with `?verbose`, or one check by its own path. */
-import { messageOf } from '@flotilla/base';
+import { messageOf, timeoutSignal } from '@flotilla/base';
 import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
 
 /** A check throws what is wrong. */
@@ -50,7 +50,7 @@ function pick(
 
 /** Runs all at once, none longer than a bound. */
 export function runChecks(checks: Readonly<Record<string, HealthCheck>>, signal: AbortSignal): Promise<Result[]> {
-  const limited = AbortSignal.any([signal, AbortSignal.timeout(checkMs)]);
+  const limited = AbortSignal.any([signal, timeoutSignal(checkMs)]);
   return Promise.all(
     Object.entries(checks).map(async ([name, check]) => {
       try {

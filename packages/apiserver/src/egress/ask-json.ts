@@ -5,7 +5,7 @@ import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { parseJson } from '@flotilla/api';
-import { OperatingError, codeOf, dialTcp, messageOf, underHttps } from '@flotilla/base';
+import { OperatingError, codeOf, dialTcp, messageOf, timeoutSignal, underHttps } from '@flotilla/base';
 
 /** PEM. */
 export interface ClientTls {
@@ -58,7 +58,7 @@ function refusalText(status: number, body: string): string {
  */
 export async function askJson(question: JsonQuestion): Promise<unknown> {
   const { method, url, timeoutMs } = question;
-  const late = AbortSignal.timeout(timeoutMs);
+  const late = timeoutSignal(timeoutMs);
   let plain: Duplex | undefined;
   try {
     const ended = new Promise<never>((_, reject) => {

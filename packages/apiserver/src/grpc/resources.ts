@@ -17,7 +17,7 @@ import {
   timeout,
   unknownResource,
 } from '@flotilla/api';
-import { timeoutSignal } from '@flotilla/base';
+import { startTimer } from '@flotilla/base';
 import {
   type CallContext,
   Encoded,
@@ -81,13 +81,13 @@ interface Caller {
 /** The call in which a request runs: its own, or one that it shares with others. */
 interface Frame {
   readonly context: CallContext;
-  /** Aborted when the time of the call is over. */
-  readonly limit: AbortSignal;
-  /** Aborted by the limit, and when the client goes away. */
+  /** Aborted when the client goes away, and with the reason `timeIsOver` when the call has taken too long. */
   readonly signal: AbortSignal;
   /** The seat of a request. @throws ApiError TooManyRequests. */
   enter(request: FlowRequest): Seat | Promise<Seat>;
 }
+
+const timeIsOver = new DOMException('The time of the call is over', 'TimeoutError');
 
 type Work<T> = (located: Located, caller: Caller) => Promise<T>;
 
@@ -127,7 +127,7 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
 
   /** Locates and authorises a request, and tells the audit log about it. @throws whatever refuses it. */
   const serve = async <T>(verb: RequestVerb, request: Asked, frame: Frame, work: Work<T>): Promise<T> => {
-    const { context, limit, signal } = frame;
+    const { context, signal } = frame;
     let audited: AuditedRequest | undefined;
     try {
       const user = await callers.known(context);
@@ -144,31 +144,34 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
       audited?.complete(200);
       return answer;
     } catch (error) {
-      const told = limit.aborted ? timeout('request did not complete within the allotted timeout', 1) : error;
+      const isLate = signal.reason === timeIsOver;
+      const told = isLate ? timeout('request did not complete within the allotted timeout', 1) : error;
       const { error: refusal } = failureOf(told);
       audited?.complete(refusal.code, refusal.status);
       throw told;
     }
   };
 
-  /** A call's frame: its time is bounded, and it takes one seat. */
-  const frameOf = (context: CallContext): Frame => {
-    const limit = timeoutSignal(options.requestTimeoutMs);
-    return {
-      context,
-      limit,
-      signal: AbortSignal.any([context.signal, limit]),
-      enter: (request) => seat(context, () => flow.enter(request, context.signal)),
-    };
-  };
-
-  const call = async <T>(verb: RequestVerb, request: Asked, context: CallContext, work: Work<T>): Promise<T> => {
+  /** Runs `work` in the frame of a call: its time is bounded, and it takes one seat. @throws RpcError. */
+  const inFrame = async <T>(context: CallContext, work: (frame: Frame) => Promise<T>): Promise<T> => {
+    const end = new AbortController();
+    const follow = (): void => end.abort(context.signal.reason);
+    if (context.signal.aborted) follow();
+    context.signal.addEventListener('abort', follow);
+    const timer = startTimer(options.requestTimeoutMs, () => end.abort(timeIsOver), { unref: true });
     try {
-      return await serve(verb, request, frameOf(context), work);
+      const enter: Frame['enter'] = (request) => seat(context, () => flow.enter(request, context.signal));
+      return await work({ context, signal: end.signal, enter });
     } catch (error) {
       throw rpcErrorOf(error, onBug);
+    } finally {
+      timer.cancel();
+      context.signal.removeEventListener('abort', follow);
     }
   };
+
+  const call = <T>(verb: RequestVerb, request: Asked, context: CallContext, work: Work<T>): Promise<T> =>
+    inFrame(context, (frame) => serve(verb, request, frame, work));
 
   const writing =
     (
@@ -273,13 +276,12 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
     Patch: (request, context) =>
       call('patch', request, context, writing('patch', request, request.patch, request.content_type)),
 
-    async CreateMany({ requests }, context) {
-      try {
+    CreateMany: ({ requests }, context) =>
+      inFrame(context, async (frame) => {
         const [first] = requests;
         if (!first) return { outcomes: [] };
         checkCreations(requests);
         const user = await callers.known(context);
-        const frame = frameOf(context);
         // The transaction of each creation listens to the signal.
         setMaxListeners(0, frame.signal);
         // One seat serves all: they are at the same resource, so they have the same priority.
@@ -294,10 +296,7 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
         const seated: Frame = { ...frame, enter: () => shared };
         const outcomes = requests.map((request) => outcomeOf(request, seated));
         return { outcomes: await Promise.all(outcomes) };
-      } catch (error) {
-        throw rpcErrorOf(error, onBug);
-      }
-    },
+      }),
 
     Delete: (request, context) =>
       call('delete', request, context, async ({ target, subresource }, caller) => {

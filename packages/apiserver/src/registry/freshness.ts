@@ -1,5 +1,6 @@
 /** How new a read from the cache must be, and the waiting for it. */
 import { type GroupResource, resourceVersionTooLarge, serverTimeout } from '@flotilla/api';
+import { timeoutSignal } from '@flotilla/base';
 import type { KindCache } from '../cache/kind-cache.ts';
 
 /** A read waits this long for the cache, milliseconds; as in kube-apiserver. */
@@ -20,7 +21,7 @@ export function createFreshness(freshRevision: () => Promise<number>): Freshness
     // The first load of a large collection takes its time.
     if (!(await cache.loaded(signal))) return false;
     if (cache.revision >= revision) return true;
-    return cache.reached(revision, AbortSignal.any([signal, AbortSignal.timeout(waitMs)]));
+    return cache.reached(revision, AbortSignal.any([signal, timeoutSignal(waitMs)]));
   };
   const newest = async (cache: KindCache, signal: AbortSignal): Promise<boolean> => {
     return reached(cache, await freshRevision(), signal);

@@ -20,7 +20,7 @@ import {
   podMetrics,
   pods,
 } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, rememberedAnswers } from '@flotilla/base';
+import { type Clock, type Logger, messageOf, rememberedAnswers, timeoutSignal } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -55,7 +55,7 @@ function summaries({ kubelets, clock, logger }: Sources): Summaries {
   const answers = rememberedAnswers<StatsSummary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
   const ask = async (nodeName: string, context: RequestContext): Promise<StatsSummary | undefined> => {
     // Others may wait for the same answer: it does not end with the request that asked first.
-    const signal = AbortSignal.timeout(patienceMs);
+    const signal = timeoutSignal(patienceMs);
     try {
       const address = await kubelets.addressOf(nodeName, { ...context, signal });
       const response = await kubelets.get(address, { path: '/stats/summary', signal, skipsVerification: false });

@@ -1,6 +1,7 @@
 /** One look at a running cluster, from outside: over the etcd API and the Kubernetes API, like anybody else. */
 import { type Lease, type Node, type Pod, leases, nodes, podSummary, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { timeoutSignal } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
 export interface MemberView {
@@ -57,7 +58,7 @@ export async function observeCluster(
   read = listObjects(api),
 ): Promise<ClusterView> {
   const members = Promise.all(endpoints.map((endpoint) => observeMember(etcd, endpoint, signal)));
-  const objects = observeObjects(api, read, AbortSignal.any([signal, AbortSignal.timeout(limits.timeoutMs)]));
+  const objects = observeObjects(api, read, AbortSignal.any([signal, timeoutSignal(limits.timeoutMs)]));
   return { members: await members, ...(await objects) };
 }
 
