@@ -360,14 +360,15 @@ function locate({ registry, missing }: ResourcesServiceOptions, ref: Ref): Locat
 }
 
 function writeContext(request: WriteRequest, { user, signal, audited }: Caller): WriteContext {
+  const fieldValidation = fieldValidationOf(request.field_validation ?? '');
   return {
     user,
     signal,
     fence: fenceOf(request.fence),
     dryRun: request.dry_run ?? false,
-    fieldValidation: fieldValidationOf(request.field_validation ?? ''),
     options: givenOptions({ fieldManager: request.field_manager, fieldValidation: request.field_validation }),
-    // Warnings are for people, and gRPC is for components.
+    // Warnings are for people, and gRPC is for components. So nobody searches a body for something to warn of.
+    fieldValidation: fieldValidation === 'Warn' ? 'Ignore' : fieldValidation,
     warn: () => undefined,
     annotate: audited?.annotate,
   };
