@@ -131,7 +131,36 @@ t.test('an affinity that names its node is placed there without a scan', (t) => 
   });
   const nodes = [node('a'), node('b'), node('c')];
   t.equal(schedule(pod('p', { affinity: byName('c') }), { nodes }), 'c');
-  t.match(schedule(pod('p', { affinity: byName('gone') }), { nodes }), /3 node\(s\) didn't match/);
+  const unnamed = "node(s) didn't satisfy plugin(s) [NodeAffinity]";
+  t.equal(schedule(pod('p', { affinity: byName('gone') }), { nodes }), `0/3 nodes are available: 3 ${unnamed}.`);
+  t.equal(
+    schedule(pod('p', { affinity: byName('c'), cpu: '5' }), { nodes }),
+    `0/3 nodes are available: 1 Insufficient cpu, 2 ${unnamed}.`,
+  );
+  t.end();
+});
+
+t.test('the nodes that a preFilter leaves out are refused by its plugin, also in a search for victims', (t) => {
+  const table = tableOf({ nodes: [node('a', { cpu: '1' }), node('b')] });
+  const onlyFirst: Plugin = {
+    name: 'OnlyFirst',
+    preFilter: () => ({ outcome: 'filter', state: undefined, rows: [0] }),
+  };
+  const profile = createProfile('default-scheduler', [...standardProfile([]).plugins, { plugin: onlyFirst }]);
+  const cycles = cyclesOver(table, { profile, randomness: seededRandomness(1) });
+  const large = pod('p', { cpu: '2' });
+  const message = "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) didn't satisfy plugin(s) [OnlyFirst].";
+  t.has(cycles.run(large), { diagnosis: { message } });
+  t.equal(cycles.checkFor(large)(1)?.plugin, 'OnlyFirst');
+  t.end();
+});
+
+t.test('a cause that lies in the pod alone is told without a count of nodes', (t) => {
+  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+  t.equal(
+    schedule(pod('p', { volumes }), { nodes: [node('a'), node('b')] }),
+    '0/2 nodes are available: persistentvolumeclaim "data" not found.',
+  );
   t.end();
 });
 

@@ -1,8 +1,8 @@
 /** The filters of a profile, made ready for one pod, and the question to one node. */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
-import type { AnyPlugin } from './plugin.ts';
-import type { Refusal } from './rejection.ts';
+import type { AnyPlugin, Plugin } from './plugin.ts';
+import type { Refusal, Rejection } from './rejection.ts';
 
 /** A filter with the state that its preFilter made for the pod. */
 export interface ReadyFilter {
@@ -30,9 +30,18 @@ export function prepareFilters(pod: Pod, nodes: NodeTable, plugins: readonly Any
       return { outcome: 'refused', refusal: { plugin: plugin.name, rejection: result.rejection } };
     }
     if (plugin.filter) filters.push({ plugin, state: result.state });
-    if (result.rows) rows = new Set(rows ? result.rows.filter((row) => rows?.has(row)) : result.rows);
+    if (!result.rows) continue;
+    rows = new Set(rows ? result.rows.filter((row) => rows?.has(row)) : result.rows);
+    filters.unshift(refusingOthers(plugin, new Set(result.rows)));
   }
   return { outcome: 'ask', filters, rows };
+}
+
+/** A node that a preFilter did not name is refused in the name of that plugin, before any other filter is asked. */
+function refusingOthers({ name }: AnyPlugin, rows: ReadonlySet<number>): ReadyFilter {
+  const rejection: Rejection = { reasons: [`node(s) didn't satisfy plugin(s) [${name}]`], resolvable: false };
+  const plugin: Plugin = { name, filter: (_pod, _nodes, row) => (rows.has(row) ? undefined : rejection) };
+  return { plugin, state: undefined };
 }
 
 /** @returns the first refusal, in the order of the profile; undefined when the node can take the pod */

@@ -7,7 +7,7 @@ import { keyOf } from '@flotilla/api-client';
 import { type Randomness, createBoundedMap } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { Contest, drawBelow } from './contest.ts';
-import { diagnosisOf } from './diagnosis.ts';
+import { diagnosisOf, diagnosisOfAll } from './diagnosis.ts';
 import { type PreparedFilters, type ReadyFilter, ask, prepareFilters } from './filters.ts';
 import { NodeAnswers } from './node-answers.ts';
 import type { Nominations } from './nominations.ts';
@@ -78,7 +78,11 @@ export class SchedulingCycles {
     const own = nodes.rowOf(nominations.nodeOf(keyOf(pod)) ?? '');
     const row = own !== undefined && fits(question, nodes, own) && isFree(own) ? own : this.#best(question, isFree);
     if (row !== undefined) return { outcome: 'fits', node: nodes.nameOf(row) };
-    const diagnosis = diagnosisOf(nodes, (at) => promised.get(at) ?? this.#refusal(question, at));
+    const { answers, prepared } = question;
+    const diagnosis =
+      prepared.outcome === 'refused'
+        ? diagnosisOfAll(nodes, prepared.refusal)
+        : diagnosisOf(nodes, (at) => promised.get(at) ?? answers?.refusal(at) ?? ask(prepared.filters, pod, nodes, at));
     return { outcome: 'unschedulable', diagnosis };
   }
 
@@ -131,12 +135,6 @@ export class SchedulingCycles {
     const made = new NodeAnswers({ pod, nodes, filters: prepared.filters, scorers });
     this.#answers.set(signature, made);
     return made;
-  }
-
-  #refusal({ pod, answers, prepared }: Question, row: number): Refusal | undefined {
-    // A cause that holds for every node goes before the causes of one node.
-    if (prepared.outcome === 'refused') return prepared.refusal;
-    return answers?.refusal(row) ?? askPrepared(prepared, pod, this.#input.nodes, row);
   }
 
   /** A node with the highest total score among those that fit and are free. */
@@ -205,7 +203,7 @@ function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row:
 /** @param row a candidate */
 function fits({ pod, answers, prepared }: Question, nodes: NodeTable, row: number): boolean {
   if (prepared.outcome === 'refused' || answers?.refusal(row)) return false;
-  return prepared.rows?.has(row) !== false && passes(prepared.filters, pod, nodes, row);
+  return passes(prepared.filters, pod, nodes, row);
 }
 
 function passes(filters: readonly ReadyFilter[], pod: Pod, nodes: NodeTable, row: number): boolean {

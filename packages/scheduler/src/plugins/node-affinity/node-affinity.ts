@@ -58,7 +58,7 @@ export function nodeAffinity({ addedAffinity }: NodeAffinityArgs = {}): Plugin<N
       const names = namedNodes(spec);
       if (!names) return { outcome: 'filter', state };
       const rows = [...names].map((name) => nodes.rowOf(name)).filter((row) => row !== undefined);
-      return rows.length === 0 ? { outcome: 'reject', rejection } : { outcome: 'filter', state, rows };
+      return { outcome: 'filter', state, rows };
     },
     filter(_pod, nodes, row, fitsOwn) {
       const node = nodes.node(row);
