@@ -1,5 +1,5 @@
 /** The rules of the plugins, a row for each, and the advice for a pod that fits nowhere. Scores are worked out by Kubernetes' formulas. */
-import type { KubeObject, Node, Pod, PodAffinityTerm, PodSpec, Volume } from '@flotilla/api';
+import type { KubeObject, Node, Pod, PodAffinityTerm, PodSpec, TopologySpreadConstraint, Volume } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import {
   composeProfile,
@@ -99,7 +99,7 @@ const preferring = (kind: 'podAffinity' | 'podAntiAffinity') => ({
 });
 const threeNodes = [...twoNodes, node('a2', { labels: { [zone]: 'north' } })];
 const dbInNorth = [...threeNodes, pod('db', { nodeName: 'a', labels: db })];
-const spreading = (fields: { readonly matchLabelKeys?: string[]; readonly minDomains?: number } = {}) => ({
+const spreading = (fields: Partial<TopologySpreadConstraint> = {}) => ({
   topologySpreadConstraints: [{ ...dbInZone, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule', ...fields }],
 });
 const oldInNorth = [...twoNodes, pod('old', { nodeName: 'a', labels: { ...db, revision: '1' } })];
@@ -201,6 +201,13 @@ const rows: readonly Row[] = [
     pod: pod('new', { labels: { ...db, revision }, ...spreading({ matchLabelKeys: [...keys] }) }),
     answers: { a: isOpen, b: true },
   })),
+  {
+    rule: 'an empty selector counts no pod',
+    plugin: 'PodTopologySpread',
+    cluster: oldInNorth,
+    pod: pod('new', spreading({ labelSelector: {} })),
+    answers: { a: true, b: true },
+  },
   {
     rule: 'a volume keeps its pod in its zone',
     plugin: 'VolumeZone',

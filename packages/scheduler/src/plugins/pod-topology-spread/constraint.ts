@@ -45,8 +45,11 @@ export interface Constraint {
   readonly honorsTaints: boolean;
 }
 
-/** Pods that are being deleted leave their domain. */
+const noPods: PodSelection = { key: 'none', namespaces: new Set(), selector: [], countsTerminating: false };
+
+/** Pods that are being deleted leave their domain. An empty selector counts no pod, as in Kubernetes. */
 function selectionOf({ metadata }: Pod, selector: LabelRequirements): PodSelection {
+  if (selector.length === 0) return noPods;
   const namespace = metadata.namespace ?? '';
   const key = `${namespace} ${labelSelectorText(selector)}`;
   return { key, namespaces: new Set([namespace]), selector, countsTerminating: false };
