@@ -477,19 +477,51 @@ t.test('the nearest miss names a node, and the change with which that node would
   t.end();
 });
 
-t.test('a bound claim is not read once for each node, when no node is near its limit of volumes', async (t) => {
-  const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
-  const snapshot = snapshotOf([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...storage('new')]);
-  const context = contextOf(snapshot);
-  let readings = 0;
-  const cache: typeof context.cache = (kind) => {
-    if (kind.plural.startsWith('persistentvolume')) readings++;
-    return context.cache(kind);
-  };
-  const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
-  const explained = explainPod(pod('new', { volumes: [claimed('new')] }), tableOf(snapshot), profile);
-  t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
-  t.ok(readings < 20, `${readings} readings`);
+const waitingClaim = [
+  {
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: 'late' },
+    provisioner: 'other-disks',
+    volumeBindingMode: 'WaitForFirstConsumer',
+  },
+  {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name: 'new', namespace: 'default' },
+    spec: { storageClassName: 'late', accessModes: ['ReadWriteOnce'] },
+  },
+];
+
+for (const [state, objects] of Object.entries({ bound: storage('new'), waiting: waitingClaim })) {
+  t.test(`a ${state} claim is not read once for each node, when no node is near its limit of volumes`, async (t) => {
+    const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
+    const snapshot = snapshotOf([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...objects]);
+    const context = contextOf(snapshot);
+    let readings = 0;
+    const cache: typeof context.cache = (kind) => {
+      if (kind.plural.startsWith('persistentvolume')) readings++;
+      return context.cache(kind);
+    };
+    const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
+    const explained = explainPod(pod('new', { volumes: [claimed('new')] }), tableOf(snapshot), profile);
+    t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
+    t.ok(readings < 20, `${readings} readings`);
+  });
+}
+
+t.test('VolumeRestrictions: a ReadWriteOncePod claim is free once its pod has left, and no pod is scanned', (t) => {
+  const holder = pod('holder', { nodeName: 'a', volumes: [claimed('data')] });
+  const cluster = [north, ...storage('data', { accessModes: ['ReadWriteOncePod'] }), holder];
+  const table = tableOf(snapshotOf(cluster));
+  const scans = t.capture(table, 'placed', () => []);
+  const cycles = cyclesOver(table, { profile: standardProfile(cluster), randomness: seededRandomness(1) });
+  const coming = pod('new', { volumes: [claimed('data')] });
+  t.equal(cycles.run(coming).outcome, 'unschedulable');
+  table.removePod('default/holder');
+  t.equal(cycles.run(coming).outcome, 'fits');
+  t.same(scans(), []);
+  t.end();
 });
 
 t.test('NodeResourcesFit: the end of a victim wakes no pod for room that was promised to another', (t) => {

@@ -18,7 +18,7 @@ import {
 import { keyOf } from '@flotilla/api-client';
 import type { PluginContext } from '../framework/plugin-context.ts';
 import { claimStateOf } from '../plugins/volume-binding/claim-state.ts';
-import { hasProvisioner, volumesOn } from '../plugins/volume-binding/node-volumes.ts';
+import { hasProvisioner, volumeChooser } from '../plugins/volume-binding/node-volumes.ts';
 import { type ClusterSnapshot, contextOf } from './snapshot.ts';
 
 export class SimulatedVolumes {
@@ -57,7 +57,7 @@ export class SimulatedVolumes {
   placed(pod: Pod, node: Node): void {
     const state = claimStateOf(pod, this.#context);
     if (state.outcome === 'blocked') return;
-    const choices = volumesOn({ state, node, pending: [] }, this.#context);
+    const choices = volumeChooser({ state, pending: [] }, this.#context)(node);
     if ('reasons' in choices) return;
     for (const choice of choices) {
       if (choice.type === 'bind') this.#bind(choice.claim, choice.volume);

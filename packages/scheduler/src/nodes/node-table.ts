@@ -18,6 +18,7 @@ import { type ResourceColumn, ResourceColumns } from './resource-columns.ts';
 import { RowChanges } from './row-changes.ts';
 import type { PodsByRow } from './row-counts.ts';
 import { TopologyDomains } from './topology-domains.ts';
+import { UsedClaims } from './used-claims.ts';
 
 /** A pod that counts on a node. */
 export interface Place {
@@ -67,6 +68,7 @@ export class NodeTable {
   /** The affinity terms of the pods that are placed. */
   readonly terms = new AffinityTerms();
   readonly images = new ImageIndex();
+  readonly claims = new UsedClaims();
   readonly #rowOf = new Map<string, number>();
   readonly #rows: (Row | undefined)[] = [];
   readonly #freeRows: number[] = [];
@@ -248,6 +250,7 @@ export class NodeTable {
     if (!wasExact && sign === -1) this.#resources.recount(place.row, places);
     this.#counts.count(place, sign);
     this.terms.count(place, sign);
+    this.claims.count(place.pod, sign);
     if (this.#trials === 0) this.changes.add(place.row);
   }
 

@@ -6,6 +6,7 @@ import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
+import { Tally } from './tally.ts';
 
 export interface PodSelection {
   /** The same for equal selections, different for others. */
@@ -38,17 +39,11 @@ export function selects({ namespaces, selector, countsTerminating }: PodSelectio
   );
 }
 
-function add(counts: Map<string, number>, key: string, amount: 1 | -1): void {
-  const count = (counts.get(key) ?? 0) + amount;
-  if (count === 0) counts.delete(key);
-  else counts.set(key, count);
-}
-
 export class PodCounts {
   readonly #index = new SelectorIndex<Counted>();
   readonly #counted = createBoundedMap<string, Counted>(keptSelections, (dropped) => this.#index.delete(dropped));
   /** `key=value` → how many placed pods have that label. */
-  readonly #labelled = new Map<string, number>();
+  readonly #labelled = new Tally();
 
   /** Row → how many selected pods it has. Live: valid until the next pod is placed or removed. */
   of(selection: PodSelection, placed: Iterable<PlacedPod>): PodsByRow {
@@ -65,9 +60,9 @@ export class PodCounts {
 
   /** Takes notice of a pod that was placed, or removed. */
   count({ pod, row }: PlacedPod, amount: 1 | -1): void {
-    for (const [key, value] of Object.entries(pod.metadata.labels ?? {}))
-      add(this.#labelled, `${key}=${value}`, amount);
-    this.#index.candidates(pod.metadata.labels, (counted) => {
+    const { labels } = pod.metadata;
+    for (const key in labels) this.#labelled.add(`${key}=${labels[key]}`, amount);
+    this.#index.candidates(labels, (counted) => {
       if (selects(counted, pod)) counted.byRow.add(row, amount);
     });
   }

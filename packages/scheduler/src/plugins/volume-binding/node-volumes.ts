@@ -1,8 +1,10 @@
-/** The volumes that a pod's claims would get on one node. */
+/** The volumes that a pod's claims would get on a node. All volumes are looked through once for a pod, not once for each node. */
 import {
   type Node,
+  type NodeMatcher,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type ResourceList,
   type StorageClass,
   csiDrivers,
   csiStorageCapacities,
@@ -44,49 +46,93 @@ const volumeGone = rejection(
   'the pod needs a new claim in place of the one whose volume is gone',
 );
 
-export const reaches = ({ spec }: PersistentVolume, node: Node): boolean =>
-  spec.nodeAffinity?.required === undefined || selectorMatcher(spec.nodeAffinity.required)(node);
+function reachOf({ spec }: PersistentVolume): NodeMatcher {
+  const required = spec.nodeAffinity?.required;
+  return required === undefined ? () => true : selectorMatcher(required);
+}
+
+export const reaches = (volume: PersistentVolume, node: Node): boolean => reachOf(volume)(node);
 
 export interface NodeVolumesInput {
   readonly state: Extract<ClaimState, { readonly outcome: 'ready' }>;
-  readonly node: Node;
   /** The choices for other pods that the caches may not show yet. */
   readonly pending: readonly VolumeChoice[];
 }
 
-export function volumesOn(
-  { state, node, pending }: NodeVolumesInput,
-  { cache }: Pick<PluginContext, 'cache'>,
-): readonly VolumeChoice[] | Rejection {
-  for (const { spec } of state.bound) {
-    const volume = cache(persistentVolumes).get(spec.volumeName ?? '');
-    if (!volume) return volumeGone;
-    if (!reaches(volume, node)) return elsewhere;
-  }
-  if (state.waiting.length === 0) return [];
-  const all = cache(persistentVolumes).list();
-  const claimed = all.filter(({ spec }) => spec.claimRef !== undefined);
-  const near = all.filter((volume) => volume.spec.claimRef === undefined && reaches(volume, node));
-  const taken = new Set(pending.flatMap((one) => (one.type === 'bind' ? [one.volume.metadata.name] : [])));
+export type VolumeChooser = (node: Node) => readonly VolumeChoice[] | Rejection;
+
+/** The ways in which one waiting claim can get a volume. */
+interface Offers {
+  readonly claim: PersistentVolumeClaim;
+  /** Volumes that can serve the claim, the smallest first. */
+  readonly volumes: readonly { readonly volume: PersistentVolume; readonly isNear: NodeMatcher }[];
+  /** @returns undefined when a new volume can be made near the node */
+  refuseNew(node: Node): Rejection | undefined;
+}
+
+type Caches = Pick<PluginContext, 'cache'>;
+
+/** The chooser is valid until the caches change. */
+export function volumeChooser({ state, pending }: NodeVolumesInput, caches: Caches): VolumeChooser {
+  const bound = state.bound.flatMap(({ spec }) => caches.cache(persistentVolumes).get(spec.volumeName ?? '') ?? []);
+  if (bound.length < state.bound.length) return () => volumeGone;
+  const reached = bound.map(reachOf);
+  // The smallest claims go first, so that each gets the smallest volume that will do. A pod may name one claim twice.
+  const waiting = [...new Set(state.waiting)]
+    .sort((a, b) => requestedBytes(a) - requestedBytes(b))
+    .map((claim) => offersFor(claim, pending, caches));
+  return (node) => (reached.every((isNear) => isNear(node)) ? choicesOn(node, waiting) : elsewhere);
+}
+
+function choicesOn(node: Node, waiting: readonly Offers[]): readonly VolumeChoice[] | Rejection {
   const choices: VolumeChoice[] = [];
-  // The smallest claims first, so that each gets the smallest volume that will do.
-  for (const claim of [...state.waiting].sort((a, b) => requestedBytes(a) - requestedBytes(b))) {
-    const earlier = earlierChoice(claim, claimed, [...pending, ...choices]);
-    if (earlier?.type === 'provision' && earlier.node !== node.metadata.name) return noVolume;
-    if (earlier?.type === 'bind' && !reaches(earlier.volume, node)) return noVolume;
-    const free = earlier ? [] : near.filter(({ metadata }) => !taken.has(metadata.name));
-    const volume = earlier?.type === 'bind' ? earlier.volume : matchingVolume(claim, free);
-    if (volume) {
-      taken.add(volume.metadata.name);
-      choices.push({ type: 'bind', claim, volume });
-      continue;
-    }
-    const storageClass = cache(storageClasses).get(storageClassOf(claim));
-    if (!storageClass || !canProvision(storageClass, node)) return noVolume;
-    if (!hasSpace(claim, storageClass, node, { cache })) return noSpace;
-    choices.push({ type: 'provision', claim, node: node.metadata.name });
+  for (const { claim, volumes, refuseNew } of waiting) {
+    const found = volumes.find(
+      ({ volume, isNear }) => isNear(node) && !chosenVolumes(choices).includes(volume.metadata.name),
+    );
+    const refusal = found ? undefined : refuseNew(node);
+    if (refusal) return refusal;
+    choices.push(
+      found ? { type: 'bind', claim, volume: found.volume } : { type: 'provision', claim, node: node.metadata.name },
+    );
   }
   return choices;
+}
+
+const chosenVolumes = (choices: readonly VolumeChoice[]): readonly string[] =>
+  choices.flatMap((one) => (one.type === 'bind' ? [one.volume.metadata.name] : []));
+
+function offersFor(claim: PersistentVolumeClaim, pending: readonly VolumeChoice[], caches: Caches): Offers {
+  const all = caches.cache(persistentVolumes).list();
+  const offer = (volume: PersistentVolume) => ({ volume, isNear: reachOf(volume) });
+  const claimed = all.filter(({ spec }) => spec.claimRef !== undefined);
+  const earlier = earlierChoice(claim, claimed, pending);
+  if (earlier?.type === 'bind') return { claim, volumes: [offer(earlier.volume)], refuseNew: () => noVolume };
+  const refuseNew = provisioningOf(claim, caches);
+  if (earlier) {
+    return {
+      claim,
+      volumes: [],
+      refuseNew: (node) => (node.metadata.name === earlier.node ? refuseNew(node) : noVolume),
+    };
+  }
+  const taken = new Set(chosenVolumes(pending));
+  const volumes = all
+    .filter(({ metadata, spec }) => spec.claimRef === undefined && !taken.has(metadata.name))
+    .filter((volume) => matchingVolume(claim, [volume]))
+    .sort((a, b) => bytesIn(a.spec.capacity) - bytesIn(b.spec.capacity))
+    .map(offer);
+  return { claim, volumes, refuseNew };
+}
+
+function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['refuseNew'] {
+  const storageClass = caches.cache(storageClasses).get(storageClassOf(claim));
+  if (!storageClass) return () => noVolume;
+  const hasSpace = spaceFor(claim, storageClass, caches);
+  return (node) => {
+    if (!canProvision(storageClass, node)) return noVolume;
+    return hasSpace(node) ? undefined : noSpace;
+  };
 }
 
 /** The choice that was made for a claim before, for another pod or by hand. A claim has one volume, whichever pod uses it. */
@@ -102,8 +148,8 @@ function earlierChoice(
   return pending.find((one) => one.claim.metadata.uid === claim.metadata.uid && keyOf(one.claim) === keyOf(claim));
 }
 
-const requestedBytes = ({ spec }: PersistentVolumeClaim): number =>
-  quantityUnits(spec.resources?.requests?.['storage'] ?? '0');
+const bytesIn = (resources: ResourceList | undefined): number => quantityUnits(resources?.['storage'] ?? '0');
+const requestedBytes = ({ spec }: PersistentVolumeClaim): number => bytesIn(spec.resources?.requests);
 
 export const hasProvisioner = ({ provisioner }: StorageClass): boolean =>
   provisioner !== '' && provisioner !== 'kubernetes.io/no-provisioner';
@@ -117,24 +163,20 @@ function canProvision(storageClass: StorageClass, { metadata }: Node): boolean {
   );
 }
 
-/** Only drivers that publish their capacity are held to it. */
-function hasSpace(
+/** The nodes whose storage has room for the claim. Only drivers that publish their capacity are held to it. */
+function spaceFor(
   claim: PersistentVolumeClaim,
   { metadata, provisioner }: StorageClass,
-  node: Node,
-  { cache }: Pick<PluginContext, 'cache'>,
-): boolean {
-  if (cache(csiDrivers).get(provisioner)?.spec.storageCapacity !== true) return true;
+  { cache }: Caches,
+): NodeMatcher {
+  if (cache(csiDrivers).get(provisioner)?.spec.storageCapacity !== true) return () => true;
   const wanted = requestedBytes(claim);
-  return cache(csiStorageCapacities)
+  const topologies = cache(csiStorageCapacities)
     .list()
-    .some(({ storageClassName, nodeTopology, capacity, maximumVolumeSize }) => {
+    .filter(({ storageClassName, capacity, maximumVolumeSize }) => {
       const largest = maximumVolumeSize ?? capacity;
-      return (
-        storageClassName === metadata.name &&
-        largest !== undefined &&
-        quantityUnits(largest) >= wanted &&
-        matchesLabels(requirementsOf(nodeTopology), node.metadata.labels)
-      );
-    });
+      return storageClassName === metadata.name && largest !== undefined && quantityUnits(largest) >= wanted;
+    })
+    .map(({ nodeTopology }) => requirementsOf(nodeTopology));
+  return (node) => topologies.some((topology) => matchesLabels(topology, node.metadata.labels));
 }

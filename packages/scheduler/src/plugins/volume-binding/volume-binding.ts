@@ -20,7 +20,7 @@ import type { Placement, Plugin } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 import { type ClaimState, claimStateOf } from './claim-state.ts';
-import { type VolumeChoice, reaches, volumesOn } from './node-volumes.ts';
+import { type VolumeChoice, type VolumeChooser, reaches, volumeChooser } from './node-volumes.ts';
 
 export interface VolumeBindingArgs {
   /** How long a pod's volumes may take, before another node is looked for. Default: 600. */
@@ -34,13 +34,14 @@ const pollMs = 100;
 export function volumeBinding(
   context: PluginContext,
   { bindTimeoutSeconds = 600 }: VolumeBindingArgs = {},
-): Plugin<Ready> {
+): Plugin<VolumeChooser> {
   const { cache, client, clock } = context;
   /** The uid of a pod → what its claims were given; volumes in it are taken until the store shows it. */
   const reserved = new Map<string | undefined, readonly VolumeChoice[]>();
   let table: NodeTable | undefined;
 
-  const pending = (): readonly VolumeChoice[] => [...reserved.values()].flat();
+  const chooserFor = (state: Ready): VolumeChooser =>
+    volumeChooser({ state, pending: [...reserved.values()].flat() }, context);
 
   /** Whether all claims have their volumes, and every node reaches these. */
   const isAtHomeAnywhere = ({ bound, waiting }: Ready): boolean =>
@@ -103,12 +104,13 @@ export function volumeBinding(
       table = nodes;
       if (claimsOf(pod).length === 0) return { outcome: 'skip' };
       const state = claimStateOf(pod, context);
-      if (state.outcome === 'ready')
-        return isAtHomeAnywhere(state) ? { outcome: 'skip' } : { outcome: 'filter', state };
-      return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
+      if (state.outcome === 'blocked') {
+        return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
+      }
+      return isAtHomeAnywhere(state) ? { outcome: 'skip' } : { outcome: 'filter', state: chooserFor(state) };
     },
-    filter(_pod, nodes, row, state) {
-      const found = volumesOn({ state, node: nodes.node(row), pending: pending() }, context);
+    filter(_pod, nodes, row, choose) {
+      const found = choose(nodes.node(row));
       return 'reasons' in found ? found : undefined;
     },
     reserve({ pod, node }) {
@@ -116,7 +118,7 @@ export function volumeBinding(
       if (row === undefined || !table) return undefined;
       const state = claimStateOf(pod, context);
       if (state.outcome === 'blocked') return { reasons: [state.reason], resolvable: false };
-      const found = volumesOn({ state, node: table.node(row), pending: pending() }, context);
+      const found = chooserFor(state)(table.node(row));
       if ('reasons' in found) return found;
       if (found.length > 0) reserved.set(pod.metadata.uid, found);
       return undefined;

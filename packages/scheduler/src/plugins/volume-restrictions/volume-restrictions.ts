@@ -7,7 +7,6 @@ import { nameKey } from '@flotilla/api-client';
 import type { PluginContext } from '../../framework/plugin-context.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import type { NodeTable } from '../../nodes/node-table.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 
 const diskTaken: Rejection = {
@@ -45,20 +44,11 @@ interface State {
 }
 
 export function volumeRestrictions({ cache }: Pick<PluginContext, 'cache'>): Plugin<State> {
+  /** The keys of the pod's claims that only one pod may have. */
   const soleClaims = (pod: Pod): readonly string[] =>
     claimsOf(pod)
-      .map(({ name }) => name)
-      .filter((name) => {
-        const claim = cache(persistentVolumeClaims).get(nameKey({ namespace: pod.metadata.namespace, name }));
-        return claim?.spec.accessModes?.includes('ReadWriteOncePod');
-      });
-  const isUsed = (claims: readonly string[], { metadata }: Pod, nodes: NodeTable): boolean => {
-    for (const { pod: other } of nodes.placed()) {
-      if (other.metadata.namespace !== metadata.namespace || other.metadata.uid === metadata.uid) continue;
-      if (claimsOf(other).some(({ name }) => claims.includes(name))) return true;
-    }
-    return false;
-  };
+      .map(({ name }) => nameKey({ namespace: pod.metadata.namespace, name }))
+      .filter((key) => cache(persistentVolumeClaims).get(key)?.spec.accessModes?.includes('ReadWriteOncePod'));
 
   return {
     name: 'VolumeRestrictions',
@@ -67,7 +57,7 @@ export function volumeRestrictions({ cache }: Pick<PluginContext, 'cache'>): Plu
       const disks = disksOf(pod);
       const claims = soleClaims(pod);
       if (disks.length + claims.length === 0) return { outcome: 'skip' };
-      return { outcome: 'filter', state: { disks, isClaimTaken: claims.length > 0 && isUsed(claims, pod, nodes) } };
+      return { outcome: 'filter', state: { disks, isClaimTaken: claims.some((key) => nodes.claims.isUsed(key)) } };
     },
     filter(_pod, nodes, row, { disks, isClaimTaken }) {
       if (disks.length > 0) {
