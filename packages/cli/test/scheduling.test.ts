@@ -173,3 +173,8 @@ t.test('a simulation leaves the room alone that was promised to a waiting pod', 
 `;
   t.match(await simulated(t, manifest(2), promised), /All 2 fit, and 1 more like the last one\.$/m);
 });
+
+t.test('a pod for another scheduler is not judged by the profile of the first pod', async (t) => {
+  const other = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulerName: other, containers: [{name: c, image: c}]}}`;
+  await t.rejects(simulated(t, `${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);
+});

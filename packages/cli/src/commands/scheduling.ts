@@ -134,11 +134,11 @@ export async function simulateManifest(asked: SimulationAsked): Promise<string> 
     throw new OperatingError('MANIFEST_INVALID', `${filename} has no pods and nothing that makes pods`);
   }
   const wanted = workloads.flatMap((workload) => workload.pods);
-  const [first] = wanted;
-  if (!first) return `${filename} would make no pods.`;
+  if (wanted.length === 0) return `${filename} would make no pods.`;
   const further = workloads.findLast((workload) => workload.pods.length > 0)?.further;
-  const profile = await profileFor(first.pod.spec.schedulerName, snapshot, configFile);
-  const result = simulate({ snapshot, claims, pods: wanted, further, profile, randomness: seededRandomness(1), most });
+  const schedulers = new Set(wanted.map(({ pod }) => pod.spec.schedulerName));
+  const profiles = await Promise.all([...schedulers].map((name) => profileFor(name, snapshot, configFile)));
+  const result = simulate({ snapshot, claims, pods: wanted, further, profiles, randomness: seededRandomness(1), most });
   const rows = result.pods.map((one) => [one.pod, one.outcome === 'fits' ? one.node : `waits: ${one.why}`]);
   const waiting = result.pods.filter(({ outcome }) => outcome === 'waits').length;
   const count = result.more === most ? `${most} or more` : String(result.more);

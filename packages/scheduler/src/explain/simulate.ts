@@ -1,7 +1,7 @@
 /** "Would it fit, and how many more?", asked of a table that takes the pods as if they were placed. */
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { Randomness } from '@flotilla/base';
+import { type Randomness, assert } from '@flotilla/base';
 import type { Profile } from '../framework/profile.ts';
 import { SchedulingCycles } from '../framework/scheduling-cycle.ts';
 import { nearestMiss } from './nearest-miss.ts';
@@ -32,24 +32,31 @@ export interface SimulationInput {
   readonly pods: readonly ComingPod[];
   /** Makes the further pods that are counted, from 0; undefined to count none. */
   readonly further: ((index: number) => ComingPod) | undefined;
-  readonly profile: Profile;
+  /** One for each `schedulerName` of the pods. */
+  readonly profiles: readonly Profile[];
   readonly randomness: Randomness;
   /** The count ends there. */
   readonly most: number;
 }
 
-export function simulate({ snapshot, claims, pods, further, profile, randomness, most }: SimulationInput): Simulation {
+export function simulate({ snapshot, claims, pods, further, profiles, randomness, most }: SimulationInput): Simulation {
   const nodes = tableOf(snapshot);
   const volumes = new SimulatedVolumes(snapshot);
   const nominations = nominationsOf(snapshot);
-  const cycles = new SchedulingCycles({ nodes, profile, nominations, randomness });
+  const cyclesOf = new Map(
+    profiles.map((profile) => [
+      profile.schedulerName,
+      new SchedulingCycles({ nodes, profile, nominations, randomness }),
+    ]),
+  );
   const place = ({ pod, claims: own }: ComingPod): SimulatedPod => {
     const key = keyOf(pod);
     // The pod takes the place of one with the same name.
     nodes.removePod(key);
     nominations.remove(key);
     for (const claim of own) volumes.addClaim(claim);
-    const result = cycles.run(pod);
+    const result = cyclesOf.get(pod.spec.schedulerName ?? '')?.run(pod);
+    assert(result !== undefined, 'a simulation has a profile for each of its pods');
     if (result.outcome === 'fits') {
       nodes.putPod(key, pod, result.node);
       volumes.placed(pod, nodes.node(nodes.rowOf(result.node) ?? -1));
