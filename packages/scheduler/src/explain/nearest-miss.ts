@@ -62,15 +62,17 @@ function unlabelled({ pod, nodes, refusals }: Refused): string | undefined {
 /** The node on which the largest missing part of a resource is smallest. */
 function leastShort({ nodes, refusals }: Refused): string | undefined {
   let best: { readonly row: number; readonly part: number; readonly shortfalls: readonly Shortfall[] } | undefined;
-  refusals.forEach((refusal, row) => {
-    const { shortfalls = [], reasons } = refusal?.rejection ?? { reasons: [] };
+  for (let row = 0; row < refusals.length; row++) {
+    const rejection = refusals[row]?.rejection;
     // A node that is full of pods has another problem too.
-    if (shortfalls.length === 0 || shortfalls.length < reasons.length) return;
-    const partOf = ({ resource, missing }: Shortfall): number =>
-      missing / Math.max(1, nodes.resource(resource)?.allocatable[row] ?? 0);
-    const part = Math.max(...shortfalls.map(partOf));
-    if (!best || part < best.part) best = { row, part, shortfalls };
-  });
+    if (!rejection?.shortfalls || rejection.shortfalls.length < rejection.reasons.length) continue;
+    const { shortfalls } = rejection;
+    let part = 0;
+    for (const { resource, missing } of shortfalls) {
+      part = Math.max(part, missing / Math.max(1, nodes.resource(resource)?.allocatable[row] ?? 0));
+    }
+    if (part > 0 && part < (best?.part ?? Infinity)) best = { row, part, shortfalls };
+  }
   if (!best) return undefined;
   const missing = best.shortfalls.map(amountText).join(' and ');
   return closest(nodes, best.row, `it has ${missing} too little`);

@@ -64,13 +64,17 @@ export function defaultPreemption(
     const budgets = context.cache(podDisruptionBudgets).list();
     const candidates: Candidate[] = [];
     const refusals: Refusal[] = [];
+    let hasHarmless = false;
     const start = Math.floor(context.randomness.next() * rows.length);
     for (let i = 0; i < rows.length; i++) {
       const found = candidateOn(rows[(start + i) % rows.length] ?? -1, unschedulable, budgets);
-      if ('victims' in found) candidates.push(found);
-      else refusals.push(found);
-      const isEnough = candidates.length >= wantedCandidates(rows.length);
-      if (isEnough && candidates.some(({ violations }) => violations === 0)) break;
+      if (!('victims' in found)) {
+        refusals.push(found);
+        continue;
+      }
+      candidates.push(found);
+      hasHarmless ||= found.violations === 0;
+      if (hasHarmless && candidates.length >= wantedCandidates(rows.length)) break;
     }
     return { candidates, refusals };
   };
