@@ -1,12 +1,14 @@
 /** The scheduler's metrics, under kube-scheduler's names. */
 import { Counter, Gauge, Histogram, type Registry } from '@flotilla/base/metrics';
-import type { QueueSizes } from './queue/scheduling-queue.ts';
+import type { MoveCause, QueueSizes } from './queue/scheduling-queue.ts';
 
 export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';
 
 export interface SchedulerMetrics {
   /** Gives the sizes of the queue to whoever reads the metrics, until the next call. */
   watchQueue(sizes: () => QueueSizes): void;
+  /** A pod came to a place of the queue. */
+  queued(place: keyof QueueSizes, cause: MoveCause): void;
   /** The choice of a node, or that none fits, took so long. */
   decided(seconds: number): void;
   attempted(result: AttemptResult, profile: string, seconds: number): void;
@@ -19,6 +21,25 @@ const attemptBuckets = Array.from({ length: 15 }, (_none, i) => 0.0001 * 2 ** i)
 /** From 10 µs on. */
 const decisionBuckets = Array.from({ length: 15 }, (_none, i) => 0.00001 * 2 ** i);
 const waitBuckets = Array.from({ length: 20 }, (_none, i) => 0.01 * 2 ** i);
+
+/** The values of the label `event`. kube-scheduler has a value for each kind of storage object. */
+const eventLabels: Readonly<Record<MoveCause, string>> = {
+  podAdded: 'UnschedulablePodAdd',
+  podChanged: 'UnschedulablePodUpdate',
+  attemptFailed: 'ScheduleAttemptFailure',
+  backoffOver: 'BackoffComplete',
+  waitedLongest: 'UnschedulableTimeout',
+  nodeAdded: 'NodeAdd',
+  nodeRemoved: 'NodeDelete',
+  nodeTaintsChanged: 'NodeUpdateNodeTaint',
+  nodeSchedulableChanged: 'NodeUpdateNodeTaint',
+  nodeLabelsChanged: 'NodeUpdateNodeLabel',
+  nodeAllocatableChanged: 'NodeUpdateNodeAllocatable',
+  podPlaced: 'AssignedPodAdd',
+  podRemoved: 'AssignedPodDelete',
+  namespaceLabelsChanged: 'NamespaceUpdate',
+  storageChanged: 'StorageUpdate',
+};
 
 const noSizes: QueueSizes = { active: 0, backoff: 0, unschedulable: 0, gated: 0 };
 
@@ -37,6 +58,12 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
       this.set({ queue: 'unschedulable' }, unschedulable);
       this.set({ queue: 'gated' }, gated);
     },
+  });
+  const incoming = new Counter({
+    name: 'scheduler_queue_incoming_pods_total',
+    help: 'Pods that came to a part of the queue, by the event that brought them.',
+    labelNames: ['queue', 'event'],
+    registers,
   });
   const attempts = new Counter({
     name: 'scheduler_schedule_attempts_total',
@@ -65,7 +92,7 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
   });
   const waits = new Histogram({
     name: 'scheduler_pod_scheduling_sli_duration_seconds',
-    help: 'The time from the first try of a pod to its binding.',
+    help: "The time from a pod's arrival in the queue to its binding.",
     labelNames: ['attempts'],
     buckets: waitBuckets,
     registers,
@@ -85,6 +112,8 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
     watchQueue(read) {
       sizes = read;
     },
+    queued: (place, cause) =>
+      incoming.inc({ queue: place === 'gated' ? 'unschedulable' : place, event: eventLabels[cause] }),
     attempted(result, profile, seconds) {
       attempts.inc({ result, profile });
       attemptSeconds.observe({ result, profile }, seconds);
@@ -92,7 +121,7 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
     decided: (seconds) => decisionSeconds.observe(seconds),
     placed(tries, seconds) {
       triesNeeded.observe(tries);
-      waits.observe({ attempts: String(Math.min(tries, 16)) }, seconds);
+      waits.observe({ attempts: tries < 15 ? String(tries) : '15+' }, seconds);
     },
     preempted(count) {
       preemptions.inc();

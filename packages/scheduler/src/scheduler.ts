@@ -76,7 +76,14 @@ class Term {
         { profile, cycles: new SchedulingCycles({ nodes, profile, nominations, randomness }) },
       ]),
     );
-    const queue = createSchedulingQueue({ profiles, nodes, clock, backoffInitialMs, backoffMaxMs });
+    const queue = createSchedulingQueue({
+      profiles,
+      nodes,
+      clock,
+      backoffInitialMs,
+      backoffMaxMs,
+      onIncoming: metrics?.queued,
+    });
     this.#queue = queue;
     metrics?.watchQueue(() => queue.sizes);
     const schedulerNames = new Set(this.#profiles.keys());

@@ -51,6 +51,17 @@ t.test('pods get nodes, and one that fits nowhere says why and what comes closes
   await client.resource(nodes).create(node('c', { cpu: '4' }));
   await run(2000);
   t.equal(await place('large'), 'c', 'a new node is reason enough to try again');
+  const incoming = (await metrics())
+    .split('\n')
+    .filter((line) => line.startsWith('scheduler_queue_incoming_pods_total'));
+  t.same(
+    incoming.map((line) => line.slice(line.indexOf('{'))),
+    [
+      '{queue="active",event="UnschedulablePodAdd"} 2',
+      '{queue="unschedulable",event="ScheduleAttemptFailure"} 1',
+      '{queue="active",event="NodeAdd"} 1',
+    ],
+  );
 });
 
 t.test('a pod of higher priority takes the place where it does the least harm', async (t) => {

@@ -61,6 +61,15 @@ t.test('a rejected pod comes back only for an event that helps a plugin which re
   t.end();
 });
 
+t.test('any event helps a pod that a plugin without events has rejected', (t) => {
+  const { queue, names } = fixture();
+  queue.rejected({ pod: pod('p'), queuedMs: 0, attempts: 1 }, new Set(['Sorter']));
+  t.same(names(), []);
+  queue.notify({ type: 'nodeTaintsChanged', node: node('a') });
+  t.same(names(), ['p']);
+  t.end();
+});
+
 t.test('the back-off of a pod doubles with each attempt, from 1 s to 10 s', (t) => {
   const { queue, clock } = fixture();
   queue.put(pod('p'));

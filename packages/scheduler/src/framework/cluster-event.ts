@@ -50,3 +50,19 @@ export type QueueingHint<T extends ClusterEventType> = (
 export type NodeHint = (pod: Pod, event: { readonly node: Node }, nodes: NodeTable) => boolean;
 
 export type EventsOfInterest = { readonly [T in ClusterEventType]?: QueueingHint<T> };
+
+const always = (): boolean => true;
+
+/** The events of a plugin that does not name its own. */
+export const everyEvent: Required<EventsOfInterest> = {
+  nodeAdded: always,
+  nodeRemoved: always,
+  nodeTaintsChanged: always,
+  nodeLabelsChanged: always,
+  nodeAllocatableChanged: always,
+  nodeSchedulableChanged: always,
+  podPlaced: always,
+  podRemoved: always,
+  namespaceLabelsChanged: always,
+  storageChanged: always,
+};

@@ -72,7 +72,7 @@ export interface Placement {
 export interface Plugin<F = undefined, S = undefined> {
   /** The standard's name, as it stands in configurations and messages. */
   readonly name: string;
-  /** The events that may undo this plugin's rejections. */
+  /** The events that may undo this plugin's rejections. Default: all events. */
   readonly events?: EventsOfInterest;
 
   /**

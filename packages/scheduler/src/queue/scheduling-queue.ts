@@ -14,7 +14,12 @@
 import { type Pod, deepEqual } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { Clock, Timer } from '@flotilla/base';
-import type { ClusterEvent, EventsOfInterest } from '../framework/cluster-event.ts';
+import {
+  type ClusterEvent,
+  type ClusterEventType,
+  type EventsOfInterest,
+  everyEvent,
+} from '../framework/cluster-event.ts';
 import type { AnyPlugin, QueuedPod } from '../framework/plugin.ts';
 import type { Profile } from '../framework/profile.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -31,7 +36,13 @@ export interface SchedulingQueueOptions {
   readonly backoffMaxMs?: number;
   /** After this long an unschedulable pod is tried again whatever happened. */
   readonly unschedulableMaxMs?: number;
+  /** Is told of each pod that comes to a place. */
+  readonly onIncoming?: ((place: keyof QueueSizes, cause: MoveCause) => void) | undefined;
 }
+
+/** The reason for which a pod comes to a place of the queue. */
+export type MoveCause =
+  ClusterEventType | 'podAdded' | 'podChanged' | 'attemptFailed' | 'backoffOver' | 'waitedLongest';
 
 export interface QueueSizes {
   readonly active: number;
@@ -66,7 +77,7 @@ const noPlugins: ReadonlySet<string> = new Set();
 const firstNode: EventsOfInterest = { nodeAdded: () => true };
 
 export function createSchedulingQueue(options: SchedulingQueueOptions): SchedulingQueue {
-  const { profiles, nodes, clock } = options;
+  const { profiles, nodes, clock, onIncoming } = options;
   const { backoffInitialMs = 1000, backoffMaxMs = 10_000, unschedulableMaxMs = 300_000 } = options;
   const pluginsByScheduler = new Map(
     profiles.map(({ schedulerName, plugins }) => [schedulerName, plugins.map(({ plugin }) => plugin)]),
@@ -84,20 +95,22 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
   const unschedulable = new UnschedulablePods(({ pod, rejectedBy }) =>
     rejectedBy.size === 0
       ? [firstNode]
-      : pluginsOf(pod).flatMap(({ name, events }) => (rejectedBy.has(name) && events ? [events] : [])),
+      : pluginsOf(pod).flatMap(({ name, events }) => (rejectedBy.has(name) ? [events ?? everyEvent] : [])),
   );
   let ready: () => void = () => undefined;
   let timer: Timer | undefined;
 
-  const activate = (waiting: Waiting): void => {
+  const activate = (waiting: Waiting, cause: MoveCause): void => {
     active.put(waiting);
+    onIncoming?.('active', cause);
     ready();
   };
-  const backOff = (waiting: Waiting, heap: Heap<Waiting>): void => {
+  const backOff = (waiting: Waiting, heap: Heap<Waiting>, cause: MoveCause): void => {
     const delayMs = Math.min(backoffMaxMs, backoffInitialMs * 2 ** (waiting.attempts - 1));
     const dueMs = waiting.triedMs + delayMs;
-    if (dueMs <= clock.monotonicMs()) return activate(waiting);
+    if (dueMs <= clock.monotonicMs()) return activate(waiting, cause);
     heap.put({ ...waiting, dueMs });
+    onIncoming?.('backoff', cause);
     arm();
     if (heap === backoff) ready();
   };
@@ -118,7 +131,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     for (const heap of [backoff, failed, leftovers]) {
       for (let due = heap.peek(); due && due.dueMs <= nowMs; due = heap.peek()) {
         take(due.key);
-        activate(due);
+        activate(due, heap === leftovers ? 'waitedLongest' : 'backoffOver');
       }
     }
     arm();
@@ -154,13 +167,16 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     put(pod) {
       const key = keyOf(pod);
       if (replaceUnchanged(key, pod)) return;
+      const wasGated = gated.has(key);
       const old = take(key);
+      const cause = old || wasGated ? 'podChanged' : 'podAdded';
       if (pluginsOf(pod).some((plugin) => plugin.preEnqueue?.(pod) !== undefined)) {
         gated.add(key);
+        if (!wasGated) onIncoming?.('gated', cause);
         return;
       }
       const { queuedMs = clock.monotonicMs(), attempts = 0 } = old ?? {};
-      activate(waitingOf({ pod, queuedMs, attempts }));
+      activate(waitingOf({ pod, queuedMs, attempts }), cause);
     },
     remove: (key) => void take(key),
     pop() {
@@ -172,19 +188,20 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
       const waiting = { ...waitingOf(queued), dueMs, rejectedBy };
       unschedulable.put(waiting);
       leftovers.put(waiting);
+      onIncoming?.('unschedulable', 'attemptFailed');
       arm();
     },
-    retry: (queued) => backOff(waitingOf(queued), failed),
+    retry: (queued) => backOff(waitingOf(queued), failed, 'attemptFailed'),
     reconsider(key) {
       const waiting = unschedulable.take(key);
       if (!waiting) return;
       leftovers.remove(key);
-      backOff(waiting, failed);
+      backOff(waiting, failed, 'attemptFailed');
     },
     notify(event) {
       for (const waiting of unschedulable.takeHelpedBy(event, nodes)) {
         leftovers.remove(waiting.key);
-        backOff(waiting, backoff);
+        backOff(waiting, backoff, event.type);
       }
     },
     onReady(callback) {

@@ -10,6 +10,8 @@ function unsupportedNeed({ spec }: Pod): string | undefined {
 
 export const unsupportedNeeds: Plugin = {
   name: 'UnsupportedNeeds',
+  // No change of the cluster helps such a pod.
+  events: {},
   preFilter(pod) {
     const need = unsupportedNeed(pod);
     if (need === undefined) return { outcome: 'skip' };
