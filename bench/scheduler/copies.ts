@@ -27,20 +27,26 @@ const copiesAheadMax = 1_000;
 export async function storeCopies<T extends KubeObject>(
   { client, store }: Clients,
   kind: Kind<T>,
-  { model, names, adjust = (copy) => copy }: Series<T>,
+  { model, names, adjust }: Series<T>,
 ): Promise<void> {
   const completed = await client.resource(kind).create(model(modelName), { dryRun: true });
   const { resourceVersion: _, uid = '', ...metadata } = completed.metadata;
   const text = JSON.stringify({ ...completed, metadata: { ...metadata, uid } });
   const put = (name: string, index: number) => {
-    const copy = adjust(JSON.parse(text.replaceAll(modelName, name).replace(uid, randomUUID())) as T, index);
-    return { type: 'put', key: kind.resource.storagePrefix + keyOf(copy), value: JSON.stringify(copy) } as const;
+    const value = text.replaceAll(modelName, name).replace(uid, randomUUID());
+    const adjusted = adjust?.(JSON.parse(value) as T, index);
+    const key = kind.resource.storagePrefix + (adjusted ? keyOf(adjusted) : keyOf(completed).replace(modelName, name));
+    return { type: 'put', key, value: adjusted ? JSON.stringify(adjusted) : value } as const;
   };
-  for (let first = 0; first < names.length; first += copiesPerTransaction) {
-    const success = names.slice(first, first + copiesPerTransaction).map((name, i) => put(name, first + i));
+  const puts = (first: number) =>
+    names.slice(first, first + copiesPerTransaction).map((name, i) => put(name, first + i));
+  for (let first = 0; first < names.length; first += copiesAheadMax) {
     // A list waits until the API server's cache has all copies so far. A server that is far behind would answer nobody in time.
-    if (first % copiesAheadMax === 0) await client.resource(kind).list({ limit: 1 });
-    await store.kv.txn({ compare: [], success });
+    const writes: Promise<unknown>[] = [client.resource(kind).list({ limit: 1 })];
+    for (let at = first; at < Math.min(names.length, first + copiesAheadMax); at += copiesPerTransaction) {
+      writes.push(store.kv.txn({ compare: [], success: puts(at) }));
+    }
+    await Promise.all(writes);
   }
 }
 

@@ -11,7 +11,7 @@ import { availableParallelism, loadavg } from 'node:os';
 import { messageOf } from '@flotilla/base';
 import { endWithScopes, withScope } from '#e2e/scope.js';
 import { type Measured, measure } from './run.ts';
-import { type Workload, workloads } from './workloads.ts';
+import { type Workload, ampleRate, workloads } from './workloads.ts';
 
 const resultsFile = new URL('../../results/scheduler.json', import.meta.url);
 const scale = Number(process.env['SCALE'] ?? 1);
@@ -44,8 +44,8 @@ interface Result {
 }
 
 function missedGoals(workload: Workload, measured: Measured): readonly string[] {
-  const { threshold, decisionGoalMicros = Infinity, peakGoalMiB = Infinity } = workload;
-  const goal = threshold === undefined ? 0 : Math.max(threshold, Math.min(10 * threshold, 0.8 * measured.plain));
+  const { threshold = 0, decisionGoalMicros = Infinity, peakGoalMiB = Infinity } = workload;
+  const goal = Math.max(threshold, Math.min(ampleRate(workload), 0.8 * (measured.plain ?? Infinity)));
   return [
     ...(measured.scheduled >= goal ? [] : [`goal ${Math.round(goal)} pods/s`]),
     ...(measured.decisionMicros < decisionGoalMicros ? [] : [`goal ${Math.round(decisionGoalMicros)} µs`]),
@@ -76,10 +76,11 @@ const columns = [
   'API server CPU a pod',
   'decision',
   'scheduler memory',
+  'whole row',
   '',
 ];
 
-function cellsOf({ name, threshold }: Workload, { measured, failures }: Result): readonly string[] {
+function cellsOf({ name, threshold }: Workload, { measured, failures }: Result, seconds: number): readonly string[] {
   const figure = (value: number | undefined, unit = ''): string =>
     value === undefined ? '–' : `${Math.round(value)}${unit}`;
   const success = scale === 1 && threshold !== undefined ? 'passes' : 'completed';
@@ -93,6 +94,7 @@ function cellsOf({ name, threshold }: Workload, { measured, failures }: Result):
     figure(measured?.serverCpuMicros, ' µs'),
     figure(measured?.decisionMicros, ' µs'),
     figure(measured?.peakMiB, ' MiB'),
+    figure(seconds, ' s'),
     failures.length === 0 ? success : `FAILS (${failures.join('; ')})`,
   ];
 }
@@ -120,8 +122,9 @@ async function main(): Promise<number> {
   printRow(columns.map(() => '---'));
   let failed = false;
   for (const workload of rows) {
+    const startMs = performance.now();
     const result = await resultOf(workload);
-    printRow(cellsOf(workload, result));
+    printRow(cellsOf(workload, result, (performance.now() - startMs) / 1000));
     if (scale === 1) keep(workload, result, load);
     failed ||= result.failures.length > 0;
   }

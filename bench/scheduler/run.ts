@@ -17,15 +17,15 @@ import { fill } from './fill.ts';
 import { type SchedulerProcess, startSchedulerProcess } from './scheduler-process.ts';
 import { initialNamespace, measuredNamespace, podOf } from './templates.ts';
 import { directKubeconfig, pauseSupervisor } from './without-supervisor.ts';
-import type { Workload } from './workloads.ts';
+import { type Workload, ampleRate } from './workloads.ts';
 
 export interface Measured {
   /** Pods a second. The time in which the new leader builds its node table and its queue counts too. */
   readonly scheduled: number;
   /** Pods a second from the first binding to the last, as upstream counts. */
   readonly steady: number;
-  /** Bindings a second of the plain loop. */
-  readonly plain: number;
+  /** Bindings a second of the plain loop; undefined where no goal depends on them. */
+  readonly plain: number | undefined;
   /** CPU time of the scheduler for a pod while the clock runs, microseconds. */
   readonly cpuMicros: number;
   /** The same of the API server. */
@@ -196,10 +196,11 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   const decisionMicros = await scheduler.decisionMicros();
   // The plain loop has the cluster to itself.
   await scheduler.kill();
+  const scheduled = (count * 1000) / (lastMs - startMs);
   return {
-    scheduled: (count * 1000) / (lastMs - startMs),
+    scheduled,
     steady: (count * 1000) / Math.max(1, lastMs - firstMs),
-    plain: await plainRate(clients, workload, nodes),
+    plain: scheduled < ampleRate(workload) ? await plainRate(clients, workload, nodes) : undefined,
     decisionMicros,
     ...used,
   };

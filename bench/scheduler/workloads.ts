@@ -43,6 +43,9 @@ export interface Workload {
   readonly peakGoalMiB?: number;
 }
 
+/** A row with this rate passes whatever a plain loop binds, pods a second. */
+export const ampleRate = ({ threshold = 0 }: Workload): number => 10 * threshold;
+
 const zone1 = { zones: ['zone1'] };
 const moons = { zones: ['moon-1', 'moon-2', 'moon-3'] };
 const hugeNode = { count: 1, name: 'scheduler-perf-node', pods: 90_000 };
@@ -63,13 +66,26 @@ const usual = (name: string, draft: NodeDraft, { measured, initial, threshold }:
   threshold,
 });
 
-const inTeams = (name: string, template: PodTemplate, row: { measured: number; threshold: number }): Workload => ({
+interface InTeams {
+  /** Default: 5,000. */
+  readonly nodes?: number;
+  readonly initial: number;
+  readonly measured: number;
+  readonly threshold: number;
+}
+
+/** The initial pods are in 100 namespaces, which the pods' terms select by a label. */
+const inTeams = (
+  name: string,
+  template: PodTemplate,
+  { nodes = 5_000, initial, measured, threshold }: InTeams,
+): Workload => ({
   name,
-  nodes: [{ ...zone1, count: name.includes('RequiredPodAntiAffinity') ? 6_000 : 5_000 }],
-  initial: [{ template, count: 4_000 }],
+  nodes: [{ ...zone1, count: nodes }],
+  initial: [{ template, count: initial }],
   initialNamespaces: 100,
-  measured: { template, count: row.measured },
-  threshold: row.threshold,
+  measured: { template, count: measured },
+  threshold,
 });
 
 const general: readonly Workload[] = [
@@ -87,7 +103,7 @@ const general: readonly Workload[] = [
   usual(
     'SchedulingSecrets',
     {},
-    { initial: [plain, 5_000], measured: [templates.secretVolume, 10_000], threshold: 790 },
+    { initial: [templates.secretVolume, 1_000], measured: [templates.secretVolume, 10_000], threshold: 790 },
   ),
   {
     name: 'SchedulingWhileGated',
@@ -219,15 +235,23 @@ const spreadingAndAffinity: readonly Workload[] = [
     },
   ),
   inTeams('SchedulingRequiredPodAntiAffinityWithNSSelector', templates.antiAffinityInTeams, {
+    nodes: 6_000,
+    initial: 4_000,
     measured: 2_000,
     threshold: 24,
   }),
   inTeams('SchedulingPreferredAntiAffinityWithNSSelector', templates.preferredAntiAffinityInTeams, {
+    initial: 4_000,
     measured: 2_000,
     threshold: 55,
   }),
-  inTeams('SchedulingRequiredPodAffinityWithNSSelector', templates.affinityInTeams, { measured: 2_000, threshold: 35 }),
+  inTeams('SchedulingRequiredPodAffinityWithNSSelector', templates.affinityInTeams, {
+    initial: 5_000,
+    measured: 2_000,
+    threshold: 35,
+  }),
   inTeams('SchedulingPreferredAffinityWithNSSelector', templates.preferredAffinityInTeams, {
+    initial: 5_000,
     measured: 5_000,
     threshold: 90,
   }),
