@@ -1,11 +1,17 @@
-/** Preemption when something comes between the choice of the victims and the binding. */
-import { nodes, pods } from '@flotilla/api';
+/** Preemption: the order of the victims, and what happens when something comes between their choice and the binding. */
+import { type Pod, nodes, podDisruptionBudgets, pods } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
 import t, { type Test } from 'tap';
 import { cluster } from './support/cluster.ts';
 import { node, pod } from './support/objects.ts';
 
 const named = (name: string) => ({ namespace: 'default', name });
 const merge = (body: unknown) => ({ type: 'application/merge-patch+json', body }) as const;
+
+async function endingPods(client: ApiClient): Promise<readonly string[]> {
+  const { items } = await client.resource(pods).list();
+  return items.filter(({ metadata }) => metadata.deletionTimestamp).map(({ metadata }) => metadata.name);
+}
 
 /** Two nodes with one large pod each. The pod `urgent` prefers the victim on `a`, whose priority is lower. */
 async function twoFullNodes(t: Test) {
@@ -21,11 +27,76 @@ async function twoFullNodes(t: Test) {
       await run(500);
     },
     promised: async () => (await get('urgent')).status?.nominatedNodeName,
-    async ending(): Promise<readonly string[]> {
-      const { items } = await client.resource(pods).list();
-      return items.filter(({ metadata }) => metadata.deletionTimestamp).map(({ metadata }) => metadata.name);
-    },
+    ending: () => endingPods(client),
   };
+}
+
+const holder = (name: string, nodeName: string, cpu: string, priority: number): Pod =>
+  pod(name, { nodeName, cpu, priority, labels: { name } });
+
+/** Each node has 4 cpu. A budget forbids the end of the pod `guarded`. The pod that comes needs 2 cpu. */
+const orders: readonly (readonly [rule: string, holders: readonly Pod[], victims: readonly string[]])[] = [
+  ['a budget counts before a priority', [holder('guarded', 'a', '4', 1), holder('high', 'b', '4', 5)], ['high']],
+  [
+    'a budget counts before a priority on one node',
+    [holder('guarded', 'a', '2', 1), holder('high', 'a', '2', 5)],
+    ['high'],
+  ],
+  [
+    'a budget is broken when nothing else helps',
+    [holder('guarded', 'a', '4', 1), holder('equal', 'b', '4', 10)],
+    ['guarded'],
+  ],
+  [
+    'the highest priority counts before the number',
+    [
+      holder('high', 'a', '4', 5),
+      holder('stays', 'b', '2', 10),
+      holder('low-1', 'b', '1', 4),
+      holder('low-2', 'b', '1', 4),
+    ],
+    ['low-1', 'low-2'],
+  ],
+  [
+    'the sum of the priorities counts next',
+    [
+      holder('a-0', 'a', '2', 10),
+      holder('a-1', 'a', '1', 5),
+      holder('a-2', 'a', '1', 4),
+      holder('b-0', 'b', '2', 10),
+      holder('b-1', 'b', '1', 5),
+      holder('b-2', 'b', '1', 3),
+    ],
+    ['b-1', 'b-2'],
+  ],
+  [
+    'a priority below 0 does not make more victims look better',
+    [
+      holder('a-0', 'a', '2', 10),
+      holder('a-1', 'a', '1', 5),
+      holder('a-2', 'a', '1', -9),
+      holder('alone', 'b', '4', 5),
+    ],
+    ['alone'],
+  ],
+];
+
+for (const [rule, holders, victims] of orders) {
+  t.test(`in the choice of victims ${rule}`, async (t) => {
+    const { client, run } = await cluster(t);
+    await client.resource(podDisruptionBudgets).create({
+      apiVersion: 'policy/v1',
+      kind: 'PodDisruptionBudget',
+      metadata: named('guarded'),
+      spec: { minAvailable: 1, selector: { matchLabels: { name: 'guarded' } } },
+    });
+    for (const name of new Set(holders.map(({ spec }) => spec.nodeName ?? '')))
+      await client.resource(nodes).create(node(name));
+    for (const one of holders) await client.resource(pods).create(one);
+    await client.resource(pods).create(pod('urgent', { cpu: '2', priority: 10 }));
+    await run(500);
+    t.same(await endingPods(client), victims);
+  });
 }
 
 t.test('a pod that is tried again while its victim is being evicted takes no second victim', async (t) => {

@@ -64,6 +64,24 @@ t.test('pods get nodes, and one that fits nowhere says why and what comes closes
   );
 });
 
+t.test('a pod with scheduling gates says so, and gets a node once the last gate is gone', async (t) => {
+  const { client, run, pod: get, metrics } = await cluster(t);
+  const setGates = async (schedulingGates: readonly { name: string }[]): Promise<void> => {
+    const patch = { type: 'application/merge-patch+json', body: { spec: { schedulingGates } } } as const;
+    await client.resource(pods).patch({ namespace: 'default', name: 'held' }, patch);
+    await run(300);
+  };
+  await client.resource(nodes).create(node('a'));
+  await client.resource(pods).create(pod('held', { schedulingGates: [{ name: 'one' }, { name: 'two' }] }));
+  await setGates([{ name: 'two' }]);
+  const { spec, status } = await get('held');
+  t.equal(spec.nodeName, undefined);
+  t.has(status?.conditions, [{ type: 'PodScheduled', status: 'False', reason: 'SchedulingGated' }]);
+  t.match(await metrics(), /^scheduler_pending_pods\{queue="gated"\} 1$/m);
+  await setGates([]);
+  t.has(await get('held'), { spec: { nodeName: 'a' }, status: { conditions: [{ status: 'True' }] } });
+});
+
 t.test('a pod of higher priority takes the place where it does the least harm', async (t) => {
   const { client, run, place, pod: get, metrics } = await cluster(t);
   const put = async (one: Pod, nodeName: string, second: number): Promise<void> => {
