@@ -42,7 +42,13 @@ export {
 } from './event-recorder.ts';
 export { type Indexer, type Indexers, type ReadonlyIndexer, createIndexer, namespaceIndex } from './indexer.ts';
 export { type InformerFactory, createInformerFactory } from './informer-factory.ts';
-export { type ChangeHandlers, type Informer, type InformerOptions, createInformer } from './informer.ts';
+export {
+  type ChangeHandlers,
+  type Informer,
+  type InformerOptions,
+  createInformer,
+  withoutManagedFields,
+} from './informer.ts';
 export { keyOf, nameKey, nameOfKey, revisionOf } from './keys.ts';
 export { type KubeconfigOptions, kubeconfigOf, loadKubeconfig } from '@flotilla/base/kubeconfig';
 export {

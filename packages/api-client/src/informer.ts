@@ -64,6 +64,15 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
   onChange(handlers: ChangeHandlers<T>): () => void;
 }
 
+/**
+ * A transform for readers that do not ask who has set which field. `managedFields` are about half of an object. An update that
+ * comes without them keeps those of the server.
+ */
+export function withoutManagedFields<T extends KubeObject>(object: T): T {
+  const { managedFields: _, ...metadata } = object.metadata;
+  return { ...object, metadata };
+}
+
 export function createInformer<T extends KubeObject>(
   client: ApiClient,
   type: ResourceType<T>,

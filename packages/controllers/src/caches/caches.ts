@@ -11,6 +11,7 @@ import {
   type ResourceType,
   createInformerFactory,
   namespaceIndex,
+  withoutManagedFields,
 } from '@flotilla/api-client';
 import { type TaskGroup, assert } from '@flotilla/base';
 
@@ -21,7 +22,7 @@ export interface Index<T extends KubeObject> {
   readonly valuesOf: (object: T) => readonly string[];
 }
 
-/** The cached objects of one resource. They are shared and never changed. */
+/** The cached objects of one resource. They are shared and never changed, and have no `managedFields`. */
 export interface Cache<T extends KubeObject> {
   /** The store revision that the cache has reached. */
   readonly revision: number;
@@ -41,12 +42,13 @@ export interface Caches {
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
 }
 
-export type CacheOptions = Omit<InformerOptions<KubeObject>, 'indexers'>;
+export type CacheOptions = Omit<InformerOptions<KubeObject>, 'indexers' | 'transform'>;
 
 /** @param types the resources that controllers read. To ask for the cache of any other resource is a bug. */
 export function createCaches(client: ApiClient, types: Iterable<ResourceType>, options: CacheOptions): Caches {
   const factory = createInformerFactory(client, options);
-  const caches = new Map([...types].map((type) => [wordOf(type), cacheOver(factory.informer(type))]));
+  const own = { transform: withoutManagedFields };
+  const caches = new Map([...types].map((type) => [wordOf(type), cacheOver(factory.informer(type, own))]));
 
   return {
     of<T extends KubeObject>(type: ResourceType<T>) {

@@ -13,6 +13,7 @@ import {
   createInformer,
   discoverResources,
   isUnreachable,
+  withoutManagedFields,
 } from '@flotilla/api-client';
 import { type Clock, type TaskGroup, createTaskGroup, messageOf, sleep, unlessAborted } from '@flotilla/base';
 import { type Cache, type CacheOptions, type Caches, cacheOver, wordOf } from './caches.ts';
@@ -88,7 +89,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     wake();
   };
   const own = (type: ServedResource): Cache<KubeObject> => {
-    const informer = createInformer<KubeObject>(client, type, options);
+    const informer = createInformer<KubeObject>(client, type, { ...options, transform: withoutManagedFields });
     const group = createTaskGroup();
     informer.start(group);
     ends.set(wordOf(type), () => group.close());
