@@ -2,9 +2,10 @@
  * Many nodes from one process. They register, renew their leases and let pods run, without a container, a port or a program: what
  * is bound to them counts as running. One watch of pods and one of nodes serve them all.
  */
-import { type Pod, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, nodes, pods } from '@flotilla/api';
 import {
   type ApiClient,
+  type Requeue,
   type WorkQueue,
   createInformer,
   createWorkQueue,
@@ -13,6 +14,7 @@ import {
   isNotFound,
   keyOf,
   runWorkers,
+  withoutManagedFields,
 } from '@flotilla/api-client';
 import {
   type Clock,
@@ -27,7 +29,8 @@ import {
 import { createLeaseKeeper, spread } from './heartbeats.ts';
 import { type Machine, hostIpOf, nodeConditions, nodeObject } from './node.ts';
 import { defaults } from './options.ts';
-import { nextStage, stageDelayMs, statusAfter } from './pod-stages.ts';
+import { statusAfter } from './pod-stages.ts';
+import { createTimetable } from './timetable.ts';
 
 export interface SimulatedNodesOptions {
   /** The caller's: it is not closed here. */
@@ -63,10 +66,11 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const names = [...machines.keys()];
   const paused = new Set<string>();
   const group = createTaskGroup();
-  const common = { clock, randomness, logger };
-  const nodeCache = createInformer(client, nodes, common);
-  const podCache = createInformer(client, pods, { ...common, fieldSelector: 'spec.nodeName!=' });
+  const common = { clock, randomness, logger, transform: withoutManagedFields };
+  const nodeCache = createInformer<Node>(client, nodes, common);
+  const podCache = createInformer<Pod>(client, pods, { ...common, fieldSelector: 'spec.nodeName!=' });
   const leaseKeeper = createLeaseKeeper(client, { clock, leaseDurationSeconds });
+  const timetable = createTimetable(clock, randomness);
   const queueOf = (): WorkQueue => createWorkQueue({ clock, randomness, backoff: { initialMs: 100, maxMs: 10_000 } });
   const [nodeQueue, leaseQueue, podQueue] = [queueOf(), queueOf(), queueOf()];
   const lives = (name: string | undefined): boolean => name !== undefined && machines.has(name) && !paused.has(name);
@@ -94,11 +98,14 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       .updateStatus({ ...node, status: { ...node.status, ...status, conditions } }, { signal });
   };
 
-  const advance = async (key: string, signal: AbortSignal): Promise<void> => {
+  const advance = async (key: string, signal: AbortSignal): Promise<Requeue | void> => {
     const pod = podCache.get(key);
     const machine = machines.get(pod?.spec.nodeName ?? '');
-    const stage = pod && nextStage(pod);
-    if (!pod || !machine || !stage || !lives(machine.name)) return;
+    if (!pod || !machine || !lives(machine.name)) return;
+    const next = timetable.nextOf(pod);
+    if (!next) return;
+    const { stage, inMs } = next;
+    if (inMs > 0) return { requeueAfterMs: inMs };
     try {
       if (stage === 'delete') {
         const { name, namespace, uid = '' } = pod.metadata;
@@ -116,14 +123,10 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   };
 
   const planned = (pod: Pod): void => {
-    const stage = nextStage(pod);
-    if (stage && lives(pod.spec.nodeName))
-      podQueue.addAfter(
-        keyOf(pod),
-        stageDelayMs(pod, stage, () => randomness.next()),
-      );
+    const next = lives(pod.spec.nodeName) ? timetable.nextOf(pod) : undefined;
+    if (next) podQueue.addAfter(keyOf(pod), next.inMs);
   };
-  podCache.onChange({ added: planned, updated: (_, pod) => planned(pod) });
+  podCache.onChange({ added: planned, updated: (_, pod) => planned(pod), deleted: timetable.forget });
   const registered = new Promise<void>((resolve) => {
     const unseen = new Set(names);
     nodeCache.onChange({

@@ -15,7 +15,10 @@ export function createTimetable(clock: Clock, randomness: Randomness): Timetable
   return {
     nextOf(pod) {
       const stage = nextStage(pod);
-      if (!stage) return void forget(pod);
+      if (!stage) {
+        forget(pod);
+        return undefined;
+      }
       const nowMs = clock.monotonicMs();
       const known = byUid.get(pod.metadata.uid);
       const atMs = known?.stage === stage ? known.atMs : nowMs + stageDelayMs(pod, stage, () => randomness.next());

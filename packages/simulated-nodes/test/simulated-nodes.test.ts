@@ -56,3 +56,24 @@ t.test('simulated nodes register, beat, and let pods run and end as their annota
   t.match(await phases(), { slow: 'Running' });
   await simulated.close();
 });
+
+t.test('a stage takes its own time, although the time of the stage before it ends sooner', async (t) => {
+  const clock = createManualClock();
+  const client = createMemoryServer({ clock }).client();
+  const simulated = startSimulatedNodes({ client, count: 1, clock });
+  t.teardown(() => simulated.close());
+  const annotations = { 'pod-ready.stage.kwok.x-k8s.io/delay': '5s', 'pod-delete.stage.kwok.x-k8s.io/delay': '20s' };
+  const resource = client.resource(pods);
+  const { metadata } = await resource.create({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'slow', namespace: 'default', annotations },
+    spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a' }] },
+  });
+  await clock.advance(1000);
+  await resource.delete(metadata);
+  await clock.advance(19_000);
+  t.equal((await resource.list()).items.length, 1);
+  await clock.advance(2000);
+  t.equal((await resource.list()).items.length, 0);
+});
