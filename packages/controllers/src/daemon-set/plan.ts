@@ -3,7 +3,7 @@
  *
  * First, each node that should have a pod gets one, and pods on other nodes are removed. Then pods of the old revision are replaced, as
  * many at a time as the strategy allows: with `maxSurge` the new pod starts before the old one is removed; otherwise up to `maxUnavailable`
- * nodes are without a pod for a while. An old pod that is not available can always be replaced: it does not count against these limits.
+ * nodes are without a pod for a while. An old pod that is not available can always be replaced. It counts as unavailable, but needs no room in the surge.
  */
 import { type Pod, isFinished } from '@flotilla/api';
 import type { Eligibility } from './eligibility.ts';
@@ -61,7 +61,7 @@ function settle(
 function replace({ isUpdated, isAvailable, maxUnavailable }: PlanInput, places: readonly NodePods[]): Plan {
   const running = places.flatMap(({ pods }) => pods.slice(0, 1));
   const absent = places.filter(({ pods, eligibility }) => pods.length === 0 && eligibility.shouldRun).length;
-  let budget = maxUnavailable - absent - running.filter((pod) => isUpdated(pod) && !isAvailable(pod)).length;
+  let budget = maxUnavailable - absent - running.filter((pod) => !isAvailable(pod)).length;
   const old = running.filter((pod) => !isUpdated(pod));
   const free = old.filter((pod) => !isAvailable(pod));
   return { create: [], remove: [...free, ...old.filter((pod) => isAvailable(pod) && budget-- > 0)] };
@@ -72,5 +72,13 @@ function surge({ isUpdated, isAvailable, maxSurge }: PlanInput, places: readonly
   const old = places.filter(({ pods }) => pods.length === 1 && pods.every((pod) => !isUpdated(pod)));
   const isFree = ({ pods }: NodePods): boolean => pods.every((pod) => !isAvailable(pod));
   let budget = maxSurge - underWay;
-  return { create: old.filter((place) => isFree(place) || budget-- > 0).map(({ node }) => node), remove: [] };
+  const create = old.filter(isWanted).filter((place) => isFree(place) || budget-- > 0);
+  // A node with a NoSchedule taint would never get the new pod. Its old pod goes when the nodes that should have a pod are served.
+  const areServed = !places.filter(isWanted).some(isFree);
+  const left = old.filter((place) => !isWanted(place) && (areServed || isFree(place)));
+  return { create: create.map(({ node }) => node), remove: left.flatMap(({ pods }) => pods) };
+}
+
+function isWanted({ eligibility }: NodePods): boolean {
+  return eligibility.shouldRun;
 }
