@@ -1,7 +1,7 @@
-import { deployments, nodes, pods, services } from '@flotilla/api';
+import { deployments, isTerminating, nodes, pods, services } from '@flotilla/api';
 import t from 'tap';
 import { evictionRate } from '../dist/node-lifecycle/zones.js';
-import { type Cluster, startCluster, webDeployment } from './support/cluster.ts';
+import { type Cluster, clusterWith, startCluster, webDeployment } from './support/cluster.ts';
 
 const settings = { nodeMonitorGraceSeconds: 4, podEvictionSeconds: 6 };
 
@@ -94,6 +94,32 @@ t.test('a taint made by hand moves each pod after the time that it tolerates', a
   await cluster.close();
 });
 
+t.test('each taint made by hand counts from its own beginning', async (t) => {
+  const cluster = await clusterWith(t, ['taint-eviction-controller'], { nodes: 1 });
+  const { client, clock } = cluster;
+  const effect = 'NoExecute';
+  const tolerations = [
+    { key: 'forever', operator: 'Exists', effect },
+    { key: 'long', operator: 'Exists', effect, tolerationSeconds: 3600 },
+    { key: 'short', operator: 'Exists', effect, tolerationSeconds: 60 },
+  ];
+  const spec = { ...webDeployment().spec.template.spec, nodeName: 'n1', tolerations };
+  await client
+    .resource(pods)
+    .create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'a', namespace: 'default' }, spec });
+  const staysWith = async (keys: readonly string[], seconds: number): Promise<boolean> => {
+    const body = { spec: { taints: keys.map((key) => ({ key, effect })) } };
+    await client.resource(nodes).patch({ name: 'n1' }, { type: 'application/merge-patch+json', body });
+    await clock.advance(seconds * 1000);
+    return !(await cluster.pods()).every(isTerminating);
+  };
+  t.ok(await staysWith(['forever', 'long'], 100));
+  t.ok(await staysWith(['forever', 'long', 'short'], 50), 'the time of an earlier taint does not count');
+  t.ok(await staysWith(['forever'], 100));
+  t.ok(await staysWith(['forever', 'short'], 50), 'a taint that comes again begins anew');
+  t.notOk(await staysWith(['forever', 'short'], 11));
+});
+
 t.test('the more of a zone fails, the slower it is emptied', (t) => {
   const rates = [
     { ready: 9, notReady: 1, rate: 0.1 },
@@ -135,4 +161,29 @@ t.test('pods of a node that was deleted go after the quarantine', async (t) => {
   t.equal(await podsOn(cluster, 'n9'), 0);
   t.equal((await cluster.pods()).length, 2);
   await cluster.close();
+});
+
+t.test('finished pods beyond the threshold go in one sweep, the oldest first', async (t) => {
+  const cluster = await startCluster({ nodes: 0 });
+  t.teardown(() => cluster.close());
+  const resource = cluster.client.resource(pods);
+  const { spec } = webDeployment().spec.template;
+  const finish = async (name: string): Promise<void> => {
+    const pod = await resource.create({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name, namespace: 'default' },
+      spec,
+    });
+    await resource.updateStatus({ ...pod, status: { phase: 'Succeeded' } });
+  };
+  for (let i = 0; i < 120; i++) await finish(`old-${i}`);
+  await cluster.clock.advance(1000);
+  await finish('new');
+  await cluster.startControllers({ controllers: ['pod-garbage-collector-controller'], terminatedPodThreshold: 1 });
+  await cluster.clock.advance(100);
+  t.same(
+    (await cluster.pods()).map(({ metadata }) => metadata.name),
+    ['new'],
+  );
 });

@@ -4,7 +4,7 @@
  * The time of the toleration begins when the pod and the taint are first on the same node. Taints of the cluster have a time, so a new
  * leader continues the count. A taint that a user made has none, and counts from the moment when this term first saw it.
  */
-import { type Node, type Pod, controllerOf, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, type Taint, controllerOf, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../controller.ts';
 import { unreachableTaint } from '../node-lifecycle/taints.ts';
@@ -19,8 +19,8 @@ export const taintEvictionController: ControllerDefinition = {
   reads: [nodes, pods],
   register(context) {
     const { caches, clock, enqueueOn, recorder, settings } = context;
-    /** Pod uid → the time at which this term first saw the pod on a node with taints that a user made. */
-    const firstSeenMs = new Map<string, number>();
+    /** Pod uid → the key of a taint → the time at which this term first saw the pod on a node with that taint. */
+    const firstSeenMs = new Map<string, ReadonlyMap<string, number>>();
     const nodeOf = ({ spec }: Pod): Node | undefined => caches.of(nodes).get(spec.nodeName ?? '');
     enqueueOn(nodes, (node) =>
       evictingTaints(node).length === 0 ? [] : caches.of(pods).find(byNode, node.metadata.name).map(keyOf),
@@ -30,6 +30,12 @@ export const taintEvictionController: ControllerDefinition = {
       const node = nodeOf(pod);
       return change !== 'deleted' && node && evictingTaints(node).length > 0 ? [keyOf(pod)] : [];
     });
+    /** The node has no taint left that the pod must leave for. */
+    const cancel = (pod: Pod): void => {
+      if (!firstSeenMs.delete(pod.metadata.uid ?? '')) return;
+      const message = `Cancelling deletion of Pod ${keyOf(pod)}`;
+      recorder.record(pod, { type: 'Normal', reason: 'TaintManagerEviction', message });
+    };
 
     return async (key, signal) => {
       const pod = caches.of(pods).get(key);
@@ -39,26 +45,17 @@ export const taintEvictionController: ControllerDefinition = {
       const taints = evictingTaints(node);
       const isUnreachable = taints.some(({ key: taint }) => taint === unreachableTaint);
       if (isTerminating(pod) && !isUnreachable) return undefined;
-      if (taints.length === 0) {
-        if (firstSeenMs.delete(uid)) {
-          recorder.record(pod, {
-            type: 'Normal',
-            reason: 'TaintManagerEviction',
-            message: `Cancelling deletion of Pod ${key}`,
-          });
-        }
-        return undefined;
-      }
       const nowMs = clock.wallMs();
-      const metAtMs = firstSeenMs.get(uid) ?? nowMs;
+      const metAtMs = ({ key: taint }: Taint): number => firstSeenMs.get(uid)?.get(taint) ?? nowMs;
       const boundAtMs = Date.parse(conditionOf(pod, 'PodScheduled')?.lastTransitionTime ?? '') || 0;
       const dueMs = taints.map((taint) => {
-        const sinceMs = taint.timeAdded === undefined ? metAtMs : Math.max(Date.parse(taint.timeAdded), boundAtMs);
+        const sinceMs =
+          taint.timeAdded === undefined ? metAtMs(taint) : Math.max(Date.parse(taint.timeAdded), boundAtMs);
         return sinceMs + toleratedMs(taint, pod, settings.podEvictionSeconds);
       });
       const inMs = Math.min(...dueMs) - nowMs;
-      if (inMs === Infinity) return undefined;
-      firstSeenMs.set(uid, metAtMs);
+      if (inMs === Infinity) return cancel(pod);
+      firstSeenMs.set(uid, new Map(taints.map((taint) => [taint.key, metAtMs(taint)])));
       if (inMs > 0) return { requeueAfterMs: inMs };
       await evict(context, { pod, isUnreachable }, signal);
       return undefined;
