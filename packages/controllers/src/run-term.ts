@@ -3,6 +3,7 @@
  * first lost fence, or the first bug, stops them all.
  */
 import { setMaxListeners } from 'node:events';
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import type { KubeObject } from '@flotilla/api';
 import {
   type LeaderTerm,
@@ -11,6 +12,7 @@ import {
   createWorkQueue,
   runWorkers,
 } from '@flotilla/api-client';
+import type { Clock } from '@flotilla/base';
 import type { Caches } from './caches/caches.ts';
 import type { Concerns, ControllerContext, ControllerDefinition } from './controller.ts';
 import type { HealthBoard } from './health/board.ts';
@@ -20,6 +22,9 @@ export type LastingContext = Pick<
   ControllerContext,
   'caches' | 'everyResource' | 'clock' | 'randomness' | 'logger' | 'settings'
 > & { readonly health: HealthBoard };
+
+/** The time for which controllers are started in one turn of the event loop. */
+const startsMaxMs = 2;
 
 export async function runTerm(
   controllers: readonly ControllerDefinition[],
@@ -43,9 +48,11 @@ export async function runTerm(
   logger.info('the caches have caught up', { electedRevision: term.electedRevision });
   // Few controllers read everything. The others wait neither for those caches nor for a custom resource that is broken.
   let everything: Promise<void> | undefined;
+  const takeTurn = createTurns(context.clock);
   const run = async (definition: ControllerDefinition): Promise<void> => {
     try {
       if (definition.readsEverything) await (everything ??= catchUp(everyResource));
+      await takeTurn();
       if (!signal.aborted) await runController(definition, context, { ...term, signal });
     } catch (error) {
       failed.abort();
@@ -55,6 +62,21 @@ export async function runTerm(
   const outcomes = await Promise.allSettled(controllers.map(run));
   const first = outcomes.find((outcome) => outcome.status === 'rejected');
   if (first) throw first.reason;
+}
+
+/**
+ * Lets its callers go on one after the other, with a new turn of the event loop now and then. The start of all controllers takes some
+ * 40 ms, and no call leaves the process within a turn: the Lease and the writes of the first controllers would wait for the last one.
+ */
+function createTurns(clock: Clock): () => Promise<void> {
+  let beganMs = clock.monotonicMs();
+  let line = Promise.resolve();
+  const yieldIfDue = async (): Promise<void> => {
+    if (clock.monotonicMs() - beganMs < startsMaxMs) return;
+    await yieldTurn();
+    beganMs = clock.monotonicMs();
+  };
+  return () => (line = line.then(yieldIfDue));
 }
 
 async function runController(

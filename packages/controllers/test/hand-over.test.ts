@@ -1,7 +1,9 @@
 /** The order of things at the end and at the start of a term: nothing delays the next leader that need not. */
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { type Transport, clientOver } from '@flotilla/api-client';
 import t from 'tap';
+import { allControllers } from '../dist/all-controllers.js';
 import { startCluster, webDeployment } from './support/cluster.ts';
 
 t.test('a manager that stops gives the lead away before it cancels its watches', async (t) => {
@@ -35,4 +37,19 @@ t.test('a resource that cannot be read delays only the controllers that read eve
   await cluster.startControllers();
   await cluster.clock.advance(100);
   t.equal((await cluster.pods()).length, 3);
+});
+
+t.test('the calls of a new leader do not wait until all its controllers have started', async (t) => {
+  const cluster = await startCluster({ nodes: 0 });
+  t.teardown(() => cluster.close());
+  let workedMs = 0;
+  // Time passes while the manager computes.
+  const clock = { ...cluster.clock, monotonicMs: () => cluster.clock.monotonicMs() + workedMs++ };
+  const manager = await cluster.startControllers({ clock });
+  const started = new Set<number>();
+  while (manager.health().length < allControllers.filter(({ isOffByDefault }) => !isOffByDefault).length) {
+    await yieldTurn();
+    started.add(manager.health().length);
+  }
+  t.ok(started.size > 10, `${started.size} turns`);
 });
