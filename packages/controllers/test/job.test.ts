@@ -202,3 +202,19 @@ t.test('a job goes with its pods when its time after the end is over, which may 
   await clock.advance(6000);
   t.same(await counts(), [0, 0]);
 });
+
+t.test('a suspended job has no pods, loses none as a failure, and goes on when it is resumed', async (t) => {
+  const cluster = await startJob(t, { ...indexed, backoffLimit: 0 });
+  const suspend = async (value: boolean): Promise<void> => {
+    const body = { spec: { suspend: value } };
+    await cluster.client.resource(jobs).patch(at, { type: 'application/merge-patch+json', body });
+    await cluster.clock.advance(2000);
+  };
+  await end(cluster, { index: 0 });
+  await suspend(true);
+  t.same(await running(cluster), []);
+  t.same(await conditionsOf(cluster), ['Suspended JobSuspended']);
+  await suspend(false);
+  t.same(await running(cluster), [1, 2]);
+  t.same(await conditionsOf(cluster), []);
+});
