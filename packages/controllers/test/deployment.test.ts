@@ -39,7 +39,7 @@ t.test('a deployment becomes its pods, and says when it is complete', async (t) 
   const { metadata, status } = await cluster.deployment();
   t.match(status, { replicas: 3, readyReplicas: 3, availableReplicas: 3, updatedReplicas: 3 });
   t.equal(status?.unavailableReplicas, undefined, 'a count of 0 is left out, as in Kubernetes');
-  t.equal(status?.observedGeneration, metadata.generation);
+  t.same([metadata.generation, status?.observedGeneration], [1, 1], 'the revision is no change by the user');
   t.equal(metadata.annotations?.['deployment.kubernetes.io/revision'], '1');
   const reasons = Object.fromEntries((status?.conditions ?? []).map(({ type, reason }) => [type, reason]));
   t.same(reasons, { Available: 'MinimumReplicasAvailable', Progressing: 'NewReplicaSetAvailable' });

@@ -1,6 +1,6 @@
 import { type Pod, type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
 import { type ApiClient, apiUnreachable, clientOver } from '@flotilla/api-client';
-import { OperatingError, type Randomness, seededRandomness } from '@flotilla/base';
+import { OperatingError, type Randomness, seededRandomness, sleep } from '@flotilla/base';
 import t from 'tap';
 import { type Cluster, clusterWith, startCluster, webDeployment } from './support/cluster.ts';
 
@@ -40,6 +40,66 @@ t.test('as many pods as wanted, more and fewer', async (t) => {
   t.equal((await cluster.pods()).length, 2);
   t.equal(creations.everCreated(), 5);
   await cluster.close();
+});
+
+t.test('a new Deployment costs four writes besides its pods, and its first pods are reported at once', async (t) => {
+  const { server, client, clock, replicaSets } = await clusterWith(t, [
+    'deployment-controller',
+    'replicaset-controller',
+  ]);
+  await client.resource(deployments).create(webDeployment());
+  const calls: string[] = [];
+  server.intercept = ({ verb, ref, body }) => {
+    if (['pods', 'events'].includes(ref.resource)) return;
+    calls.push(`${verb} ${ref.resource} ${(body as ReplicaSet).status?.replicas ?? 0}`);
+  };
+  server.history.holdWatches('/pods');
+  await clock.advance(100);
+  server.intercept = () => undefined;
+  t.same(calls, ['create replicasets 0', 'update deployments 0', 'update replicasets 3', 'update deployments 3']);
+  const [set] = await replicaSets();
+  t.equal(set?.status?.replicas, 3);
+});
+
+t.test('a slow server hears of ready pods together, but at once of the last one and of a loss', async (t) => {
+  const cluster = await clusterWith(t, ['replicaset-controller']);
+  const { server, client, clock } = cluster;
+  const told: unknown[] = [];
+  server.intercept = async ({ verb, ref, body }) => {
+    if (verb !== 'update' || ref.resource !== 'replicasets') return;
+    told.push((body as ReplicaSet).status?.readyReplicas);
+    await sleep(clock, 100);
+  };
+  const setReady = async (index: number, status: string): Promise<void> => {
+    const { metadata } = (await cluster.pods())[index] ?? { metadata: { name: '' } };
+    const body = { status: { conditions: [{ type: 'Ready', status }] } };
+    await client
+      .resource(pods)
+      .patch(metadata, { type: 'application/merge-patch+json', body }, { subresource: 'status' });
+    await clock.advance(200);
+  };
+  await client.resource(replicaSets).create(webReplicaSet(5));
+  await clock.advance(200);
+  for (const index of [0, 1, 2]) await setReady(index, 'True');
+  t.same(told, [0]);
+  await clock.advance(500);
+  t.same(told, [0, 3]);
+  for (const index of [3, 4]) await setReady(index, 'True');
+  await setReady(0, 'False');
+  t.same(told, [0, 3, 5, 4]);
+});
+
+t.test('a controller sends no managedFields back, and the server keeps them', async (t) => {
+  const cluster = await clusterWith(t, ['replicaset-controller']);
+  const sent: unknown[] = [];
+  cluster.server.intercept = ({ verb, ref, body }) => {
+    if (verb === 'update' && ref.resource === 'replicasets') sent.push((body as ReplicaSet).metadata.managedFields);
+  };
+  await cluster.client.resource(replicaSets).create(webReplicaSet(1), { fieldManager: 'user' });
+  await cluster.clock.advance(100);
+  t.strictSame(sent, [undefined]);
+  const [set] = await cluster.replicaSets();
+  t.same(set?.metadata.managedFields?.map(({ manager }) => manager).sort(), ['test', 'user']);
 });
 
 t.test('no status is sent over a version that an earlier status has replaced', async (t) => {

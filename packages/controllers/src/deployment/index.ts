@@ -4,6 +4,7 @@ import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
 import { controllerAmong, dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
+import { createStatusWriter } from '../ownership/status-writer.ts';
 import { removeOldReplicaSets } from './cleanup.ts';
 import { ensureNewest } from './newest-replica-set.ts';
 import { deadlineInMs, isComplete } from './progress.ts';
@@ -12,7 +13,7 @@ import { recreate } from './recreate.ts';
 import { rolloutOf } from './replica-sets.ts';
 import { rollOn } from './rolling.ts';
 import type { Step } from './sizing.ts';
-import { writeStatus } from './status.ts';
+import { statusOf } from './status.ts';
 
 /** A key that was written for is seen again after this long, even if no event brings it back. */
 const recheckMs = 1000;
@@ -20,12 +21,13 @@ const ownerKind = selectingOwner(deployments);
 
 export const deploymentController: ControllerDefinition = {
   name: 'deployment-controller',
-  workers: 5,
+  // A worker mostly waits for the server. With few workers, a busy server makes this controller the limit of all rollouts.
+  workers: 32,
   reads: [deployments, replicaSets, pods],
   register(context) {
     const { caches, clock, enqueueOn } = context;
     const written = createOwnWrites();
-    const statuses = createOwnWrites();
+    const statuses = createStatusWriter(context, deployments);
     const concernedBy = ownersOf(caches, ownerKind);
     enqueueOn(deployments, (deployment) => [keyOf(deployment)]);
     enqueueOn(replicaSets, concernedBy);
@@ -36,8 +38,7 @@ export const deploymentController: ControllerDefinition = {
     });
 
     return async (key, signal) => {
-      // A status that is written over an old version would be refused.
-      if (!statuses.areSeen(key, caches.of(deployments).revision)) return { requeueAfterMs: recheckMs };
+      if (!statuses.isSeen(key)) return { requeueAfterMs: recheckMs };
       const deployment = caches.of(deployments).get(key);
       if (!deployment) return undefined;
       // Decisions weigh one ReplicaSet against another, so all must be as new as our own last write.
@@ -46,8 +47,8 @@ export const deploymentController: ControllerDefinition = {
       const rollout = rolloutOf(deployment, owned);
       const step = { context, written, rollout, signal };
       if (deployment.metadata.deletionTimestamp === undefined) await advance(step);
-      const current = await writeStatus(step);
-      if (current !== deployment) statuses.wrote(key, current);
+      const reported = { ...rollout.deployment, status: statusOf(rollout, clock.wallMs()) };
+      const current = await statuses.write({ stored: deployment, reported }, signal);
       const leftMs = deadlineInMs(current, clock.wallMs());
       return leftMs === undefined ? undefined : { requeueAfterMs: Math.max(leftMs, 0) + recheckMs };
     };

@@ -14,7 +14,7 @@ import {
   isControlledBy,
 } from '@flotilla/api';
 import { isAlreadyExists, keyOf } from '@flotilla/api-client';
-import { newestAnnotations, revisionOf } from './annotations.ts';
+import { newestAnnotations, revisionAnnotation, revisionOf } from './annotations.ts';
 import { boundsOf, replicasOf } from './bounds.ts';
 import { type Rollout, wantedBy } from './replica-sets.ts';
 import { type Step, tellScaled, updateReplicaSet } from './sizing.ts';
@@ -32,11 +32,11 @@ export function newestSize({ deployment, newest, old }: Rollout): number {
 
 export async function ensureNewest(step: Step): Promise<void> {
   const { rollout } = step;
-  const { deployment, newest } = rollout;
+  const { newest } = rollout;
   const revision = Math.max(0, ...rollout.old.map(revisionOf)) + 1;
   if (newest) await correct(step, newest, revision);
   else await make(step, revision);
-  await adoptRevision(step, deployment);
+  adoptRevision(rollout);
 }
 
 async function correct(step: Step, newest: ReplicaSet, revision: number): Promise<void> {
@@ -106,12 +106,11 @@ async function countCollision({ context, signal }: Step, deployment: Deployment)
   await context.client.resource(deployments).updateStatus({ ...deployment, status }, { signal });
 }
 
-/** The deployment shows the revision of its newest ReplicaSet. */
-async function adoptRevision({ context, rollout, signal }: Step, deployment: Deployment): Promise<void> {
-  const revision = rollout.newest ? revisionOf(rollout.newest) : 0;
+/** The deployment shows the revision of its newest ReplicaSet. The annotation is written with the status, which raises no generation. */
+function adoptRevision(rollout: Rollout): void {
+  const { deployment, newest } = rollout;
+  const revision = newest ? revisionOf(newest) : 0;
   if (revision === 0 || revisionOf(deployment) === revision) return;
-  const body = { metadata: { annotations: { 'deployment.kubernetes.io/revision': String(revision) } } };
-  const { name, namespace } = deployment.metadata;
-  const patch = { type: 'application/merge-patch+json', body } as const;
-  rollout.deployment = await context.client.resource(deployments).patch({ name, namespace }, patch, { signal });
+  const annotations = { ...deployment.metadata.annotations, [revisionAnnotation]: String(revision) };
+  rollout.deployment = { ...deployment, metadata: { ...deployment.metadata, annotations } };
 }

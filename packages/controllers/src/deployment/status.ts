@@ -1,28 +1,11 @@
 /** Computes the status of a Deployment's rollout: counts, and the conditions Available, Progressing and ReplicaFailure. */
-import {
-  type Deployment,
-  type DeploymentCondition,
-  type DeploymentStatus,
-  deployments,
-  sameWhenStored,
-  timestamp,
-} from '@flotilla/api';
+import { type Deployment, type DeploymentCondition, type DeploymentStatus, timestamp } from '@flotilla/api';
 import { boundsOf, replicasOf } from './bounds.ts';
 import { type Condition, conditionOf, progressOf } from './progress.ts';
 import { type Rollout, allOf, availableOf, sum, wantedBy } from './replica-sets.ts';
-import type { Step } from './sizing.ts';
 
 /** Conditions of other types are somebody else's, and are kept. */
 const ownTypes = new Set(['Available', 'Progressing', 'ReplicaFailure']);
-
-export async function writeStatus({ context, rollout, signal }: Step): Promise<Deployment> {
-  const { deployment } = rollout;
-  const nowMs = context.clock.wallMs();
-  const status = statusOf(rollout, nowMs);
-  const reported = { ...deployment, status };
-  if (sameWhenStored(deployments, reported, deployment)) return deployment;
-  return await context.client.resource(deployments).updateStatus(reported, { signal });
-}
 
 export function statusOf(rollout: Rollout, nowMs: number): DeploymentStatus {
   const { deployment, newest } = rollout;

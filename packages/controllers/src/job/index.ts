@@ -102,7 +102,7 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   if (!outcome) await untrack(context, plan.remove, signal);
   const removal = await writer.remove(job, plan.remove, signal);
   const made = dying ? [] : plan.create.map((wanted) => jobPod(writer, job, wanted));
-  const creation = await writer.create(job, made, signal);
+  const { failure: creation } = await writer.create(job, made, signal);
 
   const kept = outcome || dying ? new Set() : awaitingReplacement(job, owned, count);
   const released = count.noted.filter((pod) => !kept.has(pod));

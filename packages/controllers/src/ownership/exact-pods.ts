@@ -16,9 +16,13 @@ export interface ExactPods {
 export interface Scaled {
   /** Whether anything was written: the owner must be seen again. */
   readonly changed: boolean;
+  /** The new pods, which the cache may not show yet. */
+  readonly made: readonly Pod[];
   /** Why not everything could be done. */
   readonly failure: Error | undefined;
 }
+
+export const unscaled: Scaled = { changed: false, made: [], failure: undefined };
 
 export async function scalePods(
   writer: PodWriter,
@@ -27,15 +31,15 @@ export async function scalePods(
 ): Promise<Scaled> {
   const active = writer.alive(owner, claimed).filter(isActive);
   const missing = replicas - active.length;
-  if (missing === 0) return { changed: false, failure: undefined };
+  if (missing === 0) return unscaled;
   if (missing < 0) {
     const surplus = leastWanted(active, Math.min(-missing, burstMax));
-    return { changed: true, failure: await writer.remove(owner, surplus, signal) };
+    return { changed: true, made: [], failure: await writer.remove(owner, surplus, signal) };
   }
   const wanted = new Map<string, Pod>();
   while (wanted.size < Math.min(missing, burstMax)) {
     const pod = writer.draw(owner, template);
     wanted.set(pod.metadata.name, pod);
   }
-  return { changed: true, failure: await writer.create(owner, [...wanted.values()], signal) };
+  return { changed: true, ...(await writer.create(owner, [...wanted.values()], signal)) };
 }

@@ -24,6 +24,13 @@ import type { ControllerContext } from '../controller.ts';
 import { createOwnWrites } from './own-writes.ts';
 import { slowStart } from './slow-start.ts';
 
+export interface Created {
+  /** The pods that exist now, as the server answered. */
+  readonly made: readonly Pod[];
+  /** The first failure, if there was one. */
+  readonly failure: Error | undefined;
+}
+
 export interface PodWriter {
   /**
    * Whether what the cache shows may be counted. Creates that are open are sent again first; then, and while the cache lags
@@ -32,8 +39,7 @@ export interface PodWriter {
   settle(owner: KubeObject, signal: AbortSignal): Promise<boolean>;
   /** The pods that stay: neither being deleted, nor deleted by this term. */
   alive(owner: KubeObject, claimed: readonly Pod[]): readonly Pod[];
-  /** @returns the first failure, if there was one. */
-  create(owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Error | undefined>;
+  create(owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created>;
   /** @returns the first failure, if there was one. */
   remove(owner: KubeObject, surplus: readonly Pod[], signal: AbortSignal): Promise<Error | undefined>;
   /** A pod of the template under a name of its own. */
@@ -66,7 +72,7 @@ export function createPodWriter(
   const open = new Map<string, Map<string, Pod>>();
   const deletedUids = new Map<string, ReadonlySet<string>>();
 
-  const create = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<void> => {
+  const create = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<Pod | undefined> => {
     const uid = uidOf(owner);
     const { name } = pod.metadata;
     const names = open.get(uid) ?? new Map<string, Pod>();
@@ -80,12 +86,13 @@ export function createPodWriter(
       if (made) written.wrote(uid, made);
       close();
       recorder.record(owner, { type: 'Normal', reason: 'SuccessfulCreate', message: words.created(owner, name) });
+      return made;
     } catch (error) {
       // A create without an answer may have succeeded, so the pod's name stays open.
       if (isUnreachable(error)) throw error;
       close();
       // The owner will go as well.
-      if (isNamespaceTerminating(error)) return;
+      if (isNamespaceTerminating(error)) return undefined;
       const message = words.notCreated(owner, name, messageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
@@ -116,14 +123,20 @@ export function createPodWriter(
     deletedUids.set(uidOf(owner), new Set([...(deletedUids.get(uidOf(owner)) ?? []), uid]));
     recorder.record(owner, { type: 'Normal', reason: 'SuccessfulDelete', message: words.deleted(owner, name) });
   };
-  const createAll = (owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Error | undefined> =>
-    slowStart(wanted, (pod) => create(owner, pod, signal));
+  const createAll = async (owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created> => {
+    const made: Pod[] = [];
+    const failure = await slowStart(wanted, async (pod) => {
+      const answer = await create(owner, pod, signal);
+      if (answer) made.push(answer);
+    });
+    return { made, failure };
+  };
 
   return {
     async settle(owner, signal) {
       const unanswered = [...(open.get(uidOf(owner))?.values() ?? [])];
       if (unanswered.length > 0) {
-        const failure = await createAll(owner, unanswered, signal);
+        const { failure } = await createAll(owner, unanswered, signal);
         if (failure) throw failure;
         return false;
       }

@@ -1,16 +1,13 @@
 /** The status of a ReplicaSet or ReplicationController, which follows from its pods. */
 import {
-  type Kind,
   type Pod,
+  type ReplicaSet,
   type ReplicaSetCondition,
   matchesLabels,
   requirementsOfMap,
-  sameWhenStored,
   timestamp,
 } from '@flotilla/api';
-import { isNotFound } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerContext } from '../controller.ts';
 import { availableInMs, isActive, isReady } from '../pod/state.ts';
 import type { Replicated } from './replicas.ts';
 
@@ -37,40 +34,21 @@ export function availabilityOf({ spec }: Replicated, claimed: readonly Pod[], no
   };
 }
 
-export interface Observed<T extends Replicated> {
-  readonly type: Kind<T>;
-  readonly owner: T;
+export interface Observed {
+  readonly owner: Replicated;
   readonly availability: Availability;
   /** Why not all pods could be made or removed. */
   readonly failure: Error | undefined;
 }
 
-/** Writes the status if it changed, and returns the owner as it was written. After a conflict the caller must retry, because it has read an old owner. */
-export async function writeStatus<T extends Replicated>(
-  context: ControllerContext,
-  observed: Observed<T>,
-  signal: AbortSignal,
-): Promise<T | undefined> {
-  const { type, owner, availability } = observed;
-  const { replicas, fullyLabeledReplicas, readyReplicas, availableReplicas } = availability;
-  const counts = { replicas, fullyLabeledReplicas, readyReplicas, availableReplicas };
-  const observedGeneration = owner.metadata.generation;
-  const conditions = conditionsOf(observed, timestamp(context.clock.wallMs()));
-  const status = { ...counts, observedGeneration, ...(conditions.length > 0 && { conditions }) };
-  const reported = { ...owner, status };
-  if (sameWhenStored(type, reported, owner)) return undefined;
-  try {
-    return await context.client.resource(type).updateStatus(reported, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-    return undefined;
-  }
+export function statusOf(observed: Observed, nowMs: number): ReplicaSet['status'] {
+  const { nextInMs: _, ...counts } = observed.availability;
+  const observedGeneration = observed.owner.metadata.generation;
+  const conditions = conditionsOf(observed, timestamp(nowMs));
+  return { ...counts, observedGeneration, ...(conditions.length > 0 && { conditions }) };
 }
 
-function conditionsOf<T extends Replicated>(
-  { owner, availability, failure }: Observed<T>,
-  now: string,
-): readonly ReplicaSetCondition[] {
+function conditionsOf({ owner, availability, failure }: Observed, now: string): readonly ReplicaSetCondition[] {
   const known = owner.status?.conditions ?? [];
   const others = known.filter(({ type }) => type !== 'ReplicaFailure');
   if (!failure) return others;

@@ -112,7 +112,7 @@ async function advance(
     wanted.push(memberPod(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name }));
   }
   const removal = await writer.remove(set, remove, signal);
-  const creation = await writer.create(set, wanted, signal);
+  const { failure: creation } = await writer.create(set, wanted, signal);
   return { changed: create.length + remove.length > 0, failure: removal ?? creation };
 }
 
