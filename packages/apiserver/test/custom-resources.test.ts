@@ -417,3 +417,25 @@ t.test('a watch tells the end of each object of a deleted definition, and then e
   for await (const { type } of stream) types.push(type);
   t.strictSame(types, ['DELETED']);
 });
+
+t.test('a definition ends while the admission webhook of its objects is gone', async (t) => {
+  await client.create(definitions, definition('strays', ofSpec({})));
+  await untilCondition('strays.example.com', 'Established');
+  const path = '/apis/example.com/v1/namespaces/default/strays';
+  await client.create(path, { apiVersion: 'example.com/v1', kind: 'Stray', metadata: { name: 'a' } });
+  const webhook = {
+    name: 'gone.example.com',
+    clientConfig: { url: 'https://127.0.0.1:1/' },
+    rules: [{ operations: ['DELETE'], apiGroups: ['example.com'], apiVersions: ['v1'], resources: ['strays'] }],
+    sideEffects: 'None',
+    admissionReviewVersions: ['v1'],
+  };
+  const configuration = { metadata: { name: 'gone' }, webhooks: [webhook] };
+  await client.create('/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations', configuration);
+  t.match((await client.send(`${path}/a`, { method: 'DELETE' })).json, { code: 500, message: /gone.example.com/u });
+  const stream = client.watch(`${path}?watch=1`);
+  t.teardown(() => stream.stop());
+  t.has(await stream.next(), { type: 'ADDED' });
+  await client.send(`${definitions}/strays.example.com`, { method: 'DELETE' });
+  t.has(await stream.next(), { type: 'DELETED' });
+});

@@ -195,7 +195,9 @@ async function stillEnding(
 }
 
 async function removeAll(options: StatusOptions, definition: CustomResourceDefinition, kind: Kind): Promise<void> {
-  const { registry, context } = options;
+  const { registry } = options;
+  // Admission has allowed the deletion of the definition. The webhooks of its objects may have gone with their operator.
+  const context = { ...options.context, isConsequence: true };
   const { allowWatchBookmarks: _, timeoutSeconds: _timeout, ...selection } = wholeWatch;
   const all = { ...selection, resourceVersionMatch: '', sendInitialEvents: undefined, limit: 0, continue: '' };
   do {
