@@ -24,6 +24,8 @@ export type FieldLabels<T extends KubeObject = KubeObject> = Readonly<Record<str
 export interface Part {
   /** Whether the writer gets no entry in `managedFields`. Kubernetes records none for a binding. */
   readonly isUnmanaged?: boolean;
+  /** Whether an update without a resourceVersion replaces whatever is there. Default: as the resource's strategy says. */
+  readonly allowUnconditionalUpdate?: boolean;
   /** Returns the object as readers get it and patches change it. */
   view(stored: KubeObject): KubeObject;
   /** Returns the object as patches change it, for a part that can be written while it can't be read. Default: `view`. */

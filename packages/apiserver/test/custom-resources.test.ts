@@ -130,6 +130,28 @@ t.test('status and scale are parts of their own, and generations count what is w
   t.equal((await client.get(url)).json.spec.replicas, 0);
 });
 
+t.test('a scale is replaced without a resourceVersion, and the object is not', async (t) => {
+  await client.create(widgets, widget('replaced'));
+  const url = `${widgets}/replaced`;
+  const body = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'replaced' }, spec: { replicas: 3 } };
+  t.has(await client.send(`${url}/scale`, { method: 'PUT', body }), { code: 200, json: { spec: { replicas: 3 } } });
+  t.equal((await client.send(url, { method: 'PUT', body: widget('replaced') })).code, 422);
+});
+
+t.test('the writer of a status owns none of the metadata, which it cannot change', async (t) => {
+  const apply = (path: string, team: string) =>
+    client.send(`${widgets}/${path}?fieldManager=${team}`, {
+      method: 'PATCH',
+      type: 'application/apply-patch+yaml',
+      body: { ...widget('owned'), metadata: { name: 'owned', labels: { team } }, status: { replicas: 1 } },
+    });
+  await apply('owned', 'user');
+  const { code, json } = await apply('owned/status', 'operator');
+  t.equal(code, 200);
+  t.has(json, { metadata: { labels: { team: 'user' } }, status: { replicas: 1 } });
+  t.notMatch(JSON.stringify(json.metadata.managedFields), /"f:team".*"f:team"/u);
+});
+
 t.test('items of lists have owners by their keys', async (t) => {
   const apply = (manager: string, ports: readonly object[]) =>
     client.send(`${widgets}/applied?fieldManager=${manager}`, {

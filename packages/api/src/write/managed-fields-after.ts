@@ -21,6 +21,7 @@ export function writerOf(request: WriteRequest, nowMs: number): Writer {
 
 const resetByObject = [['status']];
 const resetByStatus = [['spec']];
+const resetByCustomStatus = [['spec'], ['metadata']];
 
 /** Returns the fields that a write to an endpoint can't change. */
 export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (readonly string[])[] {
@@ -29,7 +30,8 @@ export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (
   if (typeof rules === 'object') return rules.keeps;
   const hasStatus = subresources.some(({ name }) => name === 'status');
   if (!hasStatus) return [];
-  return subresource === 'status' ? resetByStatus : resetByObject;
+  if (subresource !== 'status') return resetByObject;
+  return target.kind.conversion ? resetByCustomStatus : resetByStatus;
 }
 
 /**

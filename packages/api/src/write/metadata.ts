@@ -2,6 +2,7 @@
 import type { Randomness } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
 import { invalid } from '../field-error.ts';
+import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
 import { type Target, resourceOf } from './target.ts';
 
@@ -88,12 +89,12 @@ export function checkPreconditions(preconditions: ObjectPreconditions, { metadat
 }
 
 /** The version that a written object names must be the present one. @throws ApiError Conflict, Invalid. */
-export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target): void {
+export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target, part: Part): void {
   const { uid, resourceVersion = '' } = sent.metadata;
   checkPreconditions({ uid }, stored, target);
   if (resourceVersion === stored.metadata.resourceVersion) return;
   if (resourceVersion !== '' && resourceVersion !== '0') throw conflict(resourceOf(target), target.name);
-  if (!target.kind.resource.strategy.allowUnconditionalUpdate) {
+  if (!(part.allowUnconditionalUpdate ?? target.kind.resource.strategy.allowUnconditionalUpdate)) {
     const { group, resource } = resourceOf(target);
     const error = invalid('metadata.resourceVersion', 0, 'must be specified for an update');
     // Kubernetes names the resource here, not the kind.

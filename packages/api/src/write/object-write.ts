@@ -134,7 +134,7 @@ function replacement(request: WriteRequest, part: ServedPart, desired: Desired, 
       }
       const sent = desired(stored);
       // An apply says what it wants of the newest version, unless it names one.
-      if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target);
+      if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
       const nowMs = surroundings.clock.wallMs();
       const object = defaulted(part.merged(sent, stored, timestamp(nowMs)));
       const managedFields = part.isUnmanaged

@@ -73,6 +73,7 @@ function scalePart({
   const field = `the spec replicas field ${JSON.stringify(specReplicasPath)}`;
   return {
     rules: 'object',
+    allowUnconditionalUpdate: true,
     appliedFields: appliedReplicas(stepsOf(specReplicasPath)),
     draft,
     view(object) {
