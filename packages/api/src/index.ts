@@ -183,7 +183,7 @@ export {
 } from './request-bodies.ts';
 export { customKinds, isServed, versionsOf } from './custom/kind/custom-kinds.ts';
 export type { ConversionOf } from './custom/kind/custom-kinds.ts';
-export { ConversionNeeded, plainConversion, readStoredObject, withoutUnknown } from './custom/kind/conversion.ts';
+export { plainConversion, readStoredObject, withoutUnknown } from './custom/kind/conversion.ts';
 export { isObject } from './custom/json.ts';
 export { labelProblems } from './validation/metadata.ts';
 export { definitionSource } from './custom/kind/definition-source.ts';

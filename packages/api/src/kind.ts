@@ -50,11 +50,12 @@ export interface Conversion {
   /** A stored object as the present definition knows it: without fields that are gone, with defaults that are new. */
   read(object: KubeObject): KubeObject;
   /**
-   * An object in the version of a kind, for code that can't wait.
-   * @throws ConversionNeeded when somebody else must convert it: then `prepare` does so, and the code begins again.
+   * An object in the version of a kind, for code that can't wait. With a webhook, that code must run inside `during`.
+   * @throws ApiError when the webhook has failed.
    */
   now(object: KubeObject, kind: Kind): KubeObject;
-  prepare(needed: { readonly object: KubeObject; readonly kind: Kind }): Promise<void>;
+  /** Runs a function that calls `now`. The function runs again after each conversion that a webhook had to do. */
+  during<T>(compute: () => T): Awaitable<T>;
 }
 
 /** `Stored` is the shape in which the resource is stored: `T` itself for the storage version. */

@@ -1,5 +1,7 @@
+import type { Kind, KubeObject } from '@flotilla/api';
 import t from 'tap';
-import { type RestClient, startCluster } from './support/cluster.ts';
+import { conversionsAtHand } from '../dist/custom/conversions-at-hand.js';
+import { type Response, type RestClient, startCluster } from './support/cluster.ts';
 import { startConverter } from './support/converter.ts';
 import { defineHosts, definitions, host as hostOf, hostsAt, hostsDefinition } from './support/versioned-definition.ts';
 
@@ -64,6 +66,16 @@ t.test('each manager owns fields of its own version', async (t) => {
   t.match((await apply('v2', 'new', {})).json.spec, { host: 'x', port: '1' }, 'the other manager still wants them');
   const moved = await apply('v2', 'old', { host: 'z' });
   t.same(moved.json.spec, { host: 'z', port: '' }, 'a manager that moves to another version gives up its old fields');
+});
+
+t.test('concurrent writes ask for each of their conversions once', async (t) => {
+  const kind = { apiVersion: 'example.com/v2' } as Kind;
+  let questions = 0;
+  const { now, during } = conversionsAtHand((objects) => Promise.resolve(objects).finally(() => questions++), [kind]);
+  const write = (index: number) => () =>
+    ['before', 'after'].map((note) => now(host('v1', `host-${index}`, { note }) as KubeObject, kind));
+  await Promise.all(Array.from({ length: 200 }, async (_, index) => during(write(index))));
+  t.equal(questions, 400);
 });
 
 t.test('after a change of the storage version objects are rewritten when they are next written', async (t) => {

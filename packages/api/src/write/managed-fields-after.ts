@@ -5,6 +5,7 @@ import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import type { KubeObject } from '../object.ts';
 import { applyPatchType } from '../patch/patch-object.ts';
+import { ApiError } from '../status.ts';
 import { timestamp } from '../time.ts';
 import type { WriteRequest } from './object-write.ts';
 
@@ -64,5 +65,11 @@ export function managedFieldsAfter(
     kind.conversion !== undefined && typedProblem(place, one, { allowDuplicates: true }) !== undefined;
   if (isUntyped(object) || isUntyped(live)) return live?.metadata.managedFields;
   const write = { kind, live, writer: writerOf(request, nowMs), resetFields: resetFieldsOf(request) };
-  return trackUpdate(write, kind.fromStored(object), managers).metadata.managedFields;
+  try {
+    return trackUpdate(write, kind.fromStored(object), managers).metadata.managedFields;
+  } catch (error) {
+    // The conversion webhook has failed. An update in the stored version still works, such as the removal of a finalizer.
+    if (error instanceof ApiError) return live?.metadata.managedFields;
+    throw error;
+  }
 }

@@ -6,7 +6,6 @@ import { randomUUID } from 'node:crypto';
 import { messageOf } from '@flotilla/base';
 import {
   type Conversion,
-  ConversionNeeded,
   type CustomResourceConversion,
   type Kind,
   type KubeObject,
@@ -16,6 +15,7 @@ import {
   statusWithoutReason,
   withoutUnknown,
 } from '@flotilla/api';
+import { conversionsAtHand } from './conversions-at-hand.ts';
 
 /** Posts a review to the webhook of a definition. */
 export type AskWebhook = (
@@ -23,8 +23,6 @@ export type AskWebhook = (
   review: unknown,
 ) => Promise<unknown>;
 
-/** Objects that were converted for code which can't wait; each is needed again at once, and hardly later. */
-const atHandMax = 64;
 /** The size of the objects in one question. */
 const questionMaxBytes = 1024 * 1024;
 /** A converted object may be much larger than it was: webhooks keep in annotations what a version has no fields for. */
@@ -37,9 +35,6 @@ export function webhookConversion(
   versions: readonly Kind[],
   ask: AskWebhook,
 ): Conversion {
-  const atHand = new Map<string, KubeObject>();
-  const keyOf = (object: KubeObject, { apiVersion }: Kind): string => `${apiVersion} ${JSON.stringify(object)}`;
-
   const convertedAtOnce = async (objects: readonly KubeObject[], kind: Kind): Promise<readonly KubeObject[]> => {
     const wrong = objects.filter(({ apiVersion }) => apiVersion !== kind.apiVersion);
     const [first] = wrong;
@@ -86,17 +81,7 @@ export function webhookConversion(
     },
     // It stays in the version in which it lies in the store: nobody can wait here.
     read: (object) => readStoredObject(object, versions),
-    now(object, kind) {
-      const known = atHand.get(keyOf(object, kind));
-      if (known) return known;
-      throw new ConversionNeeded(object, kind);
-    },
-    async prepare({ object, kind }) {
-      const [made] = await converted([object], kind);
-      const [oldest] = atHand.keys();
-      if (oldest !== undefined && atHand.size >= atHandMax) atHand.delete(oldest);
-      if (made) atHand.set(keyOf(object, kind), made);
-    },
+    ...conversionsAtHand(converted, versions),
   };
 }
 

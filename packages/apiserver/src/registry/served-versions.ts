@@ -2,7 +2,8 @@
  * Converts cached objects to the version of a request. Objects of built-in kinds are converted when they are encoded. Custom resources are
  * converted here, because a webhook may have to do it: it is called once for a whole list, and once for all watchers.
  */
-import { ConversionNeeded, type Kind, type KubeObject } from '@flotilla/api';
+import type { Kind, KubeObject } from '@flotilla/api';
+import { CacheEvent, type Selects } from '../cache/cache-event.ts';
 import { type Version, parseVersion, translatedVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 
@@ -62,15 +63,7 @@ export async function reread(kind: Kind, stored: KubeObject): Promise<KubeObject
   return servedObject(kind, kind.conversion?.read(stored) ?? stored);
 }
 
-/** Runs a function that can't wait for conversions. It runs again after each conversion that it turned out to need. */
-export async function withConversions<T>({ conversion, resource }: Kind, compute: () => T): Promise<T> {
-  // Each version that a field manager has used may need the objects before and after the write, and four more for the fields that an apply gives up.
-  for (let left = 6 * resource.versions.length; ; left--) {
-    try {
-      return compute();
-    } catch (error) {
-      if (!(error instanceof ConversionNeeded) || !conversion || left === 0) throw error;
-      await conversion.prepare(error);
-    }
-  }
+/** Runs a function that can't wait for conversions. */
+export async function withConversions<T>({ conversion }: Kind, compute: () => T): Promise<T> {
+  return conversion ? conversion.during(compute) : compute();
 }

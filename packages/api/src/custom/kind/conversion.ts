@@ -4,18 +4,6 @@ import type { KubeObject } from '../../object.ts';
 import { isReason } from '../../status.ts';
 import type { CustomCodec } from './codec.ts';
 
-/** An object is needed in another version, and only a webhook can convert it. */
-export class ConversionNeeded extends Error {
-  readonly object: KubeObject;
-  readonly kind: Kind;
-
-  constructor(object: KubeObject, kind: Kind) {
-    super(`${object.apiVersion} is needed as ${kind.apiVersion}`);
-    this.object = object;
-    this.kind = kind;
-  }
-}
-
 /** A stored object as the present definition knows it, in the version in which it lies there. */
 export function readStoredObject(object: KubeObject, versions: readonly Kind[]): KubeObject {
   const own = versions.find(({ apiVersion }) => apiVersion === object.apiVersion) ?? versions[0];
@@ -42,7 +30,7 @@ export function plainConversion(versions: readonly Kind[]): Conversion {
     stored: (object) => converted(object, versions[0]),
     read: (object) => converted(readStoredObject(object, versions), versions[0]),
     now: converted,
-    prepare: () => Promise.resolve(),
+    during: (compute) => compute(),
   };
 }
 
