@@ -52,6 +52,46 @@ t.test('a watch whose webhook fails ends with an event that says why', async (t)
   });
 });
 
+t.test('a field selector reads the version of its request', async (t) => {
+  await defineHosts(client, { group: 'selected.test', stored: 'v1', webhook });
+  const [v1, v2] = [hostsAt('selected.test/v1'), hostsAt('selected.test/v2')];
+  const namesOf = ({ json }: Response): readonly string[] => json.items.map(({ metadata }) => metadata.name);
+  for (const name of ['a', 'b']) await client.create(v1, hostOf('selected.test/v1', name, { hostPort: `${name}:1` }));
+  const list = await client.get(`${v2}?fieldSelector=spec.host=a`);
+  t.same(namesOf(list), ['a']);
+
+  const { resourceVersion } = list.json.metadata;
+  const stream = client.watch(`${v2}?watch=true&fieldSelector=spec.host=a&resourceVersion=${resourceVersion}`);
+  t.teardown(() => stream.stop());
+  for (const hostPort of ['b:2', 'a:3', 'a:4', 'b:5']) await client.patch(`${v1}/b`, { spec: { hostPort } });
+  const removed = await client.send(`${v2}?fieldSelector=spec.host!=b`, { method: 'DELETE' });
+  if (!t.same(namesOf(removed), ['a'])) return;
+  for (const [type, port] of [
+    ['ADDED', '3'],
+    ['MODIFIED', '4'],
+    ['DELETED', '4'],
+    ['DELETED', '1'],
+  ]) {
+    t.has(await stream.next(), { type, object: { spec: { host: 'a', port } } });
+  }
+});
+
+t.test('while the webhook fails, an object is updated in its stored version, whoever owns its fields', async (t) => {
+  const hosts = { group: 'orphaned.test', stored: 'v1' } as const;
+  await defineHosts(client, { ...hosts, webhook });
+  const [v1, v2] = [hostsAt('orphaned.test/v1'), hostsAt('orphaned.test/v2')];
+  const made = await client.create(v2, hostOf('orphaned.test/v2', 'a', { host: 'a', port: '1' }));
+  const { spec } = hostsDefinition({ ...hosts, webhook: { ...webhook, url: 'https://127.0.0.1:1/' } });
+  await client.patch(`${definitions}/hosts.orphaned.test`, { spec });
+  while ((await client.get(`${v2}/a`)).code === 200);
+  const { code, json } = await client.patch(`${v1}/a`, { spec: { note: 'alone' } });
+  t.equal(code, 200);
+  t.same(json.metadata.managedFields, made.json.metadata.managedFields);
+  const apply = { method: 'PATCH', type: 'application/apply-patch+yaml', body: hostOf('orphaned.test/v1', 'a', {}) };
+  const applied = await client.send(`${v1}/a?fieldManager=new`, apply);
+  t.match(applied.json, { code: 500, message: /conversion webhook .* failed/u }, 'an apply must know its conflicts');
+});
+
 t.test('each manager owns fields of its own version', async (t) => {
   const apply = (name: string, manager: string, spec: object) =>
     client.send(`${at(name)}/shared?fieldManager=${manager}`, {

@@ -16,6 +16,8 @@ export type Selects = (version: Version) => boolean;
 export interface WatchItem {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
   readonly version: Version;
+  /** The version that a modified object had before. */
+  readonly previous?: Version | undefined;
 }
 
 export class CacheEvent {
@@ -40,7 +42,9 @@ export class CacheEvent {
   seenBy(selects: Selects): WatchItem | undefined {
     const { previous, current } = this;
     const before = previous !== undefined && selects(previous);
-    if (current && selects(current)) return { type: before ? 'MODIFIED' : 'ADDED', version: current };
+    if (current && selects(current)) {
+      return before ? { type: 'MODIFIED', version: current, previous } : { type: 'ADDED', version: current };
+    }
     return before ? { type: 'DELETED', version: this.departed(previous) } : undefined;
   }
 }

@@ -94,8 +94,8 @@ export function answeredVersion(resource: Resource, object: KubeObject): Version
 }
 
 /** The same version of the object in another version of its resource. */
-export function translatedVersion(version: Version, object: KubeObject): Version {
-  return { ...version, apiVersion: object.apiVersion, bytes: ownBytes(JSON.stringify(object)) };
+export function translatedVersion(resource: Resource, version: Version, object: KubeObject): Version {
+  return { ...version, ...contentOf(resource, object) };
 }
 
 function contentOf(resource: Resource, object: KubeObject): Omit<Version, 'key' | 'revision'> {

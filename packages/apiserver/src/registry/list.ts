@@ -24,6 +24,7 @@ import { type ListOptions, checkListOptions, parseResourceVersion } from './read
 import { type RequestContext, collectionPrefix } from './request.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
 import { type Selection, selection } from './selection.ts';
+import { servedVersions } from './served-versions.ts';
 
 export interface ListResult {
   readonly revision: number;
@@ -54,6 +55,19 @@ export async function listObjects(
 ): Promise<ListResult> {
   checkListOptions(options);
   const selected = selection(target.kind, options.labelSelector, options.fieldSelector);
+  const page = await unconvertedPage(sources, target, selected, options, context);
+  const versions = await servedVersions(target.kind, page.versions);
+  // Such a page may be shorter than its limit, as the API allows.
+  return { ...page, versions: selected.selectsConverted ? versions.filter(selected.selectsConverted) : versions };
+}
+
+async function unconvertedPage(
+  sources: ListSources,
+  target: Target,
+  selected: Selection,
+  options: ListOptions,
+  context: RequestContext,
+): Promise<ListResult> {
   const revision = parseResourceVersion(options.resourceVersion);
   const { limit } = options;
   if (options.continue !== '')

@@ -34,7 +34,7 @@ import type { Holder } from './life-guard.ts';
 import { namespaceLife } from './namespace-guard.ts';
 import { type ListOptions, type WatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, type Write, type WriteContext, collectionPrefix, objectKey } from './request.ts';
-import { servedObject, servedOutputs, servedVersions } from './served-versions.ts';
+import { servedObject } from './served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 import { readCached, readStored } from './stored-object.ts';
 import { type Transacted, transact } from './transact.ts';
@@ -186,15 +186,13 @@ export function createRegistry(options: RegistryOptions): Registry {
 
     async list(target, listOptions, context) {
       const sources = { client, cache: cacheOf(target), freshness };
-      const list = await listObjects(sources, target, listOptions, context);
-      return { ...list, versions: await servedVersions(target.kind, list.versions) };
+      return listObjects(sources, target, listOptions, context);
     },
 
     async watch(target, watchOptions, context) {
       const random = (): number => randomness.next();
       const sources = { cache: cacheOf(target), freshness, standing: options.standing, clock, random };
-      const outputs = await watchObjects(sources, target, watchOptions, context);
-      return target.kind.conversion ? servedOutputs(target.kind, outputs) : outputs;
+      return watchObjects(sources, target, watchOptions, context);
     },
 
     write: (write, context) => writeObject(sources, write, context),

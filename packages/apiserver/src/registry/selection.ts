@@ -13,6 +13,8 @@ import type { Version } from '../cache/version.ts';
 
 export interface Selection {
   readonly selects: Selects;
+  /** The rest of the selector, which holds for objects after a webhook has converted them; undefined when `selects` is all. */
+  readonly selectsConverted: Selects | undefined;
   /** Whether every object is selected. */
   readonly isEverything: boolean;
   /** The one name that can be selected. */
@@ -29,10 +31,15 @@ export function selection(kind: Kind, labelSelector: string, fieldSelector: stri
   }
   const labels: LabelRequirements = parseLabelSelector(labelSelector);
   const fields: FieldRequirements = parseFieldSelector(fieldSelector, kind);
+  // The cache has objects in their stored version, where a field may have another place or form.
+  const converted =
+    kind.conversion?.strategy === 'Webhook' ? fields.filter(({ label }) => !label.startsWith('metadata.')) : [];
+  const stored = fields.filter((field) => !converted.includes(field));
   return {
     isEverything: labels.length === 0 && fields.length === 0,
     name: fields.find(({ label, equal }) => label === 'metadata.name' && equal)?.value,
-    selects: (version) => fieldsMatch(fields, version) && matchesLabels(labels, version.labels),
+    selects: (version) => fieldsMatch(stored, version) && matchesLabels(labels, version.labels),
+    selectsConverted: converted.length > 0 ? (version) => fieldsMatch(converted, version) : undefined,
   };
 }
 

@@ -20,7 +20,7 @@ export async function servedVersions(kind: Kind, versions: readonly Version[]): 
     const object = objects[index];
     if (!object) continue;
     const forms = translated.get(version) ?? new Map<string, Version>();
-    translated.set(version, forms.set(apiVersion, translatedVersion(version, object)));
+    translated.set(version, forms.set(apiVersion, translatedVersion(kind.resource, version, object)));
   }
   return versions.map((version) => known(version) ?? version);
 }
@@ -45,6 +45,28 @@ async function convertedOutputs(kind: Kind, outputs: readonly WatchOutput[]): Pr
     if (output.type === 'BOOKMARK') return output;
     return { ...output, version: next.next().value ?? output.version };
   });
+}
+
+/** The events of a watch in the version of a kind, for a selector that names fields of that version. */
+export async function* selectedOutputs(
+  kind: Kind,
+  batches: AsyncIterable<readonly WatchOutput[]>,
+  selects: Selects,
+): AsyncGenerator<readonly WatchOutput[], void> {
+  for await (const outputs of batches) {
+    const stored = outputs.flatMap((output) =>
+      output.type === 'BOOKMARK' ? [] : [output.previous ?? [], output.version].flat(),
+    );
+    const versions = await servedVersions(kind, stored);
+    const served = new Map(stored.map((version, index) => [version, versions[index]]));
+    const selected = outputs.flatMap((output): WatchOutput | readonly [] => {
+      if (output.type === 'BOOKMARK') return output;
+      const [previous, version] = [output.previous && served.get(output.previous), served.get(output.version)];
+      const [before, after] = output.type === 'DELETED' ? [version, undefined] : [previous, version];
+      return new CacheEvent(output.version.revision, before, after).seenBy(selects) ?? [];
+    });
+    if (selected.length > 0) yield selected;
+  }
 }
 
 /** A stored object in the version of a kind. */

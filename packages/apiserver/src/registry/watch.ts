@@ -7,6 +7,7 @@ import type { Freshness } from './freshness.ts';
 import { type WatchOptions, checkWatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, collectionPrefix } from './request.ts';
 import { selection } from './selection.ts';
+import { selectedOutputs, servedOutputs } from './served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 
 export interface WatchSources {
@@ -27,7 +28,7 @@ const bookmarkEveryMs = 60_000;
 const bookmarkBeforeEndMs = 2_000;
 
 /**
- * Opens a watch. What it throws comes before the stream; iterating the result never throws.
+ * Opens a watch. What it throws comes before the stream; iterating the result throws only when a conversion webhook fails.
  * @throws ApiError Expired for a version that neither the window nor the store's history reaches back to.
  */
 export async function watchObjects(
@@ -37,7 +38,7 @@ export async function watchObjects(
   context: RequestContext,
 ): Promise<AsyncIterable<readonly WatchOutput[]>> {
   checkWatchOptions(options);
-  const { selects } = selection(target.kind, options.labelSelector, options.fieldSelector);
+  const { selects, selectsConverted } = selection(target.kind, options.labelSelector, options.fieldSelector);
   const revision = parseResourceVersion(options.resourceVersion);
   const { cache, freshness } = sources;
   const fromPresent = revision === undefined || revision === 0 || options.sendInitialEvents === true;
@@ -61,7 +62,8 @@ export async function watchObjects(
     markInitialEnd: options.sendInitialEvents === true && options.allowWatchBookmarks,
   });
   limit(sources, watcher, options, context);
-  return watcher;
+  if (selectsConverted) return selectedOutputs(target.kind, watcher, selectsConverted);
+  return target.kind.conversion ? servedOutputs(target.kind, watcher) : watcher;
 }
 
 /** Gives the watcher its bookmarks, and ends it when its time is over or its client has gone. */

@@ -6,7 +6,14 @@ const text = { type: 'string' };
 
 function version(name: string, storage: boolean, properties: object): object {
   const spec = { type: 'object', properties };
-  return { name, served: true, storage, schema: { openAPIV3Schema: { type: 'object', properties: { spec } } } };
+  const selectableFields = Object.keys(properties).map((field) => ({ jsonPath: `.spec.${field}` }));
+  return {
+    name,
+    served: true,
+    storage,
+    selectableFields,
+    schema: { openAPIV3Schema: { type: 'object', properties: { spec } } },
+  };
 }
 
 export interface HostsOptions {
