@@ -56,7 +56,13 @@ const namespaceWords = object({
     finalizers: texts,
   }),
   spec: object({ finalizers: texts }),
-  status: object({ phase: text }),
+  status: object({
+    phase: text,
+    conditions: {
+      type: 'array',
+      items: object({ type: text, status: text, lastTransitionTime: time, reason: text, message: text }),
+    },
+  }),
 });
 
 function typeOf(words: SchemaWords, name: string, more: ReadonlyMap<string, types.CelType> = new Map()): types.CelType {

@@ -1,9 +1,11 @@
 import { readFileSync } from 'node:fs';
 import {
+  accessReviewScope,
   authorizerType,
   authorizerValue,
   type Compiled,
   compileExpression,
+  conditionScope,
   declaredSchema,
   isProgram,
   type Program,
@@ -163,6 +165,33 @@ const declared = declaredSchema(schema, { name: 'self', isObjectOfItsOwn: false 
 if (!declared) throw new Error('the schema declares nothing');
 const selfScope = scopeWith(new Map([['self', declared.type]]));
 const read = readerOf(schema);
+
+/** The value of an expression about `self`, an object with one field. */
+function valueWith(source: string, [name, field, json]: readonly [string, object, unknown]): unknown {
+  const words = { type: 'object', properties: { [name]: field } };
+  const self = declaredSchema(words, { name: 'self', isObjectOfItsOwn: false });
+  const compiled = compileExpression(source, scopeWith(new Map(self && [['self', self.type]])));
+  return program(compiled).evaluate(() => readerOf(words)({ [name]: json })).value;
+}
+
+void t.test('a field whose name is a word of the language is reached with and without its escape', (t) => {
+  const both = 'has(self.namespace) && self.namespace == "a" && self.__namespace__ == "a"';
+  t.equal(valueWith(both, ['namespace', { type: 'string' }, 'a']), true);
+  for (const [source, within] of [
+    ['request.namespace == namespaceObject.metadata.namespace', conditionScope],
+    ['namespaceObject.status.conditions.exists(one, one.reason == request.namespace)', conditionScope],
+    ['request.resourceAttributes.namespace == "kube-system"', accessReviewScope],
+  ] as const) {
+    t.doesNotThrow(() => program(compileExpression(source, within)), source);
+  }
+  t.end();
+});
+
+void t.test('a set stays a set when a written list is added to it', (t) => {
+  const set = { type: 'array', items: { type: 'integer' }, 'x-kubernetes-list-type': 'set' };
+  t.equal(valueWith('self.a + [2, 3] == [3, 2, 1]', ['a', set, [1, 2]]), true);
+  t.end();
+});
 
 void t.test('no expression crashes, or costs much more than was estimated', (t) => {
   const objects = fc.record({

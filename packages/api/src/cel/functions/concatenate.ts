@@ -34,12 +34,21 @@ function merged({ items, read, identity }: JsonList, others: readonly unknown[])
   return jsonList(Array.from(byIdentity.values()), read, identity);
 }
 
+/** The JSON of a list of an object, or of any list of plain scalars; undefined for others. */
+function jsonOf(list: List): readonly unknown[] | undefined {
+  if (list.json) return list.json.items;
+  const items = Array.from(elementsOf(list), (value) =>
+    typeof value === 'bigint' && Number.isSafeInteger(Number(value)) ? Number(value) : value,
+  );
+  return items.every((item) => ['string', 'number', 'boolean'].includes(typeof item)) ? items : undefined;
+}
+
 export function concatenate(a: List, b: List, meter: Meter): List {
   meter.touch(isGrowing(a) ? b.size : a.size + b.size);
   if (isGrowing(a)) {
     for (const element of elementsOf(b)) a.values.push(element);
     return a;
   }
-  if (a.json && b.json && a.json.identity !== 'order') return merged(a.json, b.json.items);
-  return listOf([...elementsOf(a), ...elementsOf(b)]);
+  const others = a.json && a.json.identity !== 'order' ? jsonOf(b) : undefined;
+  return a.json && others ? merged(a.json, others) : listOf([...elementsOf(a), ...elementsOf(b)]);
 }

@@ -4,7 +4,7 @@
  */
 import type { DeclaredSize } from '../cost/estimate.ts';
 import * as types from '../types/type.ts';
-import { escapeName } from '../values/field-name.ts';
+import { namesInExpressions } from '../values/field-name.ts';
 import { entryWords, isObjectOfItsOwn, type SchemaWords, withObjectFields } from './words.ts';
 
 const maxRequestBytes = 3 * 1024 * 1024;
@@ -65,10 +65,10 @@ function declaredObject({ properties = {}, required = [] }: SchemaWords, name: s
   const fields = new Map<string, Declared>();
   let minBytes = 2;
   for (const [key, schema] of Object.entries(properties)) {
-    const escaped = escapeName(key);
-    const declared = declaredIn(schema, `${name}.${escaped ?? key}`);
+    const names = namesInExpressions(key);
+    const declared = declaredIn(schema, `${name}.${names[0] ?? key}`);
     if (!declared) continue;
-    if (escaped !== undefined) fields.set(escaped, declared);
+    for (const one of names) fields.set(one, declared);
     const isThere = required.includes(key) && schema.default === undefined;
     if (isThere) minBytes += Buffer.byteLength(key) + declared.minBytes + 4;
   }

@@ -21,6 +21,13 @@ export function escapeName(name: string): string | undefined {
   return name.replaceAll(/__|[-./]/gu, (sign) => `__${signs.get(sign)}__`);
 }
 
+/** The names by which expressions reach a field. A word of the language needs no escape behind a dot: `request.namespace`. */
+export function namesInExpressions(name: string): readonly string[] {
+  const escaped = escapeName(name);
+  if (escaped === undefined) return [];
+  return words.has(name) ? [escaped, name] : [escaped];
+}
+
 /** @returns undefined for what `escapeName` never returns. */
 export function unescapeName(escaped: string): string | undefined {
   if (!escaped.includes('__')) return escaped;
