@@ -205,6 +205,21 @@ t.test('a name that another definition has is not given twice, until it is free'
   t.equal((await client.get('/apis/example.com/v1/widgetries')).code, 404);
 });
 
+t.test('a definition is established once its CA bundle is no placeholder, and cannot go back to one', async (t) => {
+  const name = 'injecteds.example.com';
+  const withBundle = (pem: string) => {
+    const clientConfig = { url: 'https://127.0.0.1:1/', caBundle: Buffer.from(pem).toString('base64') };
+    return { conversion: { strategy: 'Webhook', webhook: { clientConfig, conversionReviewVersions: ['v1'] } } };
+  };
+  await client.create(definitions, definition('injecteds', withBundle('\n')));
+  const { status } = await untilCondition(name, 'NamesAccepted');
+  t.has(status?.conditions[1], { type: 'Established', status: 'False', reason: 'InvalidCABundle' });
+  await client.patch(`${definitions}/${name}`, { spec: withBundle(cluster.authority.ca) });
+  await untilCondition(name, 'Established');
+  const back = await client.patch(`${definitions}/${name}`, { spec: withBundle('\n') });
+  t.match(back.json, { code: 422, message: /caBundle: Invalid value: "Cg==": unable to load root certificates/u });
+});
+
 t.test('a definition ends with its objects, which may take their time', async (t) => {
   await client.create(widgets, { ...widget('held'), metadata: { name: 'held', finalizers: ['example.com/hold'] } });
   const deleted = await client.remove(`${definitions}/widgets.example.com`);

@@ -15,6 +15,7 @@ import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/nam
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, everySchema } from '../schema/json-schema.ts';
 import { approvalErrors } from './approval.ts';
+import { bundleErrors } from './ca-bundle.ts';
 import { conditionOf, isTrue } from './conditions.ts';
 import { sharedParts, versionErrors } from './version-errors.ts';
 
@@ -48,6 +49,7 @@ export function definitionUpdateErrors(
     ...immutable('spec.names.plural', spec.names.plural, names.plural),
     ...statusErrors(definition),
     ...approvalErrors(definition, old),
+    ...bundleErrors(definition, old),
     ...(old.spec.preserveUnknownFields === true ? [] : unknownFieldErrors(spec)),
   ];
 }

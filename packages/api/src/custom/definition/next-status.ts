@@ -9,6 +9,7 @@ import type {
 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { approvalCondition } from './approval.ts';
+import { hasInvalidBundle } from './ca-bundle.ts';
 import { conditionOf, isTrue, withCondition } from './conditions.ts';
 
 type Status = NonNullable<CustomResourceDefinition['status']>;
@@ -75,14 +76,12 @@ function judgedNames(
 function establishedAfter(definition: CustomResourceDefinition, hasNames: boolean): CustomResourceDefinitionCondition {
   const old = conditionOf(definition, 'Established');
   if (old && isTrue(old)) return old;
-  return hasNames
-    ? {
-        type: 'Established',
-        status: 'True',
-        reason: 'InitialNamesAccepted',
-        message: 'the initial names have been accepted',
-      }
-    : { type: 'Established', status: 'False', reason: 'NotAccepted', message: 'not all names are accepted' };
+  const type = 'Established';
+  if (!hasNames) return { type, status: 'False', reason: 'NotAccepted', message: 'not all names are accepted' };
+  if (hasInvalidBundle(definition)) {
+    return { type, status: 'False', reason: 'InvalidCABundle', message: 'The conversion webhook CABundle is invalid' };
+  }
+  return { type, status: 'True', reason: 'InitialNamesAccepted', message: 'the initial names have been accepted' };
 }
 
 const noNames: CustomResourceDefinitionNames = { plural: '', kind: '' };
