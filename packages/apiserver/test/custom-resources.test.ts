@@ -347,6 +347,17 @@ t.test('rules that can not run, or might cost too much, are refused with their d
       ],
     ],
     [
+      { properties: { a: { type: 'integer', default: 3, ...withRules({ rule: 'self > 5' }) } } },
+      [`${at}.properties[a].default: Invalid value: 3: failed rule: self > 5`],
+    ],
+    [
+      {
+        default: {},
+        ...withRules({ rule: 'oldSelf.hasValue()', optionalOldSelf: true, reason: 'FieldValueDuplicate' }),
+      },
+      [`${at}.default: Duplicate value`],
+    ],
+    [
       withRules({ rule: '' }, { rule: 'true ||\n true' }, { rule: 'true', fieldPath: '.b' }),
       [
         `${at}.x-kubernetes-validations[0].rule: Required value: rule is not specified`,

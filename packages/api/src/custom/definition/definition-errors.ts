@@ -12,6 +12,7 @@ import { patternWeight } from '../../pattern-weight.ts';
 import { each, oneOf } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
+import { defaultCheck } from '../rules/check-rules.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, everySchema } from '../schema/json-schema.ts';
 import { approvalErrors } from './approval.ts';
@@ -112,6 +113,7 @@ function specErrors(spec: CustomResourceDefinitionSpec): readonly FieldError[] {
     ];
   }
   const shared = sharedParts(versions);
+  const checkDefault = defaultCheck();
   return [
     ...groupErrors(group),
     ...oneOf('spec.scope', scope, ['Cluster', 'Namespaced']),
@@ -120,7 +122,7 @@ function specErrors(spec: CustomResourceDefinitionSpec): readonly FieldError[] {
     ),
     ...each(versions, 'spec.versions', (version, path) => [
       ...joined(`${path}.name`, version.name, dns1035LabelProblems(version.name)),
-      ...versionErrors(version, path, { isFirst: version === versions[0], shared }),
+      ...versionErrors(version, path, { isFirst: version === versions[0], shared, checkDefault }),
     ]),
     ...(new Set(versions.map(({ name }) => name)).size === versions.length
       ? []

@@ -1,5 +1,6 @@
 /** All that can be wrong with the schema of one version of a definition. */
 import { type FieldError, forbidden, invalid } from '../../field-error.ts';
+import type { DefaultCheck } from '../rules/check-rules.ts';
 import { ruleErrors } from '../rules/rule-errors.ts';
 import { defaultErrors } from '../schema/default-rules.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
@@ -40,12 +41,12 @@ const rootWordsOfJson: ReadonlySet<string> = new Set([
 export function schemaErrors(
   schema: JsonSchema,
   path: string,
-  { hasStatus }: { readonly hasStatus: boolean },
+  { hasStatus, checkDefault }: { readonly hasStatus: boolean; readonly checkDefault: DefaultCheck },
 ): readonly FieldError[] {
   const errors = [
     ...(hasStatus ? rootErrors(schema, path) : []),
     ...(schema.nullable === true ? [forbidden(`${path}.nullable`, 'nullable cannot be true at the root')] : []),
-    ...(hasForeignWords(schema) ? [] : structureErrors(schema, path)),
+    ...(hasForeignWords(schema) ? [] : structureErrors(schema, path, checkDefault)),
     ...wordErrors(schema, path),
   ];
   const isSound = errors.length === 0 && !hasForeignWords(schema);
@@ -54,9 +55,9 @@ export function schemaErrors(
   return [invalid(path, '', "OpenAPIV3Schema 'schema' is not supported")];
 }
 
-function structureErrors(schema: JsonSchema, path: string): readonly FieldError[] {
+function structureErrors(schema: JsonSchema, path: string, checkDefault: DefaultCheck): readonly FieldError[] {
   const errors = structuralErrors(schema, path);
-  return errors.length > 0 ? errors : defaultErrors(schema, path);
+  return errors.length > 0 ? errors : defaultErrors(schema, path, checkDefault);
 }
 
 /** Only the first problem is told. */

@@ -7,6 +7,7 @@ import type {
 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { each } from '../../validation/checks.ts';
+import type { DefaultCheck } from '../rules/check-rules.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, entrySchema, fieldSchema } from '../schema/json-schema.ts';
 import { schemaErrors } from './schema-errors.ts';
@@ -35,12 +36,14 @@ export function sharedParts(versions: readonly CustomResourceDefinitionVersion[]
 interface Siblings {
   readonly isFirst: boolean;
   readonly shared: ReadonlySet<Shared>;
+  /** One for all versions, which share its budget. */
+  readonly checkDefault: DefaultCheck;
 }
 
 export function versionErrors(
   version: CustomResourceDefinitionVersion,
   path: string,
-  { isFirst, shared }: Siblings,
+  { isFirst, shared, checkDefault }: Siblings,
 ): readonly FieldError[] {
   const { subresources, additionalPrinterColumns, selectableFields = [] } = version;
   /** The errors of one part; none if the first version has the same part, because they are reported there. */
@@ -54,7 +57,7 @@ export function versionErrors(
   const selectable = selectableFields.map(({ jsonPath }) => jsonPath);
   return [
     ...deprecationErrors(version, `${path}.deprecationWarning`),
-    ...of('schema', (at) => (schema ? schemaErrors(schema, `${at}.openAPIV3Schema`, { hasStatus }) : [])),
+    ...of('schema', (at) => (schema ? schemaErrors(schema, `${at}.openAPIV3Schema`, { hasStatus, checkDefault }) : [])),
     ...of('subresources', (at) => (subresources?.scale ? scaleErrors(subresources.scale, `${at}.scale`) : [])),
     ...of('additionalPrinterColumns', (at) => each(additionalPrinterColumns, at, columnErrors)),
     ...of('selectableFields', (at) => (schema ? selectableErrors(selectable, schema, at) : [])),

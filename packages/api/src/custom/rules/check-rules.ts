@@ -47,9 +47,10 @@ function errorFor({ reason }: v1.ValidationRule, path: string, value: unknown, d
   if (reason === 'FieldValueForbidden') return forbidden(path, detail);
   if (reason === 'FieldValueRequired') return missing(path, detail);
   const isCompound = typeof value === 'object' && value !== null;
-  if (reason === 'FieldValueDuplicate') return duplicate(path, isCompound ? '' : value);
-  if (!isCompound) return invalid(path, value, detail);
+  const isDuplicate = reason === 'FieldValueDuplicate';
+  if (!isCompound) return isDuplicate ? duplicate(path, value) : invalid(path, value, detail);
   // Kubernetes shows no value that is large.
+  if (isDuplicate) return { type: reason, field: path, message: 'Duplicate value' };
   return { type: 'FieldValueInvalid', field: path, message: `Invalid value: ${detail}` };
 }
 
@@ -58,6 +59,11 @@ class Examination {
   #left = objectBudget;
   #touchesLeft = objectTouchesMax;
   #isOver = false;
+  readonly #excusesUnchanged: boolean;
+
+  constructor({ excusesUnchanged }: { readonly excusesUnchanged: boolean }) {
+    this.#excusesUnchanged = excusesUnchanged;
+  }
 
   examine(schema: JsonSchema, value: unknown, place: Place): void {
     if (this.#isOver || value === null || value === undefined || !aboutSchema(schema, place.isRoot).judges) return;
@@ -140,7 +146,7 @@ class Examination {
       return this.#end(refuse(`messageExpression evaluation ${spent}`));
     }
     const { earlier = place.above } = place;
-    if (!usesOldSelf && earlier && isUnchanged(earlier)) return;
+    if (this.#excusesUnchanged && !usesOldSelf && earlier && isUnchanged(earlier)) return;
     const field = rule.fieldPath === undefined ? '' : (fieldOf(rule.fieldPath, schema) ?? '');
     const at = field === '' ? path : (place.path + field).replace(/^\./u, '');
     this.errors.push(errorFor(rule, at, value, detail));
@@ -174,9 +180,25 @@ export function ruleCheck(
 ): ((value: KubeObject, old: KubeObject | undefined) => readonly FieldError[]) | undefined {
   if (!hasRules(schema)) return undefined;
   return (value, old) => {
-    const examination = new Examination();
+    const examination = new Examination({ excusesUnchanged: true });
     const earlier = old && { before: old, now: value, schema };
     examination.examine(schema, value, { path: '', isRoot: true, earlier, above: undefined });
     return examination.errors;
+  };
+}
+
+/** Returns the problems that the rules of a schema find in its default. */
+export type DefaultCheck = (schema: JsonSchema, at: Pick<Place, 'path' | 'isRoot'>) => readonly FieldError[];
+
+/** A default must pass as a value that stays, and as a new one. All defaults that one check sees share one budget. */
+export function defaultCheck(): DefaultCheck {
+  const examination = new Examination({ excusesUnchanged: false });
+  return (schema, at) => {
+    const { default: value } = schema;
+    for (const earlier of [{ before: value, now: value, schema }, undefined]) {
+      examination.examine(schema, value, { ...at, earlier, above: undefined });
+      if (examination.errors.length > 0) break;
+    }
+    return examination.errors.splice(0);
   };
 }

@@ -3,6 +3,7 @@ import { messageOf } from '@flotilla/base';
 import { type FieldError, fieldErrorText, invalid } from '../../field-error.ts';
 import { inOrder } from '../../in-order.ts';
 import { deepEqual } from '../../object-rules.ts';
+import type { DefaultCheck } from '../rules/check-rules.ts';
 import { valueErrors } from '../value/check-value.ts';
 import { embeddedErrors, withDecodedMetadata } from '../value/embedded.ts';
 import { pruned } from '../value/pruned.ts';
@@ -25,37 +26,51 @@ function rootPlace(path: string, root: JsonSchema): Place {
   return { path, root, around, isInMeta: false };
 }
 
-export function defaultErrors(schema: JsonSchema, path: string): readonly FieldError[] {
+export function defaultErrors(schema: JsonSchema, path: string, checkRules: DefaultCheck): readonly FieldError[] {
   const whole: JsonSchema = { ...schema, 'x-kubernetes-embedded-resource': true };
-  return errorsAt(whole, rootPlace(path, whole));
+  return errorsAt(whole, rootPlace(path, whole), checkRules);
 }
 
-function errorsAt(schema: JsonSchema, given: Place): readonly FieldError[] {
+function errorsAt(schema: JsonSchema, given: Place, checkRules: DefaultCheck): readonly FieldError[] {
   const place = isEmbedded(schema) ? rootPlace(given.path, schema) : given;
   const { path, around, isInMeta } = place;
   const { items, properties = {} } = schema;
-  const own = Object.hasOwn(schema, 'default') ? errorsOf(schema, place) : [];
-  const inItems = items ? errorsAt(items, { ...place, path: `${path}.items`, around: (value) => around([value]) }) : [];
+  const own = Object.hasOwn(schema, 'default') ? errorsOf(schema, place, checkRules) : [];
+  const inItems = items
+    ? errorsAt(items, { ...place, path: `${path}.items`, around: (value) => around([value]) }, checkRules)
+    : [];
   const inFields = Object.entries(properties).flatMap(([name, field]) =>
-    errorsAt(field, {
-      ...place,
-      path: `${path}.properties[${name}]`,
-      around: (value) => around({ [name]: value }),
-      isInMeta: isInMeta || (isEmbedded(schema) && metaFields.has(name)),
-    }),
+    errorsAt(
+      field,
+      {
+        ...place,
+        path: `${path}.properties[${name}]`,
+        around: (value) => around({ [name]: value }),
+        isInMeta: isInMeta || (isEmbedded(schema) && metaFields.has(name)),
+      },
+      checkRules,
+    ),
   );
   return [...own, ...inItems, ...inFields];
 }
 
 const ignore = (): void => undefined;
 
-function errorsOf(schema: JsonSchema, { path, root, around, isInMeta }: Place): readonly FieldError[] {
+function errorsOf(
+  schema: JsonSchema,
+  { path, root, around, isInMeta }: Place,
+  checkRules: DefaultCheck,
+): readonly FieldError[] {
   const value = inOrder(schema.default);
   const at = `${path}.default`;
+  const ownErrors = (): readonly FieldError[] => {
+    const errors = valueErrors(value, schema, { path: at });
+    return errors.length > 0 ? errors : checkRules(schema, { path: at, isRoot: schema === root });
+  };
   if (isInMeta) {
     const problem = metaProblem(around(value), root);
     if (problem !== undefined) return [invalid(at, value, `must result in valid metadata: ${problem}`)];
-    return valueErrors(value, schema, { path: at });
+    return ownErrors();
   }
   const isPruned = deepEqual(pruned(value, schema, { path: '', report: ignore }), value);
   const unknown = isPruned ? [] : [invalid(at, value, 'must not have unknown fields')];
@@ -65,7 +80,7 @@ function errorsOf(schema: JsonSchema, { path, root, around, isInMeta }: Place): 
     return [...unknown, invalid(at, value, messageOf(error))];
   }
   const embedded = embeddedErrors(value, schema, at);
-  return [...unknown, ...(embedded.length > 0 ? embedded : valueErrors(value, schema, { path: at }))];
+  return [...unknown, ...(embedded.length > 0 ? embedded : ownErrors())];
 }
 
 function metaProblem(object: unknown, root: JsonSchema): string | undefined {
