@@ -187,6 +187,11 @@ void t.test('a field whose name is a word of the language is reached with and wi
   t.end();
 });
 
+void t.test('no empty match is found right behind another match', (t) => {
+  t.equal(valueOf('"abbc".findAll("b*") == ["", "bb", ""]'), true);
+  t.end();
+});
+
 void t.test('a set stays a set when a written list is added to it', (t) => {
   const set = { type: 'array', items: { type: 'integer' }, 'x-kubernetes-list-type': 'set' };
   t.equal(valueWith('self.a + [2, 3] == [3, 2, 1]', ['a', set, [1, 2]]), true);

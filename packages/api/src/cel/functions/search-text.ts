@@ -49,11 +49,14 @@ function findAll([text, pattern, limit]: readonly [string, string, bigint], mete
   const size = ready.programSize();
   meter.touchText(pattern.length);
   const readAheadMax = limit !== 1n && stopsNearMatch(pattern) ? size : Infinity;
+  let lastEnd = -1;
   while ((limit < 0n || BigInt(found.length) < limit) && matcher.find()) {
     // The text is counted once. The characters that a search has read behind its match are read again by the next search.
     if (found.length > 0) meter.touchText(Math.min(text.length - matcher.start(), readAheadMax) * size);
     meter.touch(1);
-    found.push(matcher.group() ?? '');
+    // As in Go, an empty match right behind another match does not count.
+    if (matcher.end() !== lastEnd) found.push(matcher.group() ?? '');
+    lastEnd = matcher.end();
   }
   return listOf(found);
 }
