@@ -1,4 +1,4 @@
-import { kinds, loadDescriptions, openApiDocument, openApiHash, openApiIndex } from '@flotilla/api';
+import { kinds, loadDescriptions, openApiDocument } from '@flotilla/api';
 import t from 'tap';
 
 const descriptions = await loadDescriptions();
@@ -23,13 +23,7 @@ function references(value: unknown): readonly string[] {
 /** Reviews are answered and never stored: there is nothing to patch. */
 const patchable = kinds.filter(({ resource }) => resource.verbs.includes('patch'));
 
-void t.test('the index names a document a group and version, tagged with its content', (t) => {
-  const { paths } = openApiIndex(kinds, descriptions);
-  t.same(Object.keys(paths), ['api/v1', ...apiVersions.slice(1).map((apiVersion) => `apis/${apiVersion}`)]);
-  const document = openApiDocument(kinds, 'apps/v1', descriptions);
-  t.ok(document);
-  if (document)
-    t.equal(paths['apis/apps/v1']?.serverRelativeURL, `/openapi/v3/apis/apps/v1?hash=${openApiHash(document)}`);
+void t.test('a version that is not served has no document', (t) => {
   t.equal(openApiDocument(kinds, 'batch/v3', descriptions), undefined);
   t.end();
 });

@@ -1,6 +1,5 @@
-/** OpenAPI v3: the index of `/openapi/v3` and one document a group and version. */
+/** OpenAPI v3: one document a group and version. */
 import { createHash } from 'node:crypto';
-import { groupVersions } from '../discovery/api-versions.ts';
 import type { Kind } from '../kind.ts';
 import type { Descriptions } from './descriptions.ts';
 import { groupVersionRoot } from './operations.ts';
@@ -13,10 +12,6 @@ export interface OpenApiDocument {
   readonly info: { readonly title: string; readonly version: string };
   readonly paths: Readonly<Record<string, OpenApiSchema>>;
   readonly components: { readonly schemas: Readonly<Record<string, OpenApiSchema>> };
-}
-
-export interface OpenApiIndex {
-  readonly paths: Readonly<Record<string, { readonly serverRelativeURL: string }>>;
 }
 
 /** The document of `apiVersion` (`v1`, `apps/v1`); undefined for one that is not served. */
@@ -46,14 +41,4 @@ export function openApiPath(apiVersion: string): string {
 /** The tag by which a document's URL changes with its content. */
 export function openApiHash(document: OpenApiDocument): string {
   return createHash('sha256').update(JSON.stringify(document)).digest('hex').toUpperCase();
-}
-
-export function openApiIndex(kinds: readonly Kind[], descriptions: Descriptions): OpenApiIndex {
-  const entries = groupVersions(kinds).flatMap(({ apiVersion }) => {
-    const document = openApiDocument(kinds, apiVersion, descriptions);
-    if (document === undefined) return [];
-    const path = openApiPath(apiVersion);
-    return [[path, { serverRelativeURL: `/openapi/v3/${path}?hash=${openApiHash(document)}` }] as const];
-  });
-  return { paths: Object.fromEntries(entries) };
 }

@@ -1,18 +1,17 @@
 /** `/openapi/v3` and the document of each group and version below it, made when first asked for. */
 import {
   type Kind,
-  type OpenApiIndex,
   apiVersionOf,
   loadDescriptions,
   openApiDocument,
   openApiHash,
-  openApiIndex,
   openApiPath,
   unknownResource,
 } from '@flotilla/api';
 import type { AggregatedVersion } from '../aggregation/api-view.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
 import { type Document, documentAnswer, jsonDocument } from './document.ts';
+import { type IndexPaths, indexPaths } from './openapi-index.ts';
 
 /** @param path without a slash at its end. */
 export type OpenApiV3 = (exchange: Exchange, path: string, aggregated: readonly AggregatedVersion[]) => Promise<Answer>;
@@ -24,15 +23,14 @@ interface TaggedDocument extends Document {
 
 /** Documents of aggregated servers are in the index, and those servers answer for them. */
 export function createOpenApiV3(kinds: readonly Kind[]): OpenApiV3 {
-  let index: Promise<OpenApiIndex> | undefined;
+  let index: Promise<IndexPaths> | undefined;
   const documents = new Map<string, TaggedDocument>();
   const apiVersions = new Map<string, string>(
     kinds.map(({ apiVersion }) => [`/openapi/v3/${openApiPath(apiVersion)}`, apiVersion]),
   );
 
-  const makeIndex = async (): Promise<OpenApiIndex> => openApiIndex(kinds, await loadDescriptions());
   const fullIndex = async (aggregated: readonly AggregatedVersion[]): Promise<Document> => {
-    const { paths } = await (index ??= makeIndex());
+    const paths = await (index ??= indexPaths(kinds));
     const others = aggregated.flatMap(({ group, version, openApiUrl }) =>
       openApiUrl === undefined
         ? []

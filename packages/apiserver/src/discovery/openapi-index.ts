@@ -1,0 +1,45 @@
+/**
+ * The index of OpenAPI v3. It has the hash of each document, and the documents of a thousand definitions take seconds to make. So a hash is
+ * kept while the kinds of its group version stay the same, and other requests are served between two documents.
+ */
+import { setImmediate } from 'node:timers/promises';
+import { type Kind, loadDescriptions, openApiDocument, openApiHash, openApiPath } from '@flotilla/api';
+
+export type IndexPaths = Readonly<Record<string, { readonly serverRelativeURL: string }>>;
+
+/** By the first kind of a group version. */
+const known = new WeakMap<Kind, { readonly members: readonly Kind[]; readonly hash: string }>();
+
+function knownHash(first: Kind, members: readonly Kind[]): string | undefined {
+  const before = known.get(first);
+  const isSame = before?.members.length === members.length && members.every((kind, at) => kind === before.members[at]);
+  return isSame ? before.hash : undefined;
+}
+
+function byGroupVersion(kinds: readonly Kind[]): Iterable<readonly [Kind, ...Kind[]]> {
+  const groups = new Map<string, readonly [Kind, ...Kind[]]>();
+  for (const kind of kinds) {
+    const before = groups.get(kind.apiVersion);
+    groups.set(kind.apiVersion, before ? [...before, kind] : [kind]);
+  }
+  return groups.values();
+}
+
+export async function indexPaths(kinds: readonly Kind[]): Promise<IndexPaths> {
+  const descriptions = await loadDescriptions();
+  const madeHash = async (first: Kind, members: readonly Kind[]): Promise<string> => {
+    const document = openApiDocument(members, first.apiVersion, descriptions);
+    const hash = document ? openApiHash(document) : '';
+    known.set(first, { members, hash });
+    await setImmediate();
+    return hash;
+  };
+  const paths: Record<string, IndexPaths[string]> = {};
+  for (const members of byGroupVersion(kinds)) {
+    const [first] = members;
+    const path = openApiPath(first.apiVersion);
+    const hash = knownHash(first, members) ?? (await madeHash(first, members));
+    paths[path] = { serverRelativeURL: `/openapi/v3/${path}?hash=${hash}` };
+  }
+  return paths;
+}
