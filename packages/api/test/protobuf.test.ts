@@ -12,11 +12,24 @@ import {
 } from '@flotilla/api';
 import t from 'tap';
 
-/** A value with every field once; no zero, which need not be written. Schemas of custom resources are the only ones within themselves. */
+/** Schemas of custom resources are within themselves, and some of their keywords take a schema or something else. */
+const text = { type: 'string' };
+const definitionSchema = {
+  type: 'object',
+  default: { a: [1] },
+  properties: {
+    list: { items: text, minItems: 0, maximum: 2.5, enum: [['a'], null] },
+    tuple: { items: [text, text], additionalItems: false },
+    map: { additionalProperties: text },
+    open: { additionalProperties: true, dependencies: { a: ['b'], c: text } },
+  },
+};
+
+/** A value with every field once; no zero, which need not be written. */
 function fullValue(schema: Schema): unknown {
   switch (schema.type) {
     case 'model':
-      return fullObject(schema);
+      return schema.name.endsWith('.JSONSchemaProps') ? definitionSchema : fullObject(schema);
     case 'list':
       return [fullValue(schema.items), fullValue(schema.items)];
     case 'map':
@@ -56,9 +69,7 @@ function fullObject({ fields }: Model): Record<string, unknown> {
 }
 
 void t.test('every field of every kind survives', (t) => {
-  const withMessage = kinds.filter((one) => hasProtobuf(one));
-  t.equal(withMessage.length, kinds.length - 1, 'all but definitions of custom resources');
-  for (const { apiVersion, kind, model } of withMessage) {
+  for (const { apiVersion, kind, model } of kinds) {
     const object = { ...fullObject(model), apiVersion, kind };
     t.ok(deepEqual(decodeProtobuf(encodeProtobuf(object)), object), kind);
   }
@@ -98,12 +109,29 @@ void t.test('what is no pointer is written even when it is zero, in the order of
   t.end();
 });
 
+void t.test('a keyword that takes a schema or something else is a message with a field for each', (t) => {
+  const inner = field(5, 'string');
+  const tag = (number: number, content: Buffer): Buffer =>
+    Buffer.concat([Buffer.from([...varint(number * 8 + 2), content.length]), content]);
+  const schema = Buffer.concat([
+    tag(24, field(1, inner)),
+    tag(30, Buffer.concat([Buffer.from([8, 1]), field(2, inner)])),
+    tag(33, Buffer.from([8, 0])),
+  ]);
+  const spec = field(2, field(7, field(4, field(1, schema))));
+  const openAPIV3Schema = { items: text, additionalProperties: text, additionalItems: false };
+  t.strictSame(decodeProtobuf(body('CustomResourceDefinition', spec, 'apiextensions.k8s.io/v1'))['spec'], {
+    versions: [{ schema: { openAPIV3Schema } }],
+  });
+  t.end();
+});
+
 void t.test('only types that Kubernetes has messages for are known', (t) => {
   t.ok(hasProtobuf({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'Role' }));
   t.ok(hasProtobuf({ apiVersion: 'example.com/v1', kind: 'DeleteOptions' }));
   t.notOk(hasProtobuf({ apiVersion: 'apps.example.com/v1', kind: 'Deployment' }));
   t.notOk(hasProtobuf({ apiVersion: 'meta.k8s.io/v1', kind: 'Table' }));
-  t.notOk(hasProtobuf({ apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinitionList' }));
+  t.ok(hasProtobuf({ apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinitionList' }));
   t.notOk(hasProtobuf({ apiVersion: 'v1', kind: 'constructor' }));
   t.throws(() => decodeProtobuf(body('Deployment', Buffer.alloc(0), 'apps.example.com/v1')), /has no protobuf message/);
   t.end();

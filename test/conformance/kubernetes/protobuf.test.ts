@@ -12,7 +12,7 @@ const objectsPerKind = 60;
 /** The Go packages are of 1.37, which gave its drivers a field that is always written. */
 const changedSince = 'CSINode';
 /** Their types are in packages of their own, which the program does not have. */
-const foreignGroups: readonly string[] = ['metrics.k8s.io', 'apiregistration.k8s.io'];
+const foreignGroups: readonly string[] = ['metrics.k8s.io', 'apiregistration.k8s.io', 'apiextensions.k8s.io'];
 
 t.test('protobuf, both ways', { skip }, async (t) => {
   const machinery = startApimachinery(t);

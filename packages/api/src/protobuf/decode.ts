@@ -77,7 +77,11 @@ function readField(field: MessageField, place: Place, json: Json): void {
   const { name, shape, type, isPointer } = field;
   if (shape === 'list') return readItems(type, place, (json[name] ??= []) as unknown[]);
   if (shape === 'map') return readEntry(type, place, (json[name] ??= {}) as Json);
-  if (typeof type !== 'string') return readInner(type, place, name === '' ? json : ((json[name] ??= {}) as Json));
+  if (typeof type !== 'string') {
+    if (type.union) json[name] = readWhole(type, place);
+    else readInner(type, place, name === '' ? json : ((json[name] ??= {}) as Json));
+    return;
+  }
   const value = readLeaf(type, place.reader);
   // Go writes the zero values of plain fields, too; its JSON leaves them out, and so do we.
   if (isPointer || type === 'intOrString' || (value !== '' && value !== 0 && value !== false)) json[name] = value;
@@ -86,6 +90,13 @@ function readField(field: MessageField, place: Place, json: Json): void {
 function readInner(message: Message, place: Place, json: Json): void {
   place.reader.expect(wireTypes.bytes);
   readMessage(message, place.reader.end(), place, json);
+}
+
+/** The JSON value of one message. */
+function readWhole(message: Message, place: Place): unknown {
+  const json: Json = {};
+  readInner(message, place, json);
+  return message.union ? message.union.jsonOf(json) : json;
 }
 
 function readLeaf(type: LeafType, reader: WireReader): unknown {
@@ -97,11 +108,8 @@ function readLeaf(type: LeafType, reader: WireReader): unknown {
 /** One item, or a packed list of numbers. */
 function readItems(type: FieldType, place: Place, items: unknown[]): void {
   const { reader } = place;
-  if (typeof type !== 'string') {
-    const item: Json = {};
-    readInner(type, place, item);
-    items.push(item);
-  } else if (leaves[type].wireType !== wireTypes.bytes && reader.wireType === wireTypes.bytes) {
+  if (typeof type !== 'string') items.push(readWhole(type, place));
+  else if (leaves[type].wireType !== wireTypes.bytes && reader.wireType === wireTypes.bytes) {
     const end = reader.end();
     while (reader.nextPacked(end)) items.push(leaves[type].read(reader));
   } else items.push(readLeaf(type, reader));

@@ -82,7 +82,10 @@ function writeValue(writer: WireWriter, { number, type }: NumberedType, value: u
   if (typeof type === 'string') {
     leaves[type].write(writer, value);
     writer.tag(number, leaves[type].wireType);
-  } else writer.message(number, () => writeMessage(writer, type, isJson(value) ? value : {}));
+  } else
+    writer.message(number, () =>
+      writeMessage(writer, type, type.union?.fieldsOf(value) ?? (isJson(value) ? value : {})),
+    );
 }
 
 function isJson(value: unknown): value is Json {

@@ -1,6 +1,7 @@
 /** The protobuf messages of Kubernetes' structs, made from the facts when they are first used. */
-import { type FieldFacts, type StructName, hasStruct, sections, structFacts, structNameOf } from '../schema/facts.ts';
+import { hasStruct, sections, structFacts, structNameOf } from '../schema/facts.ts';
 import type { LeafType } from './leaves.ts';
+import { type Union, type WrittenField, schemaType, unionsOfSchema } from './unions.ts';
 
 export interface MessageField {
   /** In JSON. Empty for an inline struct, whose fields stand in the parent's JSON. */
@@ -17,6 +18,8 @@ export type FieldType = LeafType | Message;
 /** Its fields are made when `layoutOf` is first asked for them. */
 export interface Message {
   readonly type: string;
+  /** For a message that is one of several values in JSON. */
+  readonly union?: Union;
   layout: Layout | undefined;
 }
 
@@ -38,19 +41,25 @@ function messageOf(type: string): Message {
 
 export function layoutOf(message: Message): Layout {
   if (message.layout) return message.layout;
-  const fields = fieldsOf(structNameOf(message.type));
+  const fields = message.union?.fields.map(messageField) ?? fieldsOf(message.type);
   message.layout = { fields, byNumber: new Map(fields.map((field) => [field.number, field])) };
   return message.layout;
 }
 
-function fieldsOf(struct: StructName): readonly MessageField[] {
-  const written = structFacts(struct).fields.filter(({ number }) => number > 0);
-  return written.map(messageField).sort((a, b) => a.number - b.number);
+function fieldsOf(type: string): readonly MessageField[] {
+  const written = structFacts(structNameOf(type)).fields.filter(({ number }) => number > 0);
+  const fields = written.map(messageField).sort((a, b) => a.number - b.number);
+  return type === schemaType ? fields.map(withUnion) : fields;
+}
+
+function withUnion(field: MessageField): MessageField {
+  const union = unionsOfSchema.get(field.name);
+  return union ? { ...field, type: { type: union.type, union, layout: undefined } } : field;
 }
 
 const shapes: Readonly<Record<string, MessageField['shape']>> = { '[]': 'list', '{}': 'map' };
 
-function messageField({ name, number, type, isPointer }: FieldFacts): MessageField {
+function messageField({ name, number, type, isPointer }: WrittenField): MessageField {
   const shape = shapes[type.slice(0, 2)];
   const inner = shape ? type.slice(2) : type;
   return { name, number, shape: shape ?? 'one', type: fieldType(inner), isPointer };
@@ -79,15 +88,11 @@ function apiVersionOf(section: string): string {
 
 const sectionsByVersion = new Map(sections.map((section) => [apiVersionOf(section), section]));
 
-/** Schemas in a definition have messages of their own where JSON has either a schema or a list or a boolean: it goes in JSON alone. */
-const jsonOnly = new Set(['CustomResourceDefinition', 'CustomResourceDefinitionList']);
-
 /**
  * The message of an object with this type; undefined for one that has none here, such as a custom resource or a Table. DeleteOptions go by the
  * version of the resource that they are sent to.
  */
 export function objectMessage(apiVersion: string, kind: string): Message | undefined {
-  if (jsonOnly.has(kind)) return undefined;
   const own = sectionsByVersion.get(apiVersion);
   const isShared = apiVersion === 'v1' || kind === 'DeleteOptions';
   const section = [own, isShared && 'meta/v1'].find((one) => one && hasStruct({ section: one, name: kind }));
