@@ -98,3 +98,17 @@ function wordsOf(key: string, value: unknown): [string, unknown][] {
 function mapOf(entries: readonly Entry[]): unknown {
   return Object.fromEntries(entries.map(({ name, value }) => [name, jsonOf(value)]));
 }
+
+t.test('a definition with a deep schema does not spoil the protobuf form', async (t) => {
+  let openAPIV3Schema: object = { type: 'string' };
+  for (let depth = 0; depth < 40; depth++) openAPIV3Schema = { type: 'object', properties: { a: openAPIV3Schema } };
+  const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }];
+  await client.create('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    metadata: { name: 'wells.example.com' },
+    spec: { group: 'example.com', scope: 'Cluster', names: { plural: 'wells', kind: 'Well' }, versions },
+  });
+  while ((await client.get('/apis/example.com/v1/wells')).code === 404);
+  const { code, bytes } = await get(askedType);
+  t.equal(code, 200);
+  t.ok(bytes.includes('com.example.v1.Well'));
+});

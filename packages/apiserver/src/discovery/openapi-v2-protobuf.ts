@@ -90,7 +90,13 @@ function response({ description, schema: body }: OpenApiV2Response): Message<typ
   return { description, ...(body && { schema: { schema: schema(body) } }) };
 }
 
-function schema(words: OpenApiV2Schema): Message<typeof v2.Schema> {
+/** protobufjs refuses messages that are nested 100 deep, and a level of a schema takes up to three. */
+const schemaDepthMax = 28;
+
+/** A schema that lies too deep takes any value: one definition must not spoil the document of all. */
+function schema(words: OpenApiV2Schema, depth = 0): Message<typeof v2.Schema> {
+  if (depth > schemaDepthMax) return {};
+  const inner = (part: OpenApiV2Schema): Message<typeof v2.Schema> => schema(part, depth + 1);
   const { $ref, description, type, format, required, items, additionalProperties, properties } = words;
   return {
     ...($ref !== undefined && { _ref: $ref }),
@@ -98,9 +104,9 @@ function schema(words: OpenApiV2Schema): Message<typeof v2.Schema> {
     ...(type !== undefined && { type: { value: [type] } }),
     ...(format !== undefined && { format }),
     ...(required && { required: [...required] }),
-    ...(items && { items: { schema: [schema(items)] } }),
-    ...(additionalProperties && { additional_properties: { schema: schema(additionalProperties) } }),
-    ...(properties && { properties: { additional_properties: named(properties, schema) } }),
+    ...(items && { items: { schema: [inner(items)] } }),
+    ...(additionalProperties && { additional_properties: { schema: inner(additionalProperties) } }),
+    ...(properties && { properties: { additional_properties: named(properties, inner) } }),
     vendor_extension: extensions(words),
   };
 }
