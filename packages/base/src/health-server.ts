@@ -21,7 +21,7 @@ export async function startHealthServer({ address, metrics, problems }: HealthSe
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/gu, '');
   const server = createServer((request, response) => {
-    const { pathname } = new URL(request.url ?? '/', 'http://localhost');
+    const [pathname] = (request.url ?? '/').split('?', 1);
     if (pathname === '/healthz' || pathname === '/livez') return answer(response, 200, 'ok');
     if (pathname === '/readyz') return answerReady(response, problems());
     if (pathname !== '/metrics') return answer(response, 404, 'not found');

@@ -80,3 +80,11 @@ t.test('a controller whose every reconcile fails is ready, and says for how long
   t.match((await ask('/metrics')).text, /controller_failing_seconds\{name="replicaset-controller"\} 0\n/u);
   await cluster.close();
 });
+
+t.test('a path that is no URL is not found, and ends nothing', async (t) => {
+  const cluster = await startCluster();
+  const ask = await serve(t, await cluster.startControllers({ controllers: ['replicaset-controller'] }));
+  t.equal((await ask('//')).code, 404);
+  t.equal((await ask('/healthz?verbose')).code, 200);
+  await cluster.close();
+});
