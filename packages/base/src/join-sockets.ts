@@ -15,6 +15,7 @@ export function joinSockets(one: Socket, other: Socket): void {
 
 function passOn(from: Socket, to: Socket): void {
   from.allowHalfOpen = true;
+  from.on('error', () => from.destroy());
   from.once('end', () => to.setTimeout(halfClosedIdleMs, () => cutOff(to)));
   from.once('close', () => {
     const isDone = from.readableEnded && from.writableFinished;
@@ -23,8 +24,8 @@ function passOn(from: Socket, to: Socket): void {
   from.pipe(to);
 }
 
-/** Only TCP has resets. */
+/** Only plain TCP has resets: Node throws for any other socket. */
 function cutOff(socket: Socket): void {
-  if (socket.remoteFamily === undefined) socket.destroy();
+  if (socket.remoteFamily === undefined || 'encrypted' in socket) socket.destroy();
   else socket.resetAndDestroy();
 }

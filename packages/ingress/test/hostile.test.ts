@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type RequestListener, createServer } from 'node:http';
 import { type ClientHttp2Session, type OutgoingHttpHeaders, connect as connectHttp2 } from 'node:http2';
-import { type AddressInfo, connect } from 'node:net';
+import { type AddressInfo, type Socket, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import t, { type Test } from 'tap';
@@ -21,6 +21,7 @@ const echo: RequestListener = (asked, response) => {
 };
 
 interface Bench {
+  readonly dial: (scheme: 'http' | 'https') => Socket;
   /** Sends a request as it is written, and reads until the controller ends the connection. */
   readonly send: (head: readonly string[], body?: string, scheme?: 'http' | 'https') => Promise<string>;
   readonly session: ClientHttp2Session;
@@ -83,13 +84,14 @@ async function open(t: Test, options: BenchOptions = {}): Promise<Bench> {
     session.destroy();
     return ingress.close();
   });
+  const dial: Bench['dial'] = (scheme) =>
+    scheme === 'http' ? connect(http, '127.0.0.1') : connectTls(https, '127.0.0.1', { rejectUnauthorized: false });
   const send: Bench['send'] = (head, body = '', scheme = 'http') => {
-    const socket =
-      scheme === 'http' ? connect(http, '127.0.0.1') : connectTls(https, '127.0.0.1', { rejectUnauthorized: false });
+    const socket = dial(scheme);
     socket.write([...head, 'host: shop.example', 'connection: close', '', body].join('\r\n'));
     return text(socket).catch(() => '');
   };
-  return { send, session, https };
+  return { dial, send, session, https };
 }
 
 function askByHttp2({ session }: Bench, headers: OutgoingHttpHeaders, body = ''): Promise<string> {
@@ -171,6 +173,29 @@ t.test('a refusal of a WebSocket that breaks off ends the connection of its clie
   const { send } = await open(t, { pod: verbatim });
   const path = answeredWith('403 No\r\ncontent-length: 9', 'half');
   t.notMatch(await send([`GET ${path} HTTP/1.1`, 'connection: upgrade', 'upgrade: websocket']), '502');
+});
+
+t.test('a pod that resets a WebSocket ends the connection of its client, and nothing else', async (t) => {
+  let podSide: Socket | undefined;
+  const pod: RequestListener = (asked, response) => {
+    if (!asked.headers.upgrade) return echo(asked, response);
+    podSide = asked.socket;
+    podSide.write('HTTP/1.1 101 Switching\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n');
+  };
+  const { send, dial } = await open(t, { pod });
+  for (const scheme of ['http', 'https'] as const) {
+    const client = dial(scheme);
+    client.write('GET /public HTTP/1.1\r\nhost: shop.example\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n');
+    t.match(String(await once(client, 'data')), /^HTTP\/1.1 101 /u);
+    podSide?.resetAndDestroy();
+    await text(client).catch(() => '');
+    t.match(await send(['GET /public HTTP/1.1']), '<GET /public >', scheme);
+  }
+});
+
+t.test('a WebSocket with a tab in its path is refused', async (t) => {
+  const { send } = await open(t);
+  t.match(await send(['GET /public/a\tb HTTP/1.1', 'connection: upgrade', 'upgrade: websocket']), /^HTTP\/1.1 400 /u);
 });
 
 t.test('the rules and the pod read the same path, however the client writes it', async (t) => {

@@ -18,7 +18,7 @@ const ofConnection = new Set([
 const ofProxies = /^(?:forwarded|x[-_]forwarded[-_](?:for|host|proto|port|scheme|ssl)|x[-_]real[-_]ip)$/u;
 
 export function passedOn(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
-  const named = new Set((headers.connection ?? '').toLowerCase().split(/\s*,\s*/u));
+  const named = new Set((headers.connection ?? '').split(',').map((name) => name.trim().toLowerCase()));
   return Object.fromEntries(
     Object.entries(headers).filter(([name]) => !name.startsWith(':') && !ofConnection.has(name) && !named.has(name)),
   );

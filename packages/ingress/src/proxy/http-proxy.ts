@@ -141,8 +141,14 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
       const targets = find(destinationOf(request));
-      if (targets) passUpgrade(twice(targets), { request, socket, head });
-      else endWith(socket, '404 Not Found');
+      try {
+        if (targets) passUpgrade(twice(targets), { request, socket, head });
+        else endWith(socket, '404 Not Found');
+      } catch (error) {
+        // An old Node reads paths that it refuses to write, such as one with a tab.
+        logger.debug('a request could not be passed on', { reason: messageOf(error) });
+        endWith(socket, '400 Bad Request');
+      }
       return true;
     },
     close: () => agent.destroy(),
