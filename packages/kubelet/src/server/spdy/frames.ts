@@ -15,10 +15,19 @@ export interface DataFrame {
 }
 
 const version = 3;
+const controlBit = 0x8000_0000;
 const lastFlag = 1;
 const headBytes = 8;
 
-/** Takes the frames that `bytes` holds whole; `rest` is the beginning of the next one. */
+/** The longest control frame, and the longest block of headers when it is expanded. Clients send some hundred bytes. */
+export const controlMaxBytes = 16 * 1024;
+
+/**
+ * Takes the frames that `bytes` holds; `rest` belongs before the bytes that come next. A data frame may have 16 MiB, so the part that has come
+ * is taken as a frame of its own, and `rest` is a head for the remainder.
+ *
+ * @throws RangeError for a control frame that is too long
+ */
 export function readFrames(bytes: Buffer): {
   readonly frames: readonly (ControlFrame | DataFrame)[];
   readonly rest: Buffer;
@@ -27,29 +36,32 @@ export function readFrames(bytes: Buffer): {
   let position = 0;
   while (bytes.length - position >= headBytes) {
     const first = bytes.readUInt32BE(position);
+    const isControl = first >= controlBit;
     const isLast = ((bytes[position + 4] ?? 0) & lastFlag) !== 0;
-    const end = position + headBytes + bytes.readUIntBE(position + 5, 3);
-    if (end > bytes.length) break;
-    const payload = bytes.subarray(position + headBytes, end);
-    const isControl = first >= 0x8000_0000;
+    const length = bytes.readUIntBE(position + 5, 3);
+    if (isControl && length > controlMaxBytes) throw new RangeError('a control frame is too long');
+    const payload = bytes.subarray(position + headBytes, position + headBytes + length);
+    if (payload.length < length) {
+      if (isControl) break;
+      frames.push({ streamId: first, isLast: false, bytes: payload });
+      return { frames, rest: head(first, { isLast, length: length - payload.length }) };
+    }
     frames.push(isControl ? { type: first & 0xffff, isLast, payload } : { streamId: first, isLast, bytes: payload });
-    position = end;
+    position += headBytes + length;
   }
   return { frames, rest: bytes.subarray(position) };
 }
 
 export function dataFrame({ streamId, isLast, bytes }: DataFrame): Buffer {
-  const head = Buffer.alloc(headBytes);
-  head.writeUInt32BE(streamId);
-  head.writeUInt32BE((isLast ? lastFlag << 24 : 0) | bytes.length, 4);
-  return Buffer.concat([head, bytes]);
+  return Buffer.concat([head(streamId, { isLast, length: bytes.length }), bytes]);
 }
 
 export function controlFrame({ type, isLast, payload }: ControlFrame): Buffer {
-  const head = Buffer.alloc(headBytes);
-  head.writeUInt32BE(0x8000_0000 + version * 0x1_0000 + type);
-  head.writeUInt32BE((isLast ? lastFlag << 24 : 0) | payload.length, 4);
-  return Buffer.concat([head, payload]);
+  return Buffer.concat([head(controlBit + version * 0x1_0000 + type, { isLast, length: payload.length }), payload]);
+}
+
+function head(first: number, { isLast, length }: { readonly isLast: boolean; readonly length: number }): Buffer {
+  return Buffer.concat([uint32(first), uint32((isLast ? lastFlag << 24 : 0) | length)]);
 }
 
 /** Names are in lower case; several values of one name are joined by zero bytes. */

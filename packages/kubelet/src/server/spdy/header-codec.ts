@@ -1,7 +1,7 @@
 /** Compresses and expands the headers of one connection. Each block depends on all blocks before it, so they must keep their order. */
 import { constants, createDeflate, createInflate, type Deflate, type Inflate } from 'node:zlib';
 import { headerDictionary } from './dictionary.ts';
-import { decodeHeaders, encodeHeaders, type HeaderFields } from './frames.ts';
+import { controlMaxBytes, decodeHeaders, encodeHeaders, type HeaderFields } from './frames.ts';
 
 export interface HeaderCodec {
   encode(fields: HeaderFields): Promise<Buffer>;
@@ -9,9 +9,6 @@ export interface HeaderCodec {
   decode(block: Buffer): Promise<HeaderFields>;
   close(): void;
 }
-
-/** The largest expanded block of headers: clients send much smaller ones. */
-const blockMaxBytes = 256 * 1024;
 
 export function createHeaderCodec(): HeaderCodec {
   const deflate = createDeflate({ dictionary: headerDictionary });
@@ -39,7 +36,7 @@ function pass(stream: Deflate | Inflate, block: Buffer): Promise<Buffer> {
     const collect = (chunk: Buffer): void => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > blockMaxBytes) stream.destroy(new RangeError('the headers of a stream are too long'));
+      if (size > controlMaxBytes) stream.destroy(new RangeError('the headers of a stream are too long'));
     };
     stream.on('data', collect);
     stream.once('error', settle);

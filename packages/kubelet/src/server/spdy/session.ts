@@ -23,6 +23,8 @@ export class SpdyStream extends Duplex {
   readonly headers: HeaderFields;
   readonly #send: (bytes: Buffer, isLast: boolean) => Promise<void>;
   #onRead: (() => void) | undefined;
+  /** The other side has sent its last bytes, which may not be read yet. Whatever it sends after them is dropped. */
+  #isWhole = false;
 
   constructor(headers: HeaderFields, send: (bytes: Buffer, isLast: boolean) => Promise<void>) {
     super();
@@ -32,7 +34,8 @@ export class SpdyStream extends Duplex {
 
   /** Resolves when there is room for more. */
   async receive({ bytes, isLast }: Pick<DataFrame, 'bytes' | 'isLast'>): Promise<void> {
-    if (this.destroyed || this.readableEnded) return;
+    if (this.destroyed || this.#isWhole) return;
+    this.#isWhole = isLast;
     const hasRoom = bytes.length === 0 || this.push(bytes);
     if (isLast) this.push(null);
     if (hasRoom || isLast) return;
@@ -46,6 +49,7 @@ export class SpdyStream extends Duplex {
     const isRead = this.readableFlowing !== null && !this.readableEnded;
     if (!isRead) return void this.destroy();
     this.once('end', () => this.destroy());
+    this.#isWhole = true;
     this.push(null);
   }
 
@@ -80,7 +84,8 @@ export interface SpdySession {
 /** Streams that may wait for somebody to take them. */
 const waitingMax = 1024;
 
-export function spdySession(connection: Duplex): SpdySession {
+/** @param openMax A side that keeps more streams open loses its connection. A forwarded connection takes two. */
+export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
   const codec = createHeaderCodec();
   const streams = new Map<number, SpdyStream>();
   const opened = createAsyncQueue<SpdyStream>(waitingMax);
@@ -105,6 +110,7 @@ export function spdySession(connection: Duplex): SpdySession {
 
   const accept = async ({ isLast, payload }: ControlFrame): Promise<void> => {
     const streamId = payload.readUInt32BE(0);
+    if (streams.size >= openMax || streams.has(streamId)) throw new RangeError('a stream too many');
     const stream = streamOf(streamId, await codec.decode(payload.subarray(10)));
     const reply = Buffer.concat([uint32(streamId), await codec.encode(new Map())]);
     await send(controlFrame({ type: FrameType.synReply, isLast: false, payload: reply }));

@@ -2,7 +2,7 @@
 import type { Readable, Writable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import type { Status } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { messageOf, type Clock } from '@flotilla/base';
 import type { ConnectedProgram, TerminalSize } from '../../runtime/streaming.ts';
 
 export interface CommandChannels {
@@ -34,7 +34,11 @@ export function wantedStreams(query: URLSearchParams): WantedStreams {
 }
 
 /** Resolves when the program has ended, or the client is gone. */
-export async function joinProgram(channels: CommandChannels, starting: Promise<ConnectedProgram>): Promise<void> {
+export async function joinProgram(
+  channels: CommandChannels,
+  starting: Promise<ConnectedProgram>,
+  clock: Clock,
+): Promise<void> {
   const { signal } = channels;
   let program: ConnectedProgram;
   try {
@@ -44,7 +48,7 @@ export async function joinProgram(channels: CommandChannels, starting: Promise<C
   }
   signal.addEventListener('abort', () => program.leave(), { once: true });
   if (signal.aborted) program.leave();
-  channels.onResize((size) => program.resize(size));
+  channels.onResize(pacedResize(program, clock));
   if (channels.stdin && program.stdin) {
     // This fails only when the program has ended, and its status is sent below.
     pipeline(channels.stdin, program.stdin).catch(() => undefined);
@@ -57,6 +61,25 @@ export async function joinProgram(channels: CommandChannels, starting: Promise<C
   const status = await program.ended.then(statusOfExit, statusOfFailure);
   await outputs;
   channels.finish(status);
+}
+
+const resizePauseMs = 100;
+
+/** A resize starts a process, and a client can ask for thousands at once. So a pause follows each, and then only the newest size counts. */
+function pacedResize(program: ConnectedProgram, clock: Clock): (size: TerminalSize) => void {
+  let isPaused = false;
+  let newest: TerminalSize | undefined;
+  const passNewest = (): void => {
+    isPaused = newest !== undefined;
+    if (!newest) return;
+    program.resize(newest);
+    newest = undefined;
+    clock.after(resizePauseMs, passNewest, { unref: true });
+  };
+  return (size) => {
+    newest = size;
+    if (!isPaused) passNewest();
+  };
 }
 
 /** Passes output on. The client's stream stays open at the end, because the status reports the end of the program. */

@@ -6,6 +6,7 @@ import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
 import { messageOf } from '@flotilla/base';
+import { HttpProblem } from '../http-problem.ts';
 import type { SpdySession, SpdyStream } from '../spdy/session.ts';
 
 /** Connects to a port of the pod. */
@@ -17,7 +18,9 @@ export async function forwardOverSpdy(session: SpdySession, dial: DialPort): Pro
   for await (const stream of session.streams) {
     const id = stream.headers.get('requestid') ?? stream.headers.get('port') ?? '';
     if (stream.headers.get('streamtype') === 'error') {
-      errors.set(id, stream);
+      // A stream closes only when its end was read.
+      errors.set(id, stream.resume());
+      stream.once('close', () => errors.get(id) === stream && errors.delete(id));
       continue;
     }
     const error = errors.get(id);
@@ -27,7 +30,7 @@ export async function forwardOverSpdy(session: SpdySession, dial: DialPort): Pro
       .catch((problem: unknown) => error?.write(problemText(port, problem)))
       .finally(() => {
         error?.end();
-        stream.end();
+        stream.resume().end();
       });
   }
 }
@@ -39,6 +42,17 @@ async function forward(stream: Duplex, port: number, dial: DialPort): Promise<vo
 
 function problemText(port: number, problem: unknown): string {
   return `an error occurred forwarding ${port}: ${messageOf(problem)}`;
+}
+
+/** A byte names the channel, and each port has two. */
+const portsMax = 128;
+
+/** @throws HttpProblem */
+export function wantedPorts(query: URLSearchParams): readonly number[] {
+  const ports = query.getAll('ports').flatMap((list) => list.split(',').map(Number));
+  if (ports.length <= portsMax && ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535))
+    return ports;
+  throw new HttpProblem(400, `"ports" takes at most ${portsMax} numbers from 1 to 65535`);
 }
 
 /** Ports of the query, in order: the data of port i comes on channel 2i, its errors on 2i + 1; each begins with the port. */
@@ -68,6 +82,5 @@ export function forwardOverChannels(socket: WebSocket, ports: readonly number[],
     const stream = number % 2 === 0 ? connections[number / 2] : undefined;
     if (stream?.push(data.subarray(1)) === false) socket.pause();
   });
-  socket.on('error', () => socket.terminate());
   socket.on('close', () => connections.forEach((stream) => stream.push(null)));
 }

@@ -1,5 +1,4 @@
 /** A command's streams over SPDY, as older versions of kubectl open them: one each, named by a header. */
-import { createInterface } from 'node:readline';
 import { sleep, type Clock } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '../spdy/session.ts';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
@@ -10,6 +9,8 @@ export const spdyCommandProtocols = ['v4.channel.k8s.io', 'v5.channel.k8s.io'] a
 
 /** A client opens all its streams at once. */
 const patienceMs = 30_000;
+/** A line with a size is much shorter. */
+const sizeMaxLength = 256;
 
 /** Undefined when the client does not open the streams that it asked for. */
 export async function spdyChannels(
@@ -43,9 +44,11 @@ export async function spdyChannels(
     stdout: streams.get('stdout'),
     stderr: streams.get('stderr'),
     onResize(listener) {
-      if (!resize) return;
-      createInterface({ input: resize }).on('line', (line) => {
-        const size = parseSize(line);
+      let unfinished = '';
+      resize?.on('data', (bytes: Buffer) => {
+        const lines = (unfinished + bytes.toString()).split('\n');
+        unfinished = lines.pop()?.slice(0, sizeMaxLength) ?? '';
+        const size = parseSize(lines.at(-1) ?? '');
         if (size) listener(size);
       });
     },

@@ -13,7 +13,7 @@ import { startedContainers, type PodTarget } from '../containers.ts';
 import { HttpProblem } from '../http-problem.ts';
 import { spdySession, type SpdySession } from '../spdy/session.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './command-channels.ts';
-import { forwardOverChannels, forwardOverSpdy, type DialPort } from './port-forward.ts';
+import { forwardOverChannels, forwardOverSpdy, wantedPorts, type DialPort } from './port-forward.ts';
 import { spdyChannels, spdyCommandProtocols } from './spdy-channels.ts';
 import { commandProtocols, websocketChannels } from './websocket-channels.ts';
 
@@ -52,7 +52,7 @@ export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade)
         ? options.streaming.attach(request)
         : options.streaming.exec({ ...request, cmd: url.searchParams.getAll('command'), tty: wanted.tty });
     const channels = await commandChannels(options, upgrade, wanted);
-    if (channels) await joinProgram(channels, begin());
+    if (channels) await joinProgram(channels, begin(), options.clock);
     return;
   }
   if (action !== 'portForward' || container !== '') throw new HttpProblem(404, '404 page not found');
@@ -70,12 +70,9 @@ async function commandChannels(
 
 async function forwardPorts(upgrade: Upgrade, query: URLSearchParams, dial: DialPort): Promise<void> {
   if (asksForSpdy(upgrade)) return forwardOverSpdy(acceptSpdy(upgrade, [forwardProtocol]), dial);
+  const ports = wantedPorts(query);
   const socket = await acceptWebSocket(upgrade, [tunnelProtocol, ...commandProtocols]);
   if (socket.protocol === tunnelProtocol) return forwardOverSpdy(spdySession(createWebSocketStream(socket)), dial);
-  const ports = query
-    .getAll('ports')
-    .flatMap((list) => list.split(','))
-    .map(Number);
   forwardOverChannels(socket, ports, dial);
 }
 
@@ -114,7 +111,11 @@ function acceptWebSocket({ request, socket, head }: Upgrade, protocols: readonly
     maxPayload: messageMaxBytes,
     handleProtocols: (offered) => protocols.find((protocol) => offered.has(protocol)) ?? false,
   });
-  return new Promise((resolve) => server.handleUpgrade(request, socket, head, resolve));
+  return new Promise((resolve) => {
+    server.handleUpgrade(request, socket, head, (accepted) =>
+      resolve(accepted.on('error', () => accepted.terminate())),
+    );
+  });
 }
 
 /** A field that came several times is one text. */

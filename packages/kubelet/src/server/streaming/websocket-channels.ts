@@ -38,7 +38,6 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
       default:
     }
   });
-  socket.on('error', () => socket.terminate());
   socket.on('close', () => {
     stdin?.end();
     gone.abort();
