@@ -90,6 +90,8 @@ export async function relayDns(world: OwnWorld, host: string, logger: Logger): P
   let waiting = 0;
   let closed = false;
   const ask = async (question: Buffer, from: RemoteInfo): Promise<void> => {
+    // A raw socket can send from port 0. Node throws when it is told to answer there.
+    if (from.port === 0) return;
     const [server] = (await machineResolver()).servers;
     if (server === undefined || waiting >= questionsMax) return;
     waiting++;
