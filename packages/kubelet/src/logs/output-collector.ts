@@ -226,23 +226,24 @@ export class OutputCollector {
 
   /** True when something got into the log. */
   #drain(fd: number, { stream, ended, untilMs }: Drain): boolean {
-    let found = false;
-    do {
+    const before = this.#position[stream];
+    for (let last = false; !last;) {
       const length = readSync(fd, readBuffer, 0, chunkBytes, this.#position[stream]);
-      const last = length < chunkBytes;
+      last = length < chunkBytes;
       const { entries, consumedBytes } = formatEntries(readBuffer.subarray(0, length), {
         stream,
         time: logTime(this.#options.clock.wallMs()),
         ended: ended && last,
       });
       assert(consumedBytes > 0 || last, 'a full chunk holds a piece of a line');
-      if (consumedBytes === 0) return found;
-      found = true;
+      if (consumedBytes === 0) break;
       this.#append(entries);
       this.#position[stream] += consumedBytes;
-      this.#record();
-      if (last) return found;
-    } while (this.#options.clock.monotonicMs() < untilMs);
+      if (this.#options.clock.monotonicMs() >= untilMs) break;
+    }
+    const found = this.#position[stream] > before;
+    // On a busy disk the record takes longer than a whole look may, so it is not written for each chunk.
+    if (found) this.#record();
     return found;
   }
 
@@ -297,10 +298,13 @@ export class OutputCollector {
 
   #rotate(): void {
     const { logPath, limits, clock } = this.#options;
+    // No later collector can cut a closed file, so the record must count all of it.
+    this.#record();
     closeSync(this.#log.fd);
     renameSync(logPath, closedLogPath(logPath, clock.wallMs()));
     this.#log.fd = openSync(logPath, 'a', 0o640);
     this.#position.log = 0;
+    this.#record();
     const closed = closedLogFiles(logPath);
     for (const path of closed.slice(0, Math.max(0, closed.length - (limits.logMaxFiles - 1)))) rmSync(path);
   }
