@@ -193,9 +193,10 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
       await serviceInformer.waitForSync(timeoutSignal(servicesPatienceMs)).catch((error: unknown) => error);
       return serviceInformer.list();
     },
-    async portClashes(pod, container) {
+    portClashes(pod, container) {
       if (options.runtime.podsHaveOwnPorts) return [];
-      return portClashes({ pod, container, services: await surroundings.services() });
+      // The environment of the container has waited for the services already.
+      return portClashes({ pod, container, services: serviceInformer.list() });
     },
     async refusalOf(pod, signal) {
       const sources = { client, nodeName, labels: nodeLabels, known: nodeAgent.current(), signal };

@@ -52,7 +52,7 @@ export async function startContainer(surroundings: PodSurroundings, request: Sta
     reason: 'Created',
     message: `Created container: ${container.name}`,
   });
-  for (const message of await surroundings.portClashes(pod, container)) {
+  for (const message of surroundings.portClashes(pod, container)) {
     recordAbout(surroundings, pod, { type: 'Warning', reason: 'PortHeldByService', message });
   }
   try {

@@ -42,7 +42,7 @@ export interface PodSurroundings {
   /** Directory of all pods' logs. */
   readonly logsDirectory: string;
   /** Ports that the container will want and can't have; what to tell its owner. */
-  portClashes(pod: Pod, container: Container): Promise<readonly string[]>;
+  portClashes(pod: Pod, container: Container): readonly string[];
   /** Why the node does not take the pod, or undefined. Asked once a pod. */
   refusalOf(pod: Pod, signal: AbortSignal): Promise<PodFailure | undefined>;
   /** Why the node has no room for what a running pod asks for now, or undefined. */
