@@ -2,7 +2,7 @@
  * Keeps the registry of kinds up to date with the definitions of custom resources. Each API server watches them in the store, so all
  * servers serve the same resources within moments. Paths, discovery, OpenAPI, REST and gRPC all read this registry.
  */
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, messageOf, sleep, unlessAborted } from '@flotilla/base';
 import {
   type ConversionOf,
   type CustomResourceDefinition,
@@ -122,7 +122,9 @@ export function followDefinitions({
   const follow = async (context: RequestContext): Promise<void> => {
     let changed = new Set<string>();
     let isInitial = true;
-    for await (const outputs of await registry.watch(everyDefinition, wholeWatch, context)) {
+    // A cache that waits for the store does not hear who gave up.
+    const watch = await unlessAborted(registry.watch(everyDefinition, wholeWatch, context), context.signal);
+    for await (const outputs of watch) {
       for (const output of outputs) {
         if (output.type !== 'BOOKMARK') changed.add(take(output));
         else if (output.initialEventsEnd) {
