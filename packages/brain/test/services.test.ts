@@ -171,6 +171,15 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
       t.equal(toSafeInteger(last?.header?.revision), toSafeInteger(whole.header?.revision));
       t.ok(chunks.every(({ header, count }) => !header && toSafeInteger(count) === 0));
     }
+    const byAge = { key: key('s'), range_end: key('t'), sort_target: etcdserverpb.RangeRequest.SortTarget.CREATE };
+    const streamed: string[] = [];
+    for await (const { range_response } of client.kv.RangeStream(byAge))
+      streamed.push(...(range_response?.kvs ?? []).map((kv) => textOf(kv.key)));
+    t.strictSame(
+      streamed,
+      Array.from({ length: 95 }, (_, i) => `s${i}`),
+      'a target without an order is sorted by',
+    );
     const count = client.kv.RangeStream({ key: key('s'), range_end: key('t'), count_only: true });
     for await (const { range_response } of count) t.equal(toSafeInteger(range_response?.count), 95);
     const sorted = client.kv.RangeStream({ key: key('s'), sort_order: etcdserverpb.RangeRequest.SortOrder.DESCEND });
@@ -326,6 +335,14 @@ for (const kind of rpcServerKinds) {
         ]) {
           t.match(metrics, name);
         }
+        const watch = openWatch(client as TestClient);
+        watch.create({ key: key('a') });
+        await watch.next();
+        watch.close();
+        const ended = async (): Promise<string | undefined> =>
+          /handled_total\{.*grpc_method="Watch",grpc_code="(\w+)"\} 1/.exec((await get('/metrics')).body)?.[1];
+        await until(async () => (await ended()) !== undefined);
+        t.equal(await ended(), 'Canceled', 'a watch that its client ends');
         t.equal((await fetch(`${base}/health`, { method: 'POST', headers: { connection: 'close' } })).status, 405);
       },
       { 'grpc-server': kind },

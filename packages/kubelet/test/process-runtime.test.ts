@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, ContainerStatus, RuntimeService } from '@flotilla/kubelet';
+import { sendSignal } from '../dist/runtime/process/signals.js';
 import {
   containerConfig,
   createContainer,
@@ -263,3 +264,10 @@ function recordedPid(directory: string, id: string): number {
   const path = join(directory, 'runtime/containers', id, 'record.json');
   return (JSON.parse(readFileSync(path, 'utf8')) as { phase: { process: { pid: number } } }).phase.process.pid;
 }
+
+t.test('a signal to a process that is missing is no error', async (t) => {
+  const beyondEveryPid = 2 ** 30;
+  t.throws(() => process.kill(beyondEveryPid, 0), { code: 'ESRCH' });
+  t.doesNotThrow(() => sendSignal(beyondEveryPid, 'SIGKILL'));
+  t.doesNotThrow(() => sendSignal(-beyondEveryPid, 'SIGKILL'));
+});
