@@ -1,4 +1,5 @@
 /** npm `etcd3`, as people install it, against every kind of server: locks, elections, leases, watches, transactions. */
+import { once } from 'node:events';
 import { Etcd3 } from 'etcd3';
 import t from 'tap';
 import { until } from '../conformance/etcd/rules.ts';
@@ -53,6 +54,8 @@ for (const kind of serverKinds) {
         watcher.on('delete', ({ key }) => void events.push(`${key.toString()} gone`));
         await namespace.put('n').value('1');
         const lease = client.lease(20);
+        // An answer to a keep-alive that comes after the revocation makes `etcd3` keep the process for a whole TTL.
+        await once(lease, 'keepaliveSucceeded');
         await lease.put('team/leased').value('x');
         await lease.revoke();
         const { succeeded } = await namespace.if('n', 'Value', '==', '1').then(namespace.put('n').value('2')).commit();

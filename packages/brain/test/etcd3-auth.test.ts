@@ -1,5 +1,6 @@
 /** npm `etcd3` with credentials: it logs in by itself, manages users, and learns what it may not do. */
-import { Etcd3, Range } from 'etcd3';
+import { once } from 'node:events';
+import { Etcd3, type Lease, Range } from 'etcd3';
 import t from 'tap';
 import { hasEtcd, startEtcd } from '@flotilla/store/test/support/etcd';
 import { planCluster, startAll } from './support/cluster.ts';
@@ -28,6 +29,9 @@ const servers: Readonly<Record<string, () => Promise<Server>>> = {
     },
   }),
 };
+
+/** An answer to a keep-alive that comes after the revocation makes `etcd3` keep the process for a whole TTL. */
+const keptAlive = (lease: Lease): Promise<unknown> => once(lease, 'keepaliveSucceeded');
 
 for (const [name, start] of Object.entries(servers)) {
   t.test(name, async (t) => {
@@ -71,11 +75,14 @@ for (const [name, start] of Object.entries(servers)) {
     await watcher.cancel();
 
     const lease = root.lease(60);
+    await keptAlive(lease);
     await lease.put('leased').value('1');
     await lease.revoke();
     t.equal(await root.get('leased').string(), null);
-    const keys = await root.lock('lock').do(() => root.getAll().prefix('lock').keys());
-    t.equal(keys.length, 1);
+    const lock = root.lock('lock');
+    await Promise.all([lock.acquire(), keptAlive(lock['lease'] as Lease)]);
+    t.equal((await root.getAll().prefix('lock').keys()).length, 1);
+    await lock.release();
     await root.auth.authDisable();
     t.equal(await anonymous.get('a').string(), '2');
   });
