@@ -9,4 +9,4 @@ t.test('every controller runs in the histories of some subject', async (t) => {
   t.same(others, []);
 });
 
-testHistories(t, { histories: 100, steps: 3 });
+testHistories(t, { histories: 100, steps: 3, threads: 1 });

@@ -1,22 +1,23 @@
-/** One test for each subject. The histories run in a thread: tap follows every promise of its own thread, which makes each of them dearer. */
+/** One test for each subject. The histories run in threads: tap follows every promise of its own thread, which makes each of them dearer. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { assert } from '@flotilla/base';
 import type { Test } from 'tap';
 import type { Extent } from './history.ts';
 import { subjects } from './subjects.ts';
 
-export function testHistories(t: Test, extent: Extent): void {
-  const resourceLimits = { maxYoungGenerationSizeMb: 96 };
-  const thread = new Worker(new URL('thread.js', import.meta.url), {
-    workerData: extent,
-    execArgv: [],
-    resourceLimits,
-  });
-  t.teardown(() => thread.terminate());
+export function testHistories(t: Test, { threads, ...extent }: Extent & { readonly threads: number }): void {
+  const options = { workerData: extent, execArgv: [], resourceLimits: { maxYoungGenerationSizeMb: 96 } };
+  const all = Array.from({ length: threads }, () => new Worker(new URL('thread.js', import.meta.url), options));
+  t.teardown(() => Promise.all(all.map((thread) => thread.terminate())));
+  t.jobs = threads;
+  const idle = [...all];
   for (const { name } of subjects) {
     t.test(`whatever happens, ${name}`, async (t) => {
+      const thread = idle.pop();
+      assert(thread !== undefined, 'each job has a thread');
       thread.postMessage(name, []);
-      const [failure] = (await once(thread, 'message')) as [string | undefined];
+      const [failure] = (await once(thread, 'message').finally(() => idle.push(thread))) as [string | undefined];
       t.equal(failure, undefined);
     });
   }
