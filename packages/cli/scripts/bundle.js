@@ -1,7 +1,7 @@
 /**
  * Bundles the compiled command into packages/cli/dist/bundle: a process loads one file instead of hundreds, which takes a
- * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a brain and
- * hash passwords are entries of their own, found by name beside the others.
+ * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a brain,
+ * hash passwords and make certificates are entries of their own, found by name beside the others.
  *
  * The bundle is all that the npm package has of our code and of every library, LevelDB's binaries included: the package depends on none. What programs
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
@@ -142,6 +142,7 @@ const threads = {
   entryPoints: {
     'file-thread': 'packages/brain/dist/log/file-thread.js',
     'bcrypt-thread': 'packages/brain/dist/auth/bcrypt-thread.js',
+    'certificate-thread': 'packages/cli/dist/pki/certificate-thread.js',
   },
   plugins,
 };

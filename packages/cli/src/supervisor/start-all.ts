@@ -1,5 +1,5 @@
 /**
- * Starts the parts of a cluster. The members come first, because their election takes longest; meanwhile the certificates are made. Then come
+ * Starts the parts of a cluster. The members come first, because their election takes longest; meanwhile a thread makes the certificates. Then come
  * the front door, the API servers, and their clients, which the front door holds until the first API server serves.
  */
 import { type Clock, type EndStep, type Logger, allEnded } from '@flotilla/base';
@@ -13,12 +13,12 @@ import type { Observer } from '../view/observe.ts';
 import { brainEndpoints } from './addresses.ts';
 import { publishDns } from './cluster-dns.ts';
 import { lastAddress } from './cluster-network.ts';
-import { makeCredentials, makeStoreCredentials } from './credentials.ts';
+import { makeCredentials, writeKubeconfigs } from './credentials.ts';
 import { publishStorageClass } from './default-storage.ts';
 import type { Launcher, PlannedComponent } from './launcher.ts';
 import { openMachineDoors } from './machine-doors.ts';
 import { admitNodes } from './node-certificates.ts';
-import { memberCertificates, storeAdmin, storeClientCertificates } from './plan-store-tls.ts';
+import { storeAdmin } from './plan-store-tls.ts';
 import { planApiServers, planBrains, planClients } from './plan.ts';
 import type { Progress } from './progress.ts';
 import { followServiceRanges } from './service-ranges.ts';
@@ -46,24 +46,22 @@ export async function startAll(input: StartInput): Promise<{ readonly observer: 
   const endLater = (end: EndStep): void => void endings.afterComponents.unshift(end);
   const endWhenOpen = (opening: Promise<EndStep>): Promise<void> => opening.then(endLater);
   const { start, during, allStarted } = createStarting(launcher);
-  const credentials = { config, state, nowMs: clock.wallMs() };
-  await during(makeStoreCredentials(credentials, memberCertificates));
-  start(planBrains({ config, state }));
-  // A pod is tried while the members elect.
+  const credentials = makeCredentials({ config, state, nowMs: clock.wallMs() });
+  const made = Promise.allSettled([credentials.all]);
+  endLater(async () => void (await made));
+  // A pod is tried meanwhile.
   const { chooseRuntime } = await import('./choose-runtime.ts');
   const choosing = chooseRuntime({ config, state, clock, logger });
-  endLater(() =>
-    choosing.then(
-      ({ world }) => world?.close(),
-      () => undefined,
-    ),
-  );
-  await during(makeStoreCredentials(credentials, storeClientCertificates));
+  const chosen = choosing.catch(() => undefined);
+  endLater(async () => (await chosen)?.world?.close());
+  await during(credentials.ofMembers);
+  start(planBrains({ config, state }));
   replaceFile(state.etcdctl, etcdctlEnvironment(brainEndpoints(config), storeAdmin({ config, state })));
   const { network, world, summary, advice } = await during(choosing);
   progress.enter({ type: 'starting', pods: summary });
   if (!world) await during(checkPortsFree(kubeletPorts(config), configFile));
-  const certificates = await during(makeCredentials({ ...credentials, world }));
+  const certificates = await during(credentials.all);
+  writeKubeconfigs({ config, state, certificates, world });
   const backends = config.apiServers.map(({ name, port }) => ({ name, host, port }));
   for (const listen of [{ host, port: config.frontDoor.port }, ...(world ? [world.frontDoor] : [])]) {
     const frontDoor = await during(startForwarder({ listen, backends, clock, logger }));
