@@ -1,7 +1,12 @@
-/** Makes the names in a directory durable. Only the sync is waited for; to open a directory takes less than to have it opened. */
-import { closeSync, fsync, openSync } from 'node:fs';
+/** Makes the names in a directory durable. */
+import { closeSync, fsync, fsyncSync, openSync } from 'node:fs';
 
+/** Windows refuses to sync a directory that is open for reading. Its file system writes names to a journal by itself. */
+const needsSync = (): boolean => process.platform !== 'win32';
+
+/** Only the sync is waited for; to open a directory takes less than to have it opened. */
 export function syncDirectory(path: string): Promise<void> {
+  if (!needsSync()) return Promise.resolve();
   return new Promise((resolve, reject) => {
     const descriptor = openSync(path, 'r');
     fsync(descriptor, (error) => {
@@ -10,4 +15,15 @@ export function syncDirectory(path: string): Promise<void> {
       else resolve();
     });
   });
+}
+
+/** The same for a thread that may wait. */
+export function syncDirectoryNow(path: string): void {
+  if (!needsSync()) return;
+  const descriptor = openSync(path, 'r');
+  try {
+    fsyncSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
 }

@@ -22,6 +22,7 @@ export type { DurableLog, LogBatch } from './log/durable-log.ts';
 export type { FileWrite, Files, OpenFile } from './log/files.ts';
 export { DiskPace } from './log/disk-pace.ts';
 export { Mailbox, mailboxBytes } from './log/mailbox.ts';
+export { createMemoryFiles } from './log/memory-files.ts';
 export { createSystemFiles } from './log/system-files.ts';
 export { type Member, startMember } from './member/member.ts';
 export type { MemberWorld } from './member/world.ts';

@@ -3,7 +3,13 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import t, { type Test } from 'tap';
-import { type FileWrite, type OpenFile, createSystemFiles, openDataDirectory } from '@flotilla/brain';
+import {
+  type FileWrite,
+  type OpenFile,
+  createMemoryFiles,
+  createSystemFiles,
+  openDataDirectory,
+} from '@flotilla/brain';
 import { silentLogger, systemClock } from '@flotilla/base';
 import { entriesOf, identity } from './support/log-harness.ts';
 
@@ -20,6 +26,7 @@ function threadThat(directory: string, statement: string, before = ''): URL {
     .readFileSync(new URL('file-thread.js', dist), 'utf8')
     .replace('writeAndSync(fd, writes, ', `${statement} writeAndSync(fd, writes, `)
     .replace('serve(parentPort)', `${before} serve(parentPort)`)
+    .replaceAll(/'(@flotilla[/].+)'/g, (_, name: string) => `'${import.meta.resolve(name)}'`)
     .replaceAll(/'\.\/([a-z-]+\.js)'/g, (_, name: string) => `'${new URL(name, dist).href}'`);
   const entryPoint = path.join(directory, 'thread.mjs');
   fs.writeFileSync(entryPoint, source);
@@ -178,4 +185,14 @@ t.test('what is asked before the thread has started is done all the same, in the
   for (const name of names) t.equal(fs.readFileSync(name, 'latin1'), '\0a');
   fs.writeFileSync(gate, '');
   for (const file of opened) await file.close();
+});
+
+t.test('files in memory are listed and removed by paths of Windows too', async (t) => {
+  const files = createMemoryFiles();
+  const directory = path.win32.join('/memory', 'log');
+  await files.open(path.win32.join(directory, 'first'), 'create');
+  t.strictSame(await files.list(directory), ['first']);
+  t.strictSame(await files.list(path.win32.dirname(directory)), ['log']);
+  await files.remove(directory);
+  t.strictSame(await files.list(directory), []);
 });

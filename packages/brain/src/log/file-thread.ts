@@ -7,6 +7,7 @@
  */
 import * as fs from 'node:fs';
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { syncDirectoryNow } from '@flotilla/base/sync-directory';
 import { Mailbox } from './mailbox.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';
 
@@ -71,16 +72,7 @@ function act(request: FileRequest): number {
       fs.closeSync(request[1]);
       return 0;
     case 'syncDirectory':
-      syncDirectory(request[1]);
+      syncDirectoryNow(request[1]);
       return 0;
-  }
-}
-
-function syncDirectory(path: string): void {
-  const fd = fs.openSync(path, fs.constants.O_RDONLY);
-  try {
-    fs.fsyncSync(fd);
-  } finally {
-    fs.closeSync(fd);
   }
 }

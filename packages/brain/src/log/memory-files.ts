@@ -4,19 +4,24 @@
  */
 import type { Files, FileWrite, OpenFile } from './files.ts';
 
+/** Windows joins the parts of a path with a backslash. */
+const separator = /[/\\]/;
+
 export function createMemoryFiles(): Files {
   const files = new Map<string, MemoryFile>();
   const directories = new Set<string>();
   const absent = (path: string, code: string): Error => Object.assign(new Error(`${code}: ${path}`), { code });
-  const isBelow = (name: string, path: string): boolean => name === path || name.startsWith(`${path}/`);
+  const isInside = (name: string, path: string): boolean =>
+    name.startsWith(path) && separator.test(name.charAt(path.length));
+  const isBelow = (name: string, path: string): boolean => name === path || isInside(name, path);
   return {
     makeDirectory(path) {
       directories.add(path);
       return Promise.resolve();
     },
     list(path) {
-      const names = [...files.keys(), ...directories].filter((name) => name.startsWith(`${path}/`));
-      return Promise.resolve([...new Set(names.map((name) => name.slice(path.length + 1).split('/')[0] ?? ''))]);
+      const names = [...files.keys(), ...directories].filter((name) => isInside(name, path));
+      return Promise.resolve([...new Set(names.map((name) => name.slice(path.length + 1).split(separator)[0] ?? ''))]);
     },
     read: (path) => Promise.resolve(files.get(path)?.content.slice()),
     open(path, mode) {

@@ -20,6 +20,7 @@ import {
 import { dirname } from 'node:path';
 import { type Logger, OperatingError, messageOf } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
+import { syncDirectoryNow } from '@flotilla/base/sync-directory';
 import type { PairFiles, SelfSigned } from './options.ts';
 
 const yearMs = 365 * 24 * 60 * 60 * 1000;
@@ -84,10 +85,10 @@ function save(
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   // Files of another pair must be gone before the first file of this one exists.
   for (const file of [cert, key]) rmSync(file, { force: true });
-  syncDirectory(directory);
+  syncDirectoryNow(directory);
   replace(key, { content: content.key, mode: 0o600 });
   replace(cert, { content: content.certificate, mode: 0o644 });
-  for (const path of [directory, dirname(directory), dataDir]) syncDirectory(path);
+  for (const path of [directory, dirname(directory), dataDir]) syncDirectoryNow(path);
 }
 
 function replace(file: string, { content, mode }: { readonly content: string; readonly mode: number }): void {
@@ -100,13 +101,4 @@ function replace(file: string, { content, mode }: { readonly content: string; re
     closeSync(descriptor);
   }
   renameSync(temporary, file);
-}
-
-function syncDirectory(path: string): void {
-  const descriptor = openSync(path, 'r');
-  try {
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }
