@@ -9,6 +9,7 @@
 import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
+import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { writeDoorTypes } from './door-types.js';
@@ -76,13 +77,17 @@ function lateModule(name) {
 }
 
 /**
- * Two libraries are files of their own, beside the others and loaded by few. LevelDB's binary is found from beside the file that loads it.
- * The parts of `@peculiar/x509` must run after `reflect-metadata`.
+ * Some libraries are files of their own, beside the others and loaded by few. LevelDB's binary is found from beside the file that loads it.
+ * The parts of `@peculiar/x509` must run after `reflect-metadata`. `@grpc/grpc-js` and `undici` are large, and V8 reads all of a script.
  */
 const ownFiles = {
   name: 'own-files',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^[.][/](level-binding|x509)[.]cjs$/ }, ({ path }) => ({ path, external: true }));
+    onResolve({ filter: /^(@grpc[/]grpc-js|undici)$/ }, ({ path }) => ({
+      path: `./${basename(path)}.cjs`,
+      external: true,
+    }));
     onLoad({ filter: /[\\/]@peculiar[\\/]x509[\\/]/ }, () => ({
       contents: `export const { ${Object.keys(x509)} } = require('./x509.cjs');`,
     }));
@@ -167,6 +172,8 @@ const starters = {
 const libraries = [
   { 'level-binding': 'node_modules/classic-level/binding.js' },
   { x509: 'packages/cli/scripts/x509.js' },
+  { 'grpc-js': loaded.resolve('@grpc/grpc-js') },
+  { undici: loaded.resolve('undici') },
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
 const doors = {
