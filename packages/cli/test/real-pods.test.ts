@@ -19,8 +19,14 @@ t.teardown(() => rmSync(temporary, { recursive: true, force: true }));
 const stateDirectories = (): readonly string[] =>
   readdirSync(temporary).filter((name) => /^flotilla-\w{6}$/.test(name));
 
-function job(name: string, program: string): object {
-  const spec = { restartPolicy: 'Never', containers: [{ name, image: 'node', command: ['node', '-e', program] }] };
+const container = (name: string, program: string): object => ({
+  name,
+  image: 'node',
+  command: ['node', '-e', program],
+});
+
+function job(name: string, program: string, initContainers: readonly object[] = []): object {
+  const spec = { restartPolicy: 'Never', initContainers, containers: [container(name, program)] };
   return { apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec: { backoffLimit: 0, template: { spec } } };
 }
 
@@ -30,9 +36,11 @@ t.test('real pods run their programs, and a failure comes with its log', async (
   const place = await cluster.namespace();
   const patient = { timeoutMs: 300_000 };
   await place.apply(job('good', 'console.log(6 * 7)'), job('bad', 'console.log(6 * 9); process.exitCode = 1'));
-  await place.ready('job/good', patient);
+  await place.apply(job('two', 'console.log(2)', [container('first', 'console.log(1)')]));
+  await place.ready('job/good', 'job/two', patient);
   await t.rejects(place.ready('job/bad', patient), { message: /will not be ready[^]*bad-\w+: 54/ });
   t.match(await place.report(), /good-\w+: 42/);
+  t.match(await place.report(), /two-\w+[/]first: 1\n +two-\w+[/]two: 2/, 'each container of a pod has its log');
   await t.rejects(cluster.snapshot(), { code: 'NOT_SUPPORTED' });
   t.equal(stateDirectories().length, 1);
   await cluster.close();

@@ -1,10 +1,10 @@
 /** The verbs that a program has for a cluster inside it. */
 import { randomBytes } from 'node:crypto';
 import { createApiClient } from '@flotilla/api-client';
-import { sleep, systemClock } from '@flotilla/base';
 import { type KubeConnection, connectionTo, successful } from '../kube/kube-connection.ts';
 import type { ClusterHost } from './cluster-host.ts';
 import type { Cluster, TestNamespace } from './options.ts';
+import { pause } from './real-time.ts';
 import { scopeOf } from './scope.ts';
 
 const pollMs = 10;
@@ -43,11 +43,11 @@ async function makeNamespace(connection: KubeConnection, name: string): Promise<
     return true;
   };
   // Without it pods would be refused.
-  while (!(await isThere(`${path}/serviceaccounts/default`))) await sleep(systemClock, pollMs);
+  while (!(await isThere(`${path}/serviceaccounts/default`))) await pause(pollMs);
   const remove = async (): Promise<void> => {
     const answer = await connection.send({ method: 'DELETE', path });
     if (answer.status !== 404) successful(answer);
-    while (await isThere(path)) await sleep(systemClock, pollMs);
+    while (await isThere(path)) await pause(pollMs);
   };
   return { ...scopeOf(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
 }

@@ -1,6 +1,6 @@
 /** One namespace of an embedded cluster, with the verbs that tests need. */
 import { readFileSync } from 'node:fs';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { OperatingError } from '@flotilla/base';
 import { discoverResources, findKind, findResource, resourcePath } from '../kube/discovery.ts';
 import { type Fields, isFields, listOf, textOf } from '../kube/fields.ts';
 import { type KubeConnection, successful } from '../kube/kube-connection.ts';
@@ -8,6 +8,7 @@ import { manifestFiles } from '../kube/manifest-files.ts';
 import { type Manifest, parseManifests } from '../kube/manifests.ts';
 import type { ReadyOptions, Scope } from './options.ts';
 import { type Readiness, readinessOf } from './readiness.ts';
+import { monotonicMs, pause } from './real-time.ts';
 
 const defaultTimeoutMs = 30_000;
 const pollMs = 25;
@@ -27,7 +28,7 @@ export function scopeOf(connection: KubeConnection, namespace: string): Scope {
       const last = given.at(-1);
       const { timeoutMs = defaultTimeoutMs }: ReadyOptions = typeof last === 'object' ? last : {};
       const names = given.filter((one) => typeof one === 'string');
-      const deadlineMs = systemClock.monotonicMs() + timeoutMs;
+      const deadlineMs = monotonicMs() + timeoutMs;
       for (const name of names) await untilReady(connection, { name, namespace, deadlineMs, timeoutMs });
     },
     report: () => reportOf(connection, namespace),
@@ -54,16 +55,16 @@ async function applyOne(connection: KubeConnection, manifest: Manifest, namespac
 async function untilServed(connection: KubeConnection, { spec }: Fields): Promise<void> {
   const { group, names } = isFields(spec) ? spec : {};
   const kind = isFields(names) ? names['kind'] : undefined;
-  const deadlineMs = systemClock.monotonicMs() + defaultTimeoutMs;
+  const deadlineMs = monotonicMs() + defaultTimeoutMs;
   while (!(await discoverResources(connection)).some((one) => one.group === group && one.kind === kind)) {
-    if (systemClock.monotonicMs() > deadlineMs) {
+    if (monotonicMs() > deadlineMs) {
       const seconds = defaultTimeoutMs / 1000;
       throw new OperatingError(
         'NOT_READY',
         `the kind ${textOf(kind)} is not served after ${seconds} s: is its definition right?`,
       );
     }
-    await sleep(systemClock, pollMs);
+    await pause(pollMs);
   }
 }
 
@@ -90,12 +91,12 @@ async function untilReady(
     const object = answer.status === 404 ? undefined : successful(answer);
     const found: Readiness = isFields(object) ? readinessOf(object) : { state: 'waiting', why: 'it does not exist' };
     if (found.state === 'ready') return;
-    if (found.state === 'failed' || systemClock.monotonicMs() >= deadlineMs) {
+    if (found.state === 'failed' || monotonicMs() >= deadlineMs) {
       const when = found.state === 'failed' ? 'will not be ready' : `is not ready after ${timeoutMs / 1000} s`;
       const details = await reportOf(connection, namespace);
       throw new OperatingError('NOT_READY', `${of} in namespace ${namespace} ${when}: ${found.why}\n${details}`);
     }
-    await sleep(systemClock, pollMs);
+    await pause(pollMs);
   }
 }
 
@@ -119,7 +120,9 @@ async function reportOf(connection: KubeConnection, namespace: string): Promise<
       const subject = `${textOf(about['kind']).toLowerCase()}/${textOf(about['name'])}`;
       return `  ${textOf(event['type'])} ${subject} ${textOf(event['reason'])}: ${textOf(event['message'])}`;
     });
-  const logs = await Promise.all(pods.map((pod) => logOf(connection, namespace, nameOf(pod))));
+  const logs = await Promise.all(
+    pods.flatMap((pod) => logSources(pod)).map((source) => logOf(connection, namespace, source)),
+  );
   const sections = [
     { title: 'Pods', lines: podLines },
     { title: 'Events', lines: eventLines },
@@ -128,14 +131,32 @@ async function reportOf(connection: KubeConnection, namespace: string): Promise<
   return sections.flatMap(({ title, lines }) => (lines.length === 0 ? [] : [`${title}:`, ...lines])).join('\n');
 }
 
-/** The last lines of a pod, each with its name. A pod that runs nothing has none. */
-async function logOf(connection: KubeConnection, namespace: string, name: string): Promise<readonly string[]> {
-  const path = `/api/v1/namespaces/${namespace}/pods/${name}/log?tailLines=20`;
+interface LogSource {
+  readonly pod: string;
+  readonly container: string;
+  /** Stands before each line: the pod's name, and the container's where the pod has several. */
+  readonly label: string;
+}
+
+function logSources(object: Fields): readonly LogSource[] {
+  const pod = nameOf(object);
+  const spec = isFields(object['spec']) ? object['spec'] : {};
+  const names = [...listOf(spec['initContainers']), ...listOf(spec['containers'])].map((one) => textOf(one['name']));
+  return names.map((container) => ({ pod, container, label: names.length === 1 ? pod : `${pod}/${container}` }));
+}
+
+/** The last lines of a container. A container that runs nothing has none. */
+async function logOf(
+  connection: KubeConnection,
+  namespace: string,
+  { pod, container, label }: LogSource,
+): Promise<readonly string[]> {
+  const path = `/api/v1/namespaces/${namespace}/pods/${pod}/log?container=${container}&tailLines=20`;
   try {
     let text = '';
     for await (const bytes of await connection.stream({ method: 'GET', path, accept: '*/*' })) text += String(bytes);
     const lines = text.split('\n').filter((line) => line !== '');
-    return lines.map((line) => `  ${name}: ${line}`);
+    return lines.map((line) => `  ${label}: ${line}`);
   } catch (error) {
     // A simulated node, or a pod that has not started: the report says so above.
     if (error instanceof OperatingError) return [];
