@@ -271,3 +271,9 @@ t.test('a signal to a process that is missing is no error', async (t) => {
   t.doesNotThrow(() => sendSignal(beyondEveryPid, 'SIGKILL'));
   t.doesNotThrow(() => sendSignal(-beyondEveryPid, 'SIGKILL'));
 });
+
+void t.test('on Windows the runtime says what to use instead', (t) => {
+  t.intercept(process, 'platform', { value: 'win32' });
+  t.throws(() => openBench(), { code: 'NOT_SUPPORTED', message: /WSL/ });
+  t.end();
+});

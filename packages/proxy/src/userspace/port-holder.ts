@@ -90,7 +90,9 @@ function denialOf(error: unknown): Denial {
     case 'EADDRNOTAVAIL':
       return {
         reason: 'AddressNotAvailable',
-        message: 'the cluster IP is no address of this machine; without root services need a range in 127.0.0.0/8',
+        message:
+          'the cluster IP is no address of this machine; without root services need a range in 127.0.0.0/8, ' +
+          'and macOS needs "sudo ifconfig lo0 alias ADDRESS" for each',
       };
     default:
       return { reason: 'ListenFailed', message: messageOf(error) };

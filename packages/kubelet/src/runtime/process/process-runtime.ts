@@ -1,9 +1,9 @@
 /**
- * The process runtime: containers as plain processes, on every system, without root and without images. Nothing is isolated and limits
+ * The process runtime: containers as plain processes, on Linux and macOS, without root and without images. Nothing is isolated and limits
  * are not enforced: it runs programs that are trusted with the kubelet's own user. What it does not do: see the package's README.
  */
 import { join } from 'node:path';
-import { type Clock, type Logger, dialTcp } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
 import { claimDirectory, type DirectoryOwner } from '../../data-directory.ts';
 import type { OutputLimits } from '../../logs/output-collector.ts';
 import { fileOwners } from '../file-owners.ts';
@@ -37,9 +37,13 @@ export interface ProcessRuntimeOptions {
 
 /**
  * Adopts or ends every process that an earlier runtime on the directory started.
- * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`
+ * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NOT_SUPPORTED`
  */
 export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime {
+  if (process.platform === 'win32') {
+    const text = 'pods need process groups, `ps` and symbolic links, which Windows does not give: run Flotilla in WSL';
+    throw new OperatingError('NOT_SUPPORTED', text);
+  }
   const { directory, owner, podCidr, hostAddress, clock } = options;
   const range = podCidr === undefined || process.platform !== 'linux' ? undefined : parseCidr(podCidr);
   claimDirectory(directory, owner);

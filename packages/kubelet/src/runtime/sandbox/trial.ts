@@ -27,7 +27,7 @@ export async function trySandbox(): Promise<{ readonly works: true } | SandboxRe
 /** A world in which a pod was started and ended, and nothing else happened yet; or why there is none. */
 export async function tryWorld(): Promise<{ readonly works: true; readonly world: OwnWorld } | SandboxRefusal> {
   if (process.platform !== 'linux') {
-    return { works: false, reason: 'only Linux has namespaces', remedy: 'use a Linux machine, or the process runtime' };
+    return { works: false, reason: 'only Linux has namespaces', remedy: 'use a Linux machine' };
   }
   const missing = missingPackages();
   if (missing.length > 0) {
