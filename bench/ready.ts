@@ -2,8 +2,16 @@
  * How long `flotilla up` takes until the cluster is ready: in an empty directory, and again on the state that it left.
  * Three figures each: the time that the command prints; the time on the wall from its spawn, which adds the start of Node;
  * and the CPU seconds of all its processes until then, which a busy machine changes least.
+ *
+ * "no config" is a user's first contact: `npx flotilla up` with the package at hand. Its first start has no compiled code of an earlier
+ * run, and its time from the spawn includes the start of npm.
  */
-import { startCluster } from '#e2e/cluster.js';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Teardown, flotillaCommand, runCommand, startCluster } from '#e2e/cluster.js';
 import { until } from '#e2e/until.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsBelow } from './proc.ts';
@@ -43,6 +51,37 @@ class StartWatch {
   }
 }
 
+interface Place {
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+/** Returns an empty directory in which npx finds the command, with a temporary directory of its own. */
+function emptyPlace(scope: Teardown): Place {
+  const project = mkdtempSync(join(tmpdir(), 'flotilla-ready-'));
+  scope.teardown(() => rmSync(project, { recursive: true, force: true }));
+  const [cwd, commands] = [join(project, 'empty'), join(project, 'node_modules', '.bin')];
+  for (const directory of [cwd, commands]) mkdirSync(directory, { recursive: true });
+  symlinkSync(flotillaCommand, join(commands, 'flotilla'));
+  return { cwd, env: { ...process.env, TMPDIR: project } };
+}
+
+function startWithoutConfig(place: Place): Promise<Start> {
+  return withScope((scope) => {
+    const watch = new StartWatch();
+    watch.onSpawn();
+    const npx = spawn('npx', ['--no', 'flotilla', 'up'], { ...place, stdio: ['ignore', 'pipe', 'inherit'] });
+    const ended = once(npx, 'close');
+    scope.teardown(async () => {
+      await runCommand(process.execPath, [flotillaCommand, 'down'], place);
+      npx.kill();
+      await ended;
+    });
+    npx.stdout.setEncoding('utf8').on('data', watch.onPrinted);
+    return watch.start();
+  });
+}
+
 export const benchmark: Benchmark = {
   runs: 5,
   async run({ runs, say }) {
@@ -57,12 +96,17 @@ export const benchmark: Benchmark = {
     };
     for (let run = 0; run < runs; run++) {
       await withScope(async (scope) => {
+        const place = emptyPlace(scope);
+        record('no config, first start', await startWithoutConfig(place));
+        record('no config, second start', await startWithoutConfig(place));
+      });
+      await withScope(async (scope) => {
         const watch = new StartWatch();
         const cluster = await startCluster(scope, { onSpawn: watch.onSpawn, onPrinted: watch.onPrinted });
-        record('fresh start', await watch.start());
+        record('local.yaml, fresh start', await watch.start());
         await cluster.stop();
         await cluster.start();
-        record('second start', await watch.start());
+        record('local.yaml, second start', await watch.start());
       });
     }
     return samples.rows();
