@@ -1,5 +1,5 @@
-# The smallest cluster: one of everything, in one process. The components still speak over their sockets. Where pods have a network of their
-# own, the agents of the node run in it, each a process.
+# The smallest cluster, and the default of `flotilla up`: one of everything, in one process. The components still speak over their sockets.
+# Where pods have a network of their own, the agents of the node run in it, each a process.
 name: single
 processes: one
 ports: auto

@@ -12,10 +12,10 @@ jobs:
       # Ubuntu forbids namespaces to users without root; without them pods are plain processes that share the machine's ports.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: npx --yes flotilla up --detach
-      - run: echo "KUBECONFIG=$PWD/.flotilla/local/kubeconfig" >> "$GITHUB_ENV"
+      - run: echo "KUBECONFIG=$PWD/.flotilla/single/kubeconfig" >> "$GITHUB_ENV"
       - run: kubectl apply -f deploy/
       - run: kubectl wait --for=condition=Available deployment --all --timeout=60s
       - if: failure()
-        run: kubectl get pods,events -A; tail -n 50 .flotilla/local/logs/*
+        run: kubectl get pods,events -A; tail -n 50 .flotilla/single/logs/*
       - if: always()
         run: npx flotilla down

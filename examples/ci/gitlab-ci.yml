@@ -12,4 +12,4 @@ cluster:
     - npx flotilla down
   artifacts:
     when: on_failure
-    paths: [.flotilla/local/logs]
+    paths: [.flotilla/single/logs]

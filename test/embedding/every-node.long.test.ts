@@ -29,7 +29,7 @@ for (const release of releases) {
       const empty = join(directory, release);
       await mkdir(empty);
       const env = { ...process.env, PATH: `${dirname(node)}:${process.env['PATH']}` };
-      const printed = await upAndDown({ cwd: empty, env }, askKubelets);
+      const printed = await upAndDown({ cwd: empty, env }, { flags: '--config local', meanwhile: askKubelets });
       t.equal(printed.match(/^node-\d +Ready /gm)?.length, 3);
       t.match(printed, 'kubelets: okokok', 'the API server reaches each kubelet at the first try');
     },

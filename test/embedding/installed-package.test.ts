@@ -78,10 +78,37 @@ t.test('the packed package', async (t) => {
       const empty = join(directory, 'empty');
       await mkdir(empty);
       const stdout = await upAndDown({ cwd: empty, env: process.env });
-      t.comment(/Cluster local is up after .* s/.exec(stdout)?.[0]);
-      t.equal(stdout.match(/^node-\d +Ready /gm)?.length, 3, stdout);
-      t.match(stdout, /cluster local is down/);
+      t.comment(/Cluster single is up after .* s/.exec(stdout)?.[0]);
+      t.equal(stdout.match(/^node-\d +Ready /gm)?.length, 1, stdout);
+      t.match(stdout, /cluster single is down/);
       t.strictSame(await readdir(empty), ['.flotilla'], 'its state is all that it leaves');
+    },
+  );
+
+  await t.test(
+    'runs a pod on a system that looks like macOS',
+    { skip: missingTools('unshare', 'ps', 'curl') },
+    async (t) => {
+      const cwd = join(directory, 'like-macos');
+      await mkdir(cwd);
+      const web = await readFile(join(repository, 'examples', 'web.yaml'), 'utf8');
+      // All pods share the ports of one address there.
+      await writeFile(join(cwd, 'web.yaml'), web.replace('replicas: 3', 'replicas: 1'));
+      const env = {
+        ...process.env,
+        NODE_OPTIONS: `--require ${join(repository, 'test', 'fixtures', 'like-macos.cjs')}`,
+      };
+      const stdout = await upAndDown(
+        { cwd, env },
+        {
+          before: 'ip address del 127.0.0.1/8 dev lo && ip address add 127.0.0.1/32 dev lo',
+          flags: '--apply web.yaml',
+          meanwhile:
+            'curl -sf --retry 120 --retry-delay 1 --retry-all-errors 127.0.0.1:8080 && npx flotilla logs deploy/web',
+        },
+      );
+      t.match(stdout, /pods are plain processes.*only Linux has namespaces.*use a Linux machine\n/);
+      t.match(stdout, /hello from web-[^]*listening on 8080[^]*cluster single is down/);
     },
   );
 });

@@ -45,13 +45,23 @@ export async function installPackage(also: readonly string[]): Promise<Installed
   };
 }
 
-/** Starts the default cluster with `npx flotilla`, lists its nodes, runs the line `then` and stops it. Returns what was printed. */
+interface Steps {
+  /** A line of shell that runs before the start. */
+  readonly before?: string;
+  /** More flags for `flotilla up`. */
+  readonly flags?: string;
+  /** A line of shell that runs while the cluster is up. */
+  readonly meanwhile?: string;
+}
+
+/** Starts a cluster with `npx flotilla`, lists its nodes and stops it. Returns what was printed. */
 export async function upAndDown(
   place: { readonly cwd: string; readonly env: NodeJS.ProcessEnv },
-  then = 'true',
+  { before = 'true', flags = '', meanwhile = 'true' }: Steps = {},
 ): Promise<string> {
-  // The ports of the default cluster are fixed: it gets a network of its own.
-  const script = `ip link set lo up && npx flotilla up --detach && npx flotilla get nodes && ${then}; npx flotilla down`;
+  // The package's configs have fixed addresses: the cluster gets a network of its own.
+  const up = `ip link set lo up && ${before} && npx flotilla up --detach ${flags}`;
+  const script = `${up} && npx flotilla get nodes && ${meanwhile}; npx flotilla down`;
   const rights = process.getuid?.() === 0 ? [] : ['--map-root-user'];
   return (await run('unshare', [...rights, '--net', 'sh', '-c', script], place)).stdout;
 }

@@ -414,6 +414,13 @@ void t.test('a component whose supervisor was gone before it had begun ends', as
   t.strictSame(await ended, [0, null]);
 });
 
+void t.test('--config takes the name of a config of the package, unless a file has that name', async (t) => {
+  const place = freshPlace(t);
+  t.match(await place.run('status', '--config', 'local'), { code: 1, stderr: /cluster local is not up/ });
+  place.write('local', config('one'));
+  t.match(await place.run('status', '--config', 'local'), { code: 1, stderr: /cluster test is not up/ });
+});
+
 void t.test('help and version', async (t) => {
   const place = freshPlace(t);
   t.match(await place.run('version'), { code: 0, stdout: /^flotilla \d+\.\d+\.\d+/ });

@@ -1,5 +1,6 @@
 /** The flags that choose a cluster, and the credential for it. */
 import type { Command } from 'commander';
+import { configFileOf } from '../config/shipped-configs.ts';
 import { defaultStateBase } from '../state/state-directory.ts';
 import type { ClusterChoice } from './choose-cluster.ts';
 
@@ -14,7 +15,7 @@ export function withState(command: Command): Command {
 
 export function withChoice(command: Command): Command {
   return withState(command)
-    .option('--config <file>', 'the cluster of this config')
+    .option('--config <file>', 'the cluster of this config', configFileOf)
     .option('--cluster <name>', 'the cluster of this name; the one that is up unless told');
 }
 

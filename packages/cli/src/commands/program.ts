@@ -2,10 +2,10 @@
  * The commands that people type. Components are dispatched before, in main.ts; here they only have their line in the help.
  * A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
  */
-import { fileURLToPath } from 'node:url';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import { Command, Option } from 'commander';
 import { componentNames, componentSummaries } from '../components/component.ts';
+import { configFileOf, defaultConfigName, shippedConfig } from '../config/shipped-configs.ts';
 import type { Screen } from '../view/screen.ts';
 import type { KubeConnection } from '../kube/kube-connection.ts';
 import { certsHelp, runCerts } from './certs.ts';
@@ -23,8 +23,6 @@ export interface ProgramContext {
   /** Aborted when the user wants the command to end. */
   readonly signal: AbortSignal;
 }
-
-const defaultConfig = fileURLToPath(new URL('../../../../cluster-configs/local.yaml', import.meta.url));
 
 export function createProgram(context: ProgramContext): Command {
   const version = `flotilla ${ownVersion()} (Node ${process.version})`;
@@ -51,7 +49,11 @@ export function createProgram(context: ProgramContext): Command {
 function addClusterCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   withState(program.command('up'))
     .description('start a cluster and watch over it; Ctrl-C stops it')
-    .option('--config <file>', 'cluster config', defaultConfig)
+    .addOption(
+      new Option('--config <file>', 'cluster config; `local` is one with three nodes, whose every part may be killed')
+        .default(shippedConfig(defaultConfigName), defaultConfigName)
+        .argParser(configFileOf),
+    )
     .option('--apply <file>', 'manifest to apply once the cluster is ready')
     .option('--detach', 'return when the cluster is ready, and leave it running')
     .action(async (flags: { stateDir: string; config: string; apply?: string; detach?: boolean }) => {

@@ -4,6 +4,7 @@
  */
 import { type Clock, type EndStep, type Logger, allEnded } from '@flotilla/base';
 import type { ComponentName } from '../components/component.ts';
+import { loadComponent } from '../components/load-component.ts';
 import { type ClusterConfig, kubeletPorts } from '../config/cluster-config.ts';
 import { checkPortsFree, host } from '../config/draw-ports.ts';
 import { startForwarder } from '../forwarder.ts';
@@ -40,6 +41,9 @@ interface StartInput {
   readonly logger: Logger;
 }
 
+/** With `processes: one` their code is loaded while this thread would only wait for certificates. */
+const controlPlane: readonly ComponentName[] = ['brain', 'apiserver', 'scheduler', 'controllers'];
+
 /** Resolves when every component serves. `pods` is the sentence that says what pods have on this machine. */
 export async function startAll(input: StartInput): Promise<{ readonly observer: Observer; readonly pods: string }> {
   const { config, configFile, state, launcher, progress, endings, clock, logger } = input;
@@ -54,6 +58,7 @@ export async function startAll(input: StartInput): Promise<{ readonly observer: 
   const choosing = chooseRuntime({ config, state, clock, logger });
   const chosen = choosing.catch(() => undefined);
   endLater(async () => (await chosen)?.world?.close());
+  if (config.processes === 'one') await Promise.all(controlPlane.map(loadComponent));
   await during(credentials.ofMembers);
   start(planBrains({ config, state }));
   replaceFile(state.etcdctl, etcdctlEnvironment(brainEndpoints(config), storeAdmin({ config, state })));
