@@ -421,6 +421,12 @@ void t.test('--config takes the name of a config of the package, unless a file h
   t.match(await place.run('status', '--config', 'local'), { code: 1, stderr: /cluster test is not up/ });
 });
 
+void t.test("envtest's kubectl does not start itself when its directory is in the PATH", async (t) => {
+  const assets = (await freshPlace(t).run('envtest')).stdout.trim();
+  const env = { PATH: `${assets}:${process.env['PATH']}` };
+  t.match(execSync('kubectl --help', { env, encoding: 'utf8', timeout: 60_000 }), /logs/);
+});
+
 void t.test('help and version', async (t) => {
   const place = freshPlace(t);
   t.match(await place.run('version'), { code: 0, stdout: /^flotilla \d+\.\d+\.\d+/ });
