@@ -91,6 +91,9 @@ t.test('a state directory that can not be made is one sentence', (t) => {
   const { base } = prepared(t);
   writeFileSync(join(base, 'file'), '');
   t.throws(() => prepareStateDirectory(stateDirectory('mine', join(base, 'file'))), { code: 'STATE_UNUSABLE' });
+  if (process.platform === 'linux') {
+    t.throws(() => prepareStateDirectory(stateDirectory('mine', '/proc/state')), { code: 'STATE_UNUSABLE' });
+  }
   t.end();
 });
 

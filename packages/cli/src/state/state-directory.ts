@@ -18,9 +18,9 @@
  *   kept-world.json      the processes that hold pods with networks of their own, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
  */
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import { checkOwnDirectory } from './own-directory.ts';
 
 export interface StateDirectory {
@@ -78,14 +78,23 @@ export function prepareStateDirectory(state: StateDirectory): void {
   const { root, pki, storePki } = state;
   const trusted = [pki, storePki, join(root, 'kubeconfigs')];
   try {
-    for (const directory of [root, ...trusted, join(root, 'logs')]) {
-      mkdirSync(directory, { recursive: true, mode: 0o700 });
-    }
+    for (const directory of [root, ...trusted, join(root, 'logs')]) makeDirectory(directory);
   } catch (error) {
     const text = `the state can't be kept in ${root} (${messageOf(error)}): choose another --state-dir`;
     throw new OperatingError('STATE_UNUSABLE', text, { cause: error });
   }
   checkOwnDirectory(root, trusted);
+}
+
+/** Node's own `recursive` tries for ever where a file system refuses a new directory with ENOENT, as /proc does. */
+function makeDirectory(path: string): void {
+  const parent = dirname(path);
+  if (parent !== path && !existsSync(parent)) makeDirectory(parent);
+  try {
+    mkdirSync(path, { mode: 0o700 });
+  } catch (error) {
+    if (codeOf(error) !== 'EEXIST') throw error;
+  }
 }
 
 /** Replaces a file in one step: a reader sees the old or the new content, never a part. */
