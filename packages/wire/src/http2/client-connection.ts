@@ -67,6 +67,14 @@ export interface ClientConnectionOptions {
   readonly user?: ConnectionUser;
 }
 
+/**
+ * The states of a connection, in this order; `leaving` may be skipped.
+ * - `open`: takes requests
+ * - `leaving`: takes no more requests, and ends with the last answer
+ * - `closed`
+ */
+type State = 'open' | 'leaving' | 'closed';
+
 export class ClientConnection implements FrameTaker, StreamOwner {
   readonly socket: Duplex;
   heldBytes = 0;
@@ -81,9 +89,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   #nextStreamId = 1;
   /** How many requests the server takes at a time. */
   #maxStreams = Infinity;
-  /** No more requests: the connection ends with the last one. */
-  #leaving = false;
-  #closed = false;
+  #state: State = 'open';
   /** The text with which the server announced that it goes. */
   #farewell = '';
 
@@ -115,7 +121,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   }
 
   get taking(): boolean {
-    return !this.#closed;
+    return this.#state !== 'closed';
   }
 
   /** Whether no request is under way. */
@@ -125,7 +131,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
 
   /** Whether one more request can be opened now. */
   get hasRoom(): boolean {
-    return !this.#leaving && this.#streams.size < this.#maxStreams;
+    return this.#state === 'open' && this.#streams.size < this.#maxStreams;
   }
 
   /** Bytes that wait for the system to take them, but for those that wait at their streams. */
@@ -153,20 +159,19 @@ export class ClientConnection implements FrameTaker, StreamOwner {
 
   /** Calls back when the server has answered, which it does at once; the last one asked for counts. */
   ping(onAnswer: () => void): void {
-    if (!this.#closed) this.#inbound.keepAlive.ask(onAnswer);
+    if (this.#state !== 'closed') this.#inbound.keepAlive.ask(onAnswer);
   }
 
   /** Ends the connection once the requests that are under way have their answers. */
   closeWhenIdle(): void {
-    this.#leaving = true;
+    if (this.#state === 'open') this.#state = 'leaving';
     if (this.#streams.size === 0) this.close();
   }
 
   /** Ends the connection; requests that are under way are given up. */
   close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.#leaving = true;
+    if (this.#state === 'closed') return;
+    this.#state = 'closed';
     this.#inbound.keepAlive.stop();
     for (const stream of this.#streams.values()) stream.reset(ErrorCode.CANCEL);
     this.#sender.flush();
@@ -211,7 +216,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     if (!this.#streams.delete(stream.id)) return;
     this.#paused.delete(stream);
     stream.close();
-    if (this.#leaving && this.#streams.size === 0) this.close();
+    if (this.#state !== 'open' && this.#streams.size === 0) this.close();
     else this.#user?.onRoom();
   }
 
@@ -237,7 +242,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   }
 
   #read(chunk: Buffer): void {
-    if (this.#closed) return;
+    if (this.#state === 'closed') return;
     this.#inbound.keepAlive.heard();
     try {
       this.#reader.read(chunk);
@@ -366,8 +371,8 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   }
 
   #leave(reason: Error): void {
-    if (this.#leaving) return;
-    this.#leaving = true;
+    if (this.#state !== 'open') return;
+    this.#state = 'leaving';
     this.#user?.onLeaving(reason);
     if (this.#streams.size === 0) this.close();
   }
@@ -377,9 +382,9 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   }
 
   #end(ending: Exclude<Ending, { readonly kind: 'refused' | 'reset' }>): void {
-    if (this.#closed) return;
+    if (this.#state === 'closed') return;
     const streams = [...this.#streams.values()];
-    const isNews = !this.#leaving;
+    const isNews = this.#state === 'open';
     this.close();
     if (isNews) this.#user?.onLeaving(ending.error);
     for (const stream of streams) {
