@@ -178,3 +178,9 @@ export function main(command: readonly string[], more: Partial<Container> = {}):
 export function isReady({ status }: Pod): boolean {
   return status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') ?? false;
 }
+
+/** The log so far; empty while there is none. */
+export async function logOf(bench: KubeletBench, pod: string, query = ''): Promise<string> {
+  const { status, text } = await bench.get(`/containerLogs/default/${pod}/main${query}`);
+  return status === 200 ? text : '';
+}
