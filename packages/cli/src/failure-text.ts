@@ -11,8 +11,13 @@ export function explainsItself(error: unknown): error is Error {
 }
 
 export function failureText(error: unknown): string {
-  if (explainsItself(error)) return error.message;
+  if (explainsItself(error) || isApiRefusal(error)) return error.message;
   return `${messageOf(error)}. This is a bug in Flotilla; ${saveDetails(error)}`;
+}
+
+/** The name tells the class: every process loads this file, and must not load `@flotilla/api` for it. */
+function isApiRefusal(error: unknown): error is Error {
+  return error instanceof Error && error.name === 'ApiError';
 }
 
 function saveDetails(error: unknown): string {

@@ -1,7 +1,16 @@
 /** The whole command, as a user runs it: real processes, real sockets, a directory of its own. */
 import { type ChildProcess, execFile, execSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -71,6 +80,16 @@ kubelets: [{ name: node-1 }]
 network: { podRange: 127.${net}.0.0/17, serviceRange: 127.${net}.128.0/17 }
 ${extra}`;
 }
+
+/** No node starts this pod: its containers would have to share one limit. */
+const refusedPod = `
+apiVersion: v1
+kind: Pod
+metadata: { name: greedy }
+spec:
+  resources: { limits: { cpu: 100m } }
+  containers: [{ name: a, image: none }, { name: b, image: none }]
+`;
 
 const manifest = `
 apiVersion: v1
@@ -194,7 +213,7 @@ void t.test(
     t.match((await place.run('get', 'po', 'hello', '-A')).stderr, /leave out --all-namespaces or the name/);
     t.match(
       (await place.run('get', 'nonsense')).stderr,
-      /the server has no resource "nonsense"; it has .*\bconfigmaps\b/,
+      /the server has no resource "nonsense"; it has .*\bconfigmaps\b.* endpointslices, events, flowschemas,/,
     );
     t.match((await place.run('get', 'pods', 'nobody')).stderr, /pods "nobody" not found/);
     t.equal((await place.run('apply', '-f', 'pod.yaml')).stdout, 'pods/hello unchanged\n');
@@ -211,6 +230,14 @@ void t.test(
       /^default\/hello is on node-1\. If it came now, the nodes would say:\n\nNODE +TOTAL/,
       why.stderr,
     );
+    t.equal((await place.run('why', 'nobody')).stderr, 'flotilla: pods "nobody" not found\n', 'a refusal is no bug');
+    mkdirSync(join(place.directory, 'deploy'));
+    place.write('deploy/greedy.yaml', refusedPod);
+    t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pods/greedy created\n');
+    await until('why names the refused field', async () =>
+      /not ready: .*FieldsRefused: .*limits\.cpu/.test((await place.run('why', 'greedy')).stdout),
+    );
+    t.match(await place.run('delete', 'pods'), { code: 1, stderr: /name the objects to delete/ });
     const status = await place.run('status');
     t.match(
       status.stdout,

@@ -139,7 +139,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
 
   withKube(program.command('apply'))
     .description('create the objects of a manifest, or change them to what it says')
-    .requiredOption('-f, --filename <file>', 'manifest; - is the standard input')
+    .requiredOption('-f, --filename <file>', 'manifest, or a directory of them; - is the standard input')
     .action(async (flags: KubeFlags & { filename: string }) => {
       const manifests = await loadManifests(flags.filename);
       const { applyManifests } = await loadVerbs();
@@ -150,7 +150,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
 
   withKube(program.command('delete [resource] [names...]'))
     .description('delete objects: flotilla delete -f FILE, or flotilla delete RESOURCE NAME…')
-    .option('-f, --filename <file>', 'manifest; - is the standard input')
+    .option('-f, --filename <file>', 'manifest, or a directory of them; - is the standard input')
     .action(async (resource: string | undefined, names: string[], flags: KubeFlags & { filename?: string }) => {
       const manifests = await loadManifests(flags.filename);
       const { deleteTargets, deletionTargets } = await loadVerbs();

@@ -30,6 +30,7 @@ import {
   snapshotOf,
   tableOf,
 } from '@flotilla/scheduler';
+import { readinessOf } from '../embedded/readiness.ts';
 import { readManifests } from '../kube/manifests.ts';
 import { textTable } from '../kube/text-table.ts';
 import { workloadPods } from './workload-pods.ts';
@@ -79,7 +80,7 @@ export async function whyPod({
     const snapshot = await readSnapshot(client, signal);
     const profile = await profileFor(pod.spec.schedulerName, snapshot, configFile);
     const explanations = explainPod(pod, tableOf(snapshot), profile, nominationsOf(snapshot));
-    return [headline(pod), '', ...explanationTables(explanations, pod.spec.nodeName)].join('\n');
+    return [headline(pod), '', ...explanationTables(explanations, pod.spec.nodeName), ...troubleOnNode(pod)].join('\n');
   });
 }
 
@@ -88,6 +89,13 @@ function headline(pod: Pod): string {
   if (node !== '') return `${keyOf(pod)} is on ${node}. If it came now, the nodes would say:`;
   const condition = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
   return `${keyOf(pod)} has no node yet${condition?.message === undefined ? '.' : `: ${condition.message}`}`;
+}
+
+/** The last lines for a pod that has a node and is not ready: the node's own reason, such as fields that it refuses. */
+function troubleOnNode(pod: Pod): readonly string[] {
+  if ((pod.spec.nodeName ?? '') === '') return [];
+  const readiness = readinessOf({ ...pod, kind: pods.kind });
+  return readiness.state === 'ready' ? [] : ['', `The pod is not ready: ${readiness.why}`];
 }
 
 function explanationTables(explanations: readonly NodeExplanation[], chosen: string | undefined): readonly string[] {

@@ -48,7 +48,7 @@ export function findResource(resources: readonly ApiResource[], word: string): A
     [plural, singular, kind.toLowerCase(), `${plural}.${group}`, ...shortNames].includes(wanted),
   );
   if (found) return found;
-  const known = resources.map(({ plural }) => plural).sort();
+  const known = [...new Set(resources.map(({ plural }) => plural))].sort();
   throw new OperatingError('UNKNOWN_RESOURCE', `the server has no resource "${word}"; it has ${known.join(', ')}`);
 }
 

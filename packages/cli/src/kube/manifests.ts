@@ -4,6 +4,7 @@ import { OperatingError, messageOf } from '@flotilla/base';
 import { parseAllDocuments } from 'yaml';
 import { yamlValue } from '../config/yaml-value.ts';
 import { type Fields, isFields, listOf, textOf } from './fields.ts';
+import { manifestFiles } from './manifest-files.ts';
 
 export interface Manifest {
   readonly apiVersion: string;
@@ -13,8 +14,15 @@ export interface Manifest {
   readonly object: Fields;
 }
 
-/** @param file `-` is the standard input. @throws OperatingError `MANIFEST_INVALID`, naming every problem */
-export function readManifests(file: string): readonly Manifest[] {
+/**
+ * @param path a file, a directory or a pattern; `-` is the standard input
+ * @throws OperatingError `MANIFEST_INVALID`, naming every problem of a file
+ */
+export function readManifests(path: string): readonly Manifest[] {
+  return manifestFiles(path).flatMap(readFile);
+}
+
+function readFile(file: string): readonly Manifest[] {
   let source: string;
   try {
     source = readFileSync(file === '-' ? 0 : file, 'utf8');

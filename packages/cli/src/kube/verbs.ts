@@ -167,6 +167,8 @@ export async function deletionTargets(
   connection: KubeConnection,
   what: { manifests: readonly Manifest[]; resource?: string | undefined; names: readonly string[]; namespace: string },
 ): Promise<readonly DeleteTarget[]> {
+  const isNamed = what.resource === undefined ? what.manifests.length > 0 : what.names.length > 0;
+  if (!isNamed) throw new OperatingError('INVALID_OPTIONS', 'name the objects to delete: RESOURCE NAME…, or -f FILE');
   const resources = await discoverResources(connection);
   const fromFiles = what.manifests.map(({ apiVersion, kind, name, namespace }) => ({
     resource: findKind(resources, apiVersion, kind),
