@@ -5,7 +5,9 @@ cluster:
   before_script:
     - npx --yes flotilla up --detach
   script:
-    - npx flotilla apply -f deploy/web.yaml
+    - npx flotilla apply -f deploy/
+    # `url` fails until the service has an address that answers.
+    - timeout 60 sh -c 'until npx flotilla url web; do sleep 1; done'
     - npx flotilla get pods
     - curl --fail --retry 20 --retry-all-errors "$(npx flotilla url web)"
   after_script:
