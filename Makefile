@@ -47,6 +47,8 @@ check: build ## types, lint, format, import rules, unused code
 	node_modules/.bin/prettier --check --cache --log-level warn .
 	node_modules/.bin/knip
 	node dist-test/check-imports.js
+	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' packages/*/src packages/*/test test || \
+	{ echo 'make: begin these comments with their subject'; exit 1; }
 
 # A test that takes minutes is called `X.long.test.ts`: hundreds of seeds, chaos, damages, every known bug. `make test` is for all others.
 TESTS = $(sort $(shell find packages/*/test test -name '*.test.ts'))

@@ -30,7 +30,7 @@ export interface BenchmarkContext {
 }
 
 export interface Benchmark {
-  /** How often it measures unless told. */
+  /** The default number of measurements. */
   readonly runs: number;
   run(context: BenchmarkContext): Promise<readonly Row[]>;
 }

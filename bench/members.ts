@@ -17,12 +17,12 @@ export interface MemberCommand {
   readonly args: readonly string[];
 }
 
-/** @param node the binary that runs it; this process's own unless told */
+/** @param node the binary that runs it. Default: this process's own */
 export function flotillaBrain(node: string = process.execPath): MemberCommand {
   return { command: node, args: [flotillaCommand, 'brain'] };
 }
 
-/** @param path of the binary; the one on the PATH unless told */
+/** @param path of the binary. Default: the one on the PATH */
 export function etcd(path = 'etcd'): MemberCommand {
   return { command: path, args: [] };
 }
@@ -30,7 +30,7 @@ export function etcd(path = 'etcd'): MemberCommand {
 /** A store that can be struck: three bare members, or those of a whole cluster. */
 export interface Store {
   readonly endpoints: readonly string[];
-  /** Where they speak TLS. */
+  /** The credential for members that speak TLS. */
   readonly tls?: StoreAccess['tls'];
   /** @param index of the member's endpoint */
   pidOf(index: number): number;

@@ -24,7 +24,7 @@ export interface Workload {
   readonly nodes: readonly (NodeDraft & { readonly count: number; readonly name?: string })[];
   /** Pods that have their nodes before. */
   readonly initial?: readonly PodSet[];
-  /** Namespaces over which the initial pods are spread; one unless told. */
+  /** Namespaces over which the initial pods are spread. Default: one. */
   readonly initialNamespaces?: number;
   /** Pods without a node that are not measured. */
   readonly waiting?: PodSet;

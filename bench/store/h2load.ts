@@ -24,7 +24,7 @@ export interface Load extends LoadShape {
   readonly seconds: number;
   /** Requests a second over all connections; as fast as answers come unless given. */
   readonly rate?: number;
-  /** Where to put a line a request, for the latencies. */
+  /** The file that gets a line for each request, for the latencies. */
   readonly logFile?: string;
 }
 

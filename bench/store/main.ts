@@ -28,10 +28,10 @@ interface Order {
 }
 
 const usage = `usage: main.js [options] [${Object.keys(catalogue).join('|')}]…
-  --runs N          turns of each side; 5 unless told
-  --seconds S       of load in a turn; 3 unless told
-  --node PATH       the Node that runs our members, this one unless told; given again: another pass with that one
-  --peer-etcd PATH  the etcd beside it; the one on the PATH unless told
+  --runs N          turns of each side (default: 5)
+  --seconds S       of load in a turn (default: 3)
+  --node PATH       the Node that runs our members (default: this one); given again: another pass with that one
+  --peer-etcd PATH  the etcd beside it (default: the one on the PATH)
   --out FILE        keep the samples of this pass there, also when it is not a whole one`;
 
 /** @throws OperatingError `BENCH_USAGE` */

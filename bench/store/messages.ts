@@ -115,7 +115,7 @@ export function unlockFrame(key: Buffer): Buffer {
   return framed(bytesField(1, key));
 }
 
-/** Where a key lies in a frame that holds it, each time. */
+/** Returns each offset at which the frame holds the key. */
 export function offsetsOf(frame: Buffer, key: string): readonly number[] {
   const offsets: number[] = [];
   for (let at = frame.indexOf(key); at >= 0; at = frame.indexOf(key, at + 1)) offsets.push(at);

@@ -1,5 +1,5 @@
 /**
- * Where the leader's CPU time goes under puts of 256 B with 100 in flight: `node bench/dist/store/profile.js [--node PATH]
+ * Shows where the leader's CPU time goes under puts of 256 B with 100 in flight: `node bench/dist/store/profile.js [--node PATH]
  * [--seconds S]`. A flame graph goes to `bench/results/`, the table of stages to stdout, as Markdown. The members run from the
  * packages' own files, not from the bundle, so that each function can be told apart; the profiler itself costs a little.
  */

@@ -61,5 +61,5 @@ const reads: readonly UnaryRow[] = [
   },
 ];
 
-/** By benchmark. */
+/** The rows of each benchmark. */
 export const unaryRows = { puts, txns, reads } as const;

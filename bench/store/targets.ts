@@ -10,7 +10,7 @@ export interface Target {
 const ratioAtLeast = (atLeast: number): Target => ({ of: 'ratio', atLeast });
 const ratioAtMost = (atMost: number): Target => ({ of: 'ratio', atMost });
 
-/** By the row's name. */
+/** The target of each row, by the row's name. */
 export const targets: Readonly<Record<string, Target>> = {
   'put 256 B, 1 in flight': ratioAtLeast(1.0),
   'put 256 B, 100 in flight': ratioAtLeast(1.5),

@@ -12,7 +12,7 @@ export interface Turns {
   readonly p99Ms: number;
 }
 
-/** Where the member of a process id writes. */
+/** The file to which the member with this process id writes. */
 export function turnsFile(directory: string, pid: number): string {
   return join(directory, `${pid}.json`);
 }

@@ -41,7 +41,7 @@ async function readingOf({ store }: Side): Promise<Reading> {
 
 export interface Metered<T> {
   readonly result: T;
-  /** By member, in the order of the endpoints. */
+  /** The usage of each member, in the order of the endpoints. */
   readonly usage: readonly Usage[];
 }
 

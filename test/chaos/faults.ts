@@ -24,7 +24,7 @@ function someMember(context: FaultContext): number {
   return members[below(context, members.length)] ?? 0;
 }
 
-/** Different members, at least one and at most a minority unless told. */
+/** Different members, at least one and at most a minority by default. */
 function someMembers(
   context: FaultContext,
   atMost = Math.max(1, Math.floor((context.stage.members.length - 1) / 2)),

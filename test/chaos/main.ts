@@ -1,7 +1,7 @@
 /**
  * `make chaos MINUTES=…`: rounds until the time is over, then a deployment that is rolled under kills. `SEED` is the first
  * round's, `MEMBERS` how many each has in the beginning, `FAULTS` what happens (names with commas between them; then nothing is
- * rolled), `NAMESPACES` which rounds are in network namespaces: `all`, `none`, or, unless told, every fourth where that can be.
+ * rolled), `NAMESPACES` which rounds are in network namespaces: `all`, `none`, or, by default, every fourth where that can be.
  */
 import { endWithScopes, withScope } from '../e2e/scope.ts';
 import { happenings } from './counts.ts';

@@ -1,7 +1,7 @@
 /** Which network namespaces processes live in, as /proc says it. */
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 
-/** By process id. Processes that end meanwhile are left out. */
+/** Returns the namespace of each process, by process id. Processes that end meanwhile are left out. */
 export function namespacesOfAll(): ReadonlyMap<number, string> {
   const pids = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? [Number(name)] : []));
   return new Map(

@@ -11,11 +11,11 @@ export interface Link {
   delayMs: number;
 }
 
-/** Where one member lives. */
+/** The place of one member. */
 export interface Place {
   /** The flags that say so: URLs, and certificates if it has any. */
   readonly options: Partial<BrainOptionValues>;
-  /** Where clients find it, and what they trust. */
+  /** The member's address for clients, and the CA that they trust. */
   readonly endpoint: ChannelTarget;
   /** The command that runs a program there; none where it needs none. */
   readonly launcher: readonly string[];

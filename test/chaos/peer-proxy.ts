@@ -14,7 +14,7 @@ export interface PeerProxyOptions {
   readonly targetPort: number;
   /** The member whose process holds a socket, by its inode; undefined when it is gone already. */
   readonly callerOf: (pids: (pid: number) => boolean) => string | undefined;
-  /** By caller; forth: from the caller to this member. */
+  /** Returns the link of a caller. `forth` leads from the caller to this member. */
   readonly linkOf: (caller: string, direction: 'forth' | 'back') => Link;
 }
 

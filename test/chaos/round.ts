@@ -25,7 +25,7 @@ export interface RoundOptions {
   readonly seconds: number;
   /** The faults to inject. Default: all. */
   readonly wanted?: readonly Happening[] | undefined;
-  /** Where the history of a round that went wrong is kept; the system's directory for temporary files unless told. */
+  /** The directory for the history of a round that went wrong. Default: the system's directory for temporary files. */
   readonly keepIn?: string;
 }
 
@@ -46,7 +46,7 @@ export interface RoundReport {
   /** False: nobody knows whether the history is linearizable. */
   readonly isDecided: boolean;
   readonly verdicts: Verdicts & Readonly<Record<'members', readonly string[]>>;
-  /** Where the history was kept, when something is wrong. */
+  /** The path of the kept history, when something is wrong. */
   readonly kept: string | undefined;
 }
 

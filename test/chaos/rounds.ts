@@ -12,11 +12,11 @@ export interface RoundsOptions {
   readonly minutes: number;
   /** The seed of the first round. Each next round takes the next one. */
   readonly seed: number;
-  /** Three, and every third time five, unless told. */
+  /** Default: three, and every third time five. */
   readonly members?: number | undefined;
-  /** Everything happens unless told. */
+  /** Default: everything happens. */
   readonly wanted?: readonly Happening[] | undefined;
-  /** Which of its rounds, by number from 0, are in namespaces; none unless told. */
+  /** Which of its rounds, by number from 0, are in namespaces. Default: none. */
   readonly inNamespaces?: (round: number) => boolean;
 }
 

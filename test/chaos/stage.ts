@@ -110,7 +110,7 @@ export class Stage {
     return this.#seat(i).runs;
   }
 
-  /** A place for one more member, which nothing starts yet unless told; returns its number. */
+  /** A place for one more member, which nothing starts yet by default; returns its number. */
   async addSeat(standing: Standing = 'gone'): Promise<number> {
     const name = `m${this.#seats.length + 1}`;
     const place = await this.network.settle(name, (holds) => this.#memberOf(holds));

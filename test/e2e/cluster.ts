@@ -28,18 +28,18 @@ export interface ClusterShape {
   readonly schedulers?: number;
   readonly controllers?: number;
   readonly kubelets?: number;
-  /** `auto` unless told. */
+  /** Default: `auto`. */
   readonly runtime?: 'sandbox' | 'process';
   readonly dualStack?: boolean;
   readonly electionTtlSeconds?: number;
   readonly monitorGraceSeconds?: number;
-  /** Whether pods outlive `flotilla up`; false unless told. */
+  /** Whether pods outlive `flotilla up`. Default: false. */
   readonly keepPods?: boolean;
   /** Whether a test that root runs keeps root's rights for the cluster. Default: the cluster runs as `nobody`. */
   readonly keepsRoot?: boolean;
   /** A manifest for `--apply`. */
   readonly apply?: string;
-  /** The Node that runs it all; the one at hand unless told. */
+  /** The Node that runs it all. Default: the one at hand. */
   readonly node?: string;
   /** Added to the environment of `flotilla up`. */
   readonly env?: NodeJS.ProcessEnv;

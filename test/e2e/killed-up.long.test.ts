@@ -52,7 +52,7 @@ t.test('pods end with the `flotilla up` that was killed', { skip }, async (t) =>
   await until('the pod has ended', () => !runs(pid));
 });
 
-/** What a power loss does to a file that was not synced. */
+/** The damage that a power loss does to a file that was not synced. */
 type Damage = (text: string) => string;
 
 /** The file is of an earlier boot, and in this boot `pid` has the number and the start time of every process that the file names. */

@@ -1,4 +1,4 @@
-/** What the terminal of the machine reaches of a cluster in namespaces: the same steps for an ordinary user and for root. */
+/** The machine's terminal reaches into a cluster in namespaces: the same steps for an ordinary user and for root. */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

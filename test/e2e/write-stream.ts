@@ -19,7 +19,7 @@ export interface WriteStream {
 
 export interface WriteStreamOptions {
   readonly prefix: string;
-  /** After this time an unanswered write is given up and the next one sent; 500 unless told. */
+  /** After this time an unanswered write is given up and the next one sent. Default: 500. */
   readonly timeoutMs?: number;
 }
 

@@ -106,7 +106,7 @@ export interface ApiClientOptions {
   readonly token?: string | undefined;
   /** The writer's name in `managedFields`, and the user agent. Default: `flotilla`. */
   readonly fieldManager?: string | undefined;
-  /** How long a call other than a watch may take, milliseconds; 30,000 unless told. */
+  /** How long a call other than a watch may take, milliseconds. Default: 30,000. */
   readonly timeoutMs?: number | undefined;
 }
 

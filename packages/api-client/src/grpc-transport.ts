@@ -26,7 +26,7 @@ export interface GrpcTransportOptions {
   readonly timeoutMs: number;
 }
 
-/** Where a refused call carries its Status, as JSON. */
+/** The trailer in which a refused call carries its Status, as JSON. */
 const statusTrailer = 'flotilla-status-bin';
 
 type WireEvent = flotilla.v1.IWatchEvent;

@@ -98,7 +98,7 @@ function sectionModule(facts, section) {
     `import type { IntOrString, KubeList, KubeObject, StringMap } from './object.d.ts';`,
     ...others.map((one) => `import type * as ${namespaceName(one)} from './${fileName(one)}.d.ts';`),
     ...structs.map((struct) => structText(facts, section, struct)),
-    `/** By name. */\nexport interface Structs {\n${structs.map(([name]) => `  ${name}: ${name};\n`).join('')}}`,
+    `/** The structs, by name. */\nexport interface Structs {\n${structs.map(([name]) => `  ${name}: ${name};\n`).join('')}}`,
     '',
   ].join('\n');
 }

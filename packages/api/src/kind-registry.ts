@@ -10,7 +10,7 @@ export interface KindRegistry {
   readonly kinds: readonly Kind[];
   byResource(resource: GroupVersionResource): Kind | undefined;
   byKind(kind: GroupVersionKind): Kind | undefined;
-  /** By `apiVersion` and `kind`, as they stand in an object. */
+  /** Finds a kind by `apiVersion` and `kind`, as they stand in an object. */
   byType(type: { readonly apiVersion: string; readonly kind: string }): Kind | undefined;
 }
 

@@ -31,7 +31,7 @@ export function isReason(error: unknown, reason: StatusReason): error is ApiErro
   return error instanceof ApiError && error.reason === reason;
 }
 
-/** Where an error happened: the group and resource of the URL, e.g. `{ group: 'apps', resource: 'deployments' }`. */
+/** The subject of an error: the group and resource of the URL, e.g. `{ group: 'apps', resource: 'deployments' }`. */
 export interface GroupResource {
   readonly group: string;
   readonly resource: string;

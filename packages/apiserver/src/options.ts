@@ -14,7 +14,7 @@ export const apiServerOptionTable = {
     placeholder: 'URL,…',
     help: 'The endpoints of the store',
   },
-  'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "What the store's certificate is verified against" },
+  'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "The CA that verifies the store's certificate" },
   'etcd-certfile': { kind: 'string', placeholder: 'FILE', help: 'Client certificate towards the store' },
   'etcd-keyfile': { kind: 'string', placeholder: 'FILE', help: 'Its key' },
   'etcd-compaction-interval': {
@@ -67,7 +67,7 @@ export const apiServerOptionTable = {
   'kubelet-certificate-authority': {
     kind: 'string',
     placeholder: 'FILE',
-    help: "What kubelets' certificates are verified against",
+    help: "The CA that verifies the kubelets' certificates",
   },
   'proxy-client-cert-file': {
     kind: 'string',

@@ -33,7 +33,7 @@ export interface ApiServerOptions extends AccessOptions {
   readonly kubeletTls?: KubeletTls;
   /** The certificate with which this server calls aggregated servers, as a front proxy. */
   readonly proxyCertificate?: ProxyCertificate;
-  /** Connects to what is in the cluster's network; directly unless told. */
+  /** Connects to what is in the cluster's network. Default: directly. */
   readonly dialCluster?: ClusterDial;
   /** CIDR; without one, services get no cluster addresses. */
   readonly serviceClusterIpRange?: string | undefined;
@@ -50,13 +50,13 @@ export interface ApiServerOptions extends AccessOptions {
   readonly maxRequestsInFlight?: number;
   /** Default: 200. */
   readonly maxMutatingRequestsInFlight?: number;
-  /** 60,000 unless told. */
+  /** Default: 60,000. */
   readonly requestTimeoutMs?: number;
-  /** Events kept a kind for watches that start in the past; 8,192 unless told. */
+  /** Events kept a kind for watches that start in the past. Default: 8,192. */
   readonly windowCapacity?: number;
   /** The most bytes that these events may keep from being freed, for each kind. Default: 16 MiB. */
   readonly windowMaxBytes?: number;
-  /** Events that may wait for one watcher before it is ended; 4,096 unless told. */
+  /** Events that may wait for one watcher before it is ended. Default: 4,096. */
   readonly watcherCapacity?: number;
   /** The kinds that are served; the server follows their changes. Default: the built-in kinds. */
   readonly kinds?: LiveKinds;

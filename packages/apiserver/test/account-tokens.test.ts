@@ -60,7 +60,7 @@ const accountUid = await made(accounts, { metadata: { name: 'robot' } });
 await made(nodes, { metadata: { name: 'n1' } });
 await made(nodes, { metadata: { name: 'n2' } });
 
-t.test('a token names its account, for an hour unless told', async (t) => {
+t.test('a token names its account, for an hour by default', async (t) => {
   const { spec, status } = await issued('robot');
   t.equal(spec.expirationSeconds, 3_600);
   const claims = decodeJwt(status.token);

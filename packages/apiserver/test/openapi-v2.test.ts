@@ -82,7 +82,7 @@ function jsonOf(value: unknown): unknown {
     const inner = message[only];
     if (wrappers.includes(only)) return jsonOf(inner);
     if (maps.includes(only) && Array.isArray(inner)) return mapOf(inner as Entry[]);
-    // Of a type, or of the items of a list, there is one.
+    // A schema has one type, and one schema for the items of a list.
     if (only === 'value' && Array.isArray(inner)) return inner[0];
     if (only === 'schema') return jsonOf(Array.isArray(inner) ? inner[0] : inner);
   }

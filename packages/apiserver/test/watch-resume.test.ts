@@ -82,7 +82,7 @@ t.test('what a window keeps is bounded in age', async (t) => {
   const { json } = await steady.create(configMaps, configMap('young'));
   const version = json.metadata.resourceVersion;
   await client.get(`${configMaps}?resourceVersion=${version}`);
-  // What the store has forgotten is only in the window.
+  // Only the window still holds the changes that the store has forgotten.
   const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
   await store.kv.compact({ revision: Number(version) });
   store.close();

@@ -6,9 +6,9 @@ export interface BackoffOptions {
   readonly initialMs: number;
   /** Upper bound of a delay, milliseconds. */
   readonly maxMs: number;
-  /** Growth from one delay to the next; 2 unless told. */
+  /** Growth from one delay to the next. Default: 2. */
   readonly factor?: number;
-  /** Share of a delay that is drawn at random, 0 to 1; 0.2 unless told. */
+  /** Share of a delay that is drawn at random, 0 to 1. Default: 0.2. */
   readonly jitter?: number;
 }
 

@@ -33,7 +33,7 @@ export interface LoggerOptions {
   /** The field `component` of every line. */
   readonly component: string;
   readonly level: LogLevel;
-  /** File descriptor to write to; stderr unless told. */
+  /** File descriptor to write to. Default: stderr. */
   readonly fd?: number;
 }
 

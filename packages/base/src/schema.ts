@@ -3,7 +3,7 @@
  * and goes on, so that one run names them all. An unknown field is a problem too: a misspelt one must not be silently ignored.
  */
 
-/** Where in the document something stands, as keys and list positions. */
+/** A place in the document, as keys and list positions. */
 export type Path = readonly (string | number)[];
 
 export interface Problem {

@@ -31,7 +31,7 @@ const closeGraceMs = 500;
 const joinPatienceMs = 5_000;
 
 export interface Brain extends Running {
-  /** Where clients reach it: the advertised URLs, with the ports that were really bound. */
+  /** The member's URLs for clients: the advertised URLs, with the ports that were really bound. */
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
   /**

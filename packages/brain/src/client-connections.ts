@@ -10,7 +10,7 @@ export const connectionOptionTable = {
     kind: 'integer',
     min: 1,
     max: 2 ** 32 - 1,
-    help: 'Most calls that a connection of a client may have under way; 100000 unless told',
+    help: 'Most calls that a connection of a client may have under way (default: 100000)',
   },
   'grpc-keepalive-min-time': {
     ...duration,

@@ -26,7 +26,7 @@ interface Sample {
 class Series<L extends string> implements Observer {
   readonly #labels: Readonly<Record<L, string>>;
   readonly #bounds: readonly number[];
-  /** By bucket; the last one has no bound. */
+  /** The count of each bucket; the last bucket has no bound. */
   readonly #counts: Float64Array;
   #sum = 0;
 

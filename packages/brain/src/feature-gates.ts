@@ -31,7 +31,7 @@ const booleans: ReadonlyMap<string, boolean> = new Map([
 const known: readonly string[] = [...gates, ...idleGates, allAlpha];
 
 export const gatesHelp =
-  `What is off unless told, as NAME=true,…: ${gates.join(', ')}, and ${allAlpha} for both; ` +
+  `Features that are off by default, as NAME=true,…: ${gates.join(', ')}, and ${allAlpha} for both; ` +
   'the other gates of etcd 3.7 are taken and change nothing';
 
 export interface FeatureGates {

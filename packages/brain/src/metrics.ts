@@ -57,7 +57,7 @@ export interface MetricSources {
 export interface MetricsOptions {
   /** Calls are timed too. */
   readonly extensive?: boolean;
-  /** Feature gates that are on; none unless told. */
+  /** Feature gates that are on. Default: none. */
   readonly gatesOn?: ReadonlySet<Gate>;
 }
 

@@ -38,7 +38,7 @@ function oneOf(...values: readonly string[]): (value: string) => string | undefi
 
 export const brainOptionTable = {
   name: { kind: 'string', default: 'default', help: 'Human-readable name of this member' },
-  'data-dir': { kind: 'string', help: 'Path of the data directory; NAME.etcd unless told', placeholder: 'PATH' },
+  'data-dir': { kind: 'string', help: 'Path of the data directory (default: NAME.etcd)', placeholder: 'PATH' },
   'listen-client-urls': {
     kind: 'list',
     default: ['http://localhost:2379'],
@@ -77,7 +77,7 @@ export const brainOptionTable = {
   },
   'initial-cluster': {
     kind: 'string',
-    help: 'All members as NAME=URL,…; this one alone unless told',
+    help: 'All members as NAME=URL,… (default: this one alone)',
     placeholder: 'NAME=URL,…',
   },
   'initial-cluster-state': {
@@ -193,7 +193,7 @@ export const brainOptionTable = {
     kind: 'list',
     default: [],
     placeholder: 'ORIGIN,…',
-    help: 'Origins whose web pages may read HTTP answers and call the JSON gateway; * is any, and none may unless told',
+    help: 'Origins whose web pages may read HTTP answers and call the JSON gateway; * is any, and by default none may',
   },
   ...tlsOptionTable,
   ...idleOptionTable,

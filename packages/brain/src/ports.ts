@@ -1,6 +1,6 @@
 /**
  * A member's ports: bound before anything else is touched. The other members, and who asks for metrics, are answered once the member
- * runs; clients once it has caught up. Who connects earlier waits.
+ * runs; clients once it has caught up. A client that connects earlier waits.
  */
 import type { RequestListener } from 'node:http';
 import type { Server } from 'node:net';
@@ -15,7 +15,7 @@ import type { MemberTls } from './tls/member-tls.ts';
 import type { ServerTls } from './tls/server-tls.ts';
 
 export interface Ports {
-  /** Where clients reach the member: the advertised URLs, with the ports that were really bound. */
+  /** The member's URLs for clients: the advertised URLs, with the ports that were really bound. */
   readonly clientUrls: readonly string[];
   /** Begins to answer the other members, and who asks for metrics. @param onRequest answers what is not gRPC */
   serve(onRequest: RequestListener): void;
@@ -88,7 +88,7 @@ export async function openPorts(settings: BrainSettings, { servers, tls, peerLis
 
 type Listen = Pick<FrontOptions, 'place' | 'tls' | 'clearTextToo'>;
 
-/** Where to listen, and for what: a place that is named with both schemes serves both, as etcd's does. */
+/** Returns the addresses to listen on, with their schemes. An address that is named with both schemes serves both, as etcd's does. */
 function listensOf(urls: readonly string[], tls: ServerTls | undefined): readonly Listen[] {
   const listens = new Map<string, { place: ListenPlace; secure: boolean; clear: boolean }>();
   for (const [i, url] of urls.entries()) {

@@ -6,7 +6,7 @@ import { CountedHistogram, type Observer } from './counted-histogram.ts';
 /** The type of an entry of the log, or of a read without one. */
 export type RequestType = EntryType | 'range' | 'readOnlyTxn';
 
-/** Where etcd's name is not ours with a capital. */
+/** The names of etcd that differ from ours by more than a capital letter. */
 const otherNames: Partial<Record<RequestType, string>> = {
   compact: 'Compaction',
   memberAttributes: 'ClusterMemberAttrSet',

@@ -16,7 +16,7 @@ export interface RestoreMemberOptions {
   /** The snapshot. */
   readonly file: string;
   readonly logger: Logger;
-  /** Raises the revision by so much and compacts up to there, for the sake of watchers; 0 unless told. */
+  /** Raises the revision by so much and compacts up to there, for the sake of watchers. Default: 0. */
   readonly bumpRevisionBy?: number;
 }
 

@@ -26,17 +26,17 @@ import type { PeerReceiver } from './transport/transport.ts';
 
 export interface BrainOptions {
   readonly settings: BrainSettings;
-  /** Silent unless told. */
+  /** Default: silent. */
   readonly logger?: Logger;
-  /** The machine's unless told. */
+  /** Default: the machine's. */
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly files?: Files;
-  /** LevelDB unless told. */
+  /** Default: LevelDB. */
   readonly openDatabase?: OpenDatabase;
-  /** The machine's own folder of the state unless told. */
+  /** Default: the machine's own folder of the state. */
   readonly openStateDirectory?: (path: string) => StateDirectory;
-  /** A segment of the log is followed by a new one at this size, bytes; 64 MiB unless told. */
+  /** A segment of the log is followed by a new one at this size, bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
   /** Listen on the peer URLs already, in their order, and are taken over. */
   readonly peerListeners?: readonly Server[];

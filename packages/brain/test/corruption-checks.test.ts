@@ -127,7 +127,7 @@ t.test('at the start: a member that has stored something else refuses to serve, 
   if (!client || !member || !liar) throw new Error('no member');
   await fill(client);
   await brains[0]?.close();
-  // What it loads is right; what it hashes then is not.
+  // The member loads the right data, and then hashes wrong data.
   liar.honestScans = 1;
   await t.rejects(startMember(member, { openDatabase: liar.open }), { code: 'STATE_DIFFERS', message: /HashKV/ });
   liar.honestScans = Number.POSITIVE_INFINITY;

@@ -256,7 +256,7 @@ t.test('watches go on through the snapshot that a member gets after a long sleep
   watch.create({ key: key('\0'), range_end: key('\0') });
   await watch.next();
   const others = clients.filter((_, i) => i !== asleep);
-  // What was on its way to a sleeper may be enough for it: then it has to sleep longer.
+  // The entries on their way may be enough for the sleeper: then the sleeper has to sleep longer.
   for (let writes = 1500; !sleeper.log.some((line) => line.includes('installed a snapshot')); writes *= 2) {
     sleeper.child.kill('SIGSTOP');
     const stream = writeStream(t, others, `w${writes}/`);

@@ -57,7 +57,7 @@ t.test('only followers may be held up by their disk', async (t) => {
   await Promise.all(brains.map((brain) => brain.ready));
   const client = connect(plan.endpoints[0] ?? '');
   const leaderIndex = (): number => brains.findIndex((brain) => brain.status().isLeader);
-  // What a leader that changes meanwhile does says nothing.
+  // A try counts only when the leader stays the same.
   const whileOneLeads = async (act: () => Promise<unknown>): Promise<number> => {
     for (;;) {
       const before = leaderIndex();

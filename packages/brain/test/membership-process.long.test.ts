@@ -13,7 +13,7 @@ t.test('three members grow to five and shrink to one under load, and nothing ack
   t.equal(await live.names(), 'm1 m2 m3 n1 n2');
   const grown = writing.acknowledged.length;
   t.ok(grown > 0);
-  // Of oneself, of the leader, of whoever is left.
+  // A member removes itself; then the leader is removed, then any member that is left.
   await live.shrink('m1', { through: 'm1' });
   await live.shrink((await live.leader()).plan.name);
   for (const name of [...live.members.keys()].slice(1)) await live.shrink(name);

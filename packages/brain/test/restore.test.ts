@@ -114,7 +114,7 @@ t.test('a raised revision: all keys, everything before it compacted, and no revi
   const sameState = path.join(old.directory, 'same.db');
   await saveSnapshot(oldClient, sameState);
   t.equal((await snapshotStatus(sameState)).hash, status.hash);
-  // What the snapshot does not know, and what a watcher may have seen.
+  // The snapshot lacks these writes, but a watcher may have seen them.
   for (let i = 0; i < 20; i++) await oldClient.kv.Put({ key: bytes('later') });
   const before = await oldClient.kv.Range({ ...everything, revision: 52 });
   oldClient.close();

@@ -26,9 +26,9 @@ export interface ForwarderOptions {
   /** The place to listen: an address, port 0 for any free one, or a listener that was made elsewhere. */
   readonly listen: ListenAddress | Server;
   readonly backends: readonly Backend[];
-  /** How long a backend may stay mute before the next one is tried, milliseconds; 2,000 unless told. */
+  /** How long a backend may stay mute before the next one is tried, milliseconds. Default: 2,000. */
   readonly firstByteTimeoutMs?: number;
-  /** How long a client is held while no backend answers, milliseconds; 5,000 unless told. */
+  /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
   readonly patienceMs?: number;
   readonly clock: Clock;
   readonly logger: Logger;

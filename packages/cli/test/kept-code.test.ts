@@ -12,7 +12,7 @@ const keptCode = fileURLToPath(new URL('../dist/kept-code.js', import.meta.url))
 const uid = process.getuid?.() ?? 0;
 
 interface Place {
-  /** Where code is kept, once something is. */
+  /** The directory of the kept code, once there is some. */
   readonly directory: string;
   /** Runs a script of this version in a process of its own. @returns what it prints */
   run(version: string, env?: Readonly<Record<string, string>>): Promise<string>;

@@ -24,7 +24,7 @@ export const controllersOptions = {
   },
   identity: {
     kind: 'string',
-    help: 'name in the leader election; host and process id unless told',
+    help: 'name in the leader election (default: host and process id)',
     placeholder: 'NAME',
   },
   controllers: {

@@ -8,7 +8,7 @@ export interface ClusterCidr {
   readonly nodePrefixLength: number;
 }
 
-/** Where volumes of a cluster on one machine lie. */
+/** The place of the volumes of a cluster on one machine. */
 export interface LocalVolumes {
   /** An absolute path. */
   readonly directory: string;

@@ -24,11 +24,11 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
   readonly client: ApiClient;
   /** The candidate's name; differs from process to process. */
   readonly identity: string;
-  /** Which controllers run, as `--controllers` says it; `['*']` unless told. */
+  /** Which controllers run, as `--controllers` says it. Default: `['*']`. */
   readonly controllers?: readonly string[];
   readonly leaderElection?: {
     readonly ttlSeconds?: number;
-    /** The election's name, and that of its Lease in kube-system; `kube-controller-manager` unless told. */
+    /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };
   readonly logger?: Logger;

@@ -20,9 +20,9 @@ export interface EtcdClientOptions {
   readonly endpoints: readonly string[];
   /** Needed for `https://`; with it, endpoints without a scheme speak TLS too. */
   readonly tls?: ChannelTls;
-  /** Milliseconds for a call with all its attempts unless the call says otherwise; 10,000 unless told. */
+  /** Milliseconds for a call with all its attempts unless the call says otherwise. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Milliseconds after which a read that one endpoint does not answer is tried on the next; 3,000 unless told. */
+  /** Milliseconds after which a read that one endpoint does not answer is tried on the next. Default: 3,000. */
   readonly attemptTimeoutMs?: number;
   /**
    * For a client that writes much, such as an API server: it moves to the leader, and writes that it makes at a time leave together.

@@ -10,11 +10,11 @@ export type BytesLike = Uint8Array | string;
 /** Limits of one call. */
 export interface CallLimits {
   readonly signal?: AbortSignal;
-  /** Milliseconds for the whole call with all its attempts; the client's `timeoutMs` unless told. */
+  /** Milliseconds for the whole call with all its attempts. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 
-/** Where and when an answer was made. */
+/** The header says where and when an answer was made. */
 export interface ResponseHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;

@@ -179,7 +179,7 @@ function deadClient(onFailure: (failures: number) => void) {
     timeoutMs: callMs,
     attemptTimeoutMs: callMs,
     clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + passedMs },
-    // Told of each attempt that failed.
+    // The logger hears of each attempt that failed.
     logger: { ...silentLogger, info: () => onFailure(++failures) },
   });
   return { client, failures: () => failures, pass: (ms: number) => void (passedMs += ms) };

@@ -91,14 +91,14 @@ export interface KubeletOptions {
   readonly labels?: Readonly<Record<string, string>>;
   /** Directory of the files that describe static pods. Default: there are none. */
   readonly staticPodPath?: string | undefined;
-  /** 110 unless told. */
+  /** Default: 110. */
   readonly maxPods?: number;
   readonly imageGc?: ImageGcLimits;
   /** When pods have to go because the node is short of something. Default: never. */
   readonly eviction?: EvictionSettings;
   /** Resources kept from pods: for the system, for the kubelet. Default: nothing. */
   readonly reserved?: readonly Reserved[];
-  /** 40 unless told. */
+  /** Default: 40. */
   readonly nodeLeaseDurationSeconds?: number;
   /** How pods end with `close`, if it ends them. Default: all at once, within 1.5 s. */
   readonly shutdownPeriods?: readonly ShutdownPeriod[];

@@ -76,7 +76,7 @@ export const kubeletOptions = {
     kind: 'string',
     default: 'Webhook',
     placeholder: 'MODE',
-    help: 'Who of the known clients may call: Webhook (the API server decides) or AlwaysAllow (all of them)',
+    help: 'The way in which known clients are authorised: Webhook (the API server decides) or AlwaysAllow (all of them)',
     check: (value: string) =>
       authorizationModes.includes(value) ? undefined : `"${value}" is none of ${authorizationModes.join(', ')}`,
   },
@@ -97,7 +97,7 @@ export const kubeletOptions = {
   },
   'runtime-advice': {
     kind: 'string',
-    help: 'What would give the node a better runtime; `kubectl get nodes -o wide` shows it beside the name of the runtime',
+    help: 'The remedy that would give the node a better runtime; `kubectl get nodes -o wide` shows it beside the name of the runtime',
     placeholder: 'TEXT',
   },
   'container-runtime-endpoint': {
@@ -129,7 +129,7 @@ export const kubeletOptions = {
     kind: 'string',
     default: '/etc/resolv.conf',
     placeholder: 'FILE',
-    help: 'What the node asks, for pods that ask the same; empty for nothing',
+    help: 'The resolver file of the node, for pods that ask the same DNS servers; empty for none',
   },
   'image-dir': {
     kind: 'string',
@@ -200,7 +200,7 @@ export const kubeletOptions = {
   'eviction-minimum-reclaim': {
     kind: 'list',
     default: [],
-    help: 'What evictions free beyond the threshold, such as nodefs.available=500Mi',
+    help: 'The amounts that evictions free beyond the threshold, such as nodefs.available=500Mi',
   },
   'eviction-pressure-transition-period': {
     kind: 'string',
@@ -211,9 +211,13 @@ export const kubeletOptions = {
   'kube-reserved': {
     kind: 'list',
     default: [],
-    help: 'What the kubelet and the runtime need themselves, such as cpu=100m,memory=256Mi',
+    help: 'The resources that the kubelet and the runtime need themselves, such as cpu=100m,memory=256Mi',
   },
-  'system-reserved': { kind: 'list', default: [], help: 'What the rest of the machine needs, in the same form' },
+  'system-reserved': {
+    kind: 'list',
+    default: [],
+    help: 'The resources that the rest of the machine needs, in the same form',
+  },
   'node-labels': { kind: 'list', default: [], help: 'Labels of the node, key=value' },
   'pod-manifest-path': {
     kind: 'string',
@@ -236,7 +240,7 @@ export const kubeletOptions = {
     kind: 'string',
     default: '0s',
     check: durationProblem,
-    help: 'What pods get in all to end with the kubelet, with --stop-pods-on-exit; 0s for 1.5 s at once',
+    help: 'The time that pods get in all to end with the kubelet, with --stop-pods-on-exit; 0s for 1.5 s at once',
   },
   'shutdown-grace-period-critical-pods': {
     kind: 'string',

@@ -211,7 +211,7 @@ await t.test(
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
-    // What `flotilla up` keeps beside the runtime's directory.
+    // `flotilla up` keeps such a key beside the runtime's directory.
     writeFileSync(join(bench.directory, 'ca.key'), 'flotilla-test-secret');
     const volume = join(bench.directory, 'volume');
     mkdirSync(volume);

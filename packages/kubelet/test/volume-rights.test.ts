@@ -1,4 +1,4 @@
-/** Who may write to a volume. Only a runtime with real mounts can show that. */
+/** The rights to write to a volume. Only a runtime with real mounts can show them. */
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

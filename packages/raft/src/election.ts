@@ -47,7 +47,7 @@ export function ownVoteSynced(member: Member): void {
   recordVote(member, { from: member.id, granted: true });
 }
 
-/** The promise that keeps a working leader in office: who hears one neither votes nor pre-votes. */
+/** The promise that keeps a working leader in office: a member that hears a leader neither votes nor pre-votes. */
 export function hearsLeader(member: Member): boolean {
   const { checkQuorum, electionTimeoutTicks } = member.limits;
   return checkQuorum && member.leader !== noNode && member.electionElapsed < electionTimeoutTicks;

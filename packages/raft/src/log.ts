@@ -22,7 +22,7 @@ export class RaftLog {
   #applying: number;
   #applied: number;
   #written: number;
-  /** Where the outstanding write ends, less what was cut off or replaced since. */
+  /** The end of the outstanding write, less the entries that were cut off or replaced since. */
   #writing: number;
   #synced: number;
   /** Indexes of the conf changes in memory, rising. */

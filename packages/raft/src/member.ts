@@ -51,7 +51,7 @@ export interface Member {
   readonly log: RaftLog;
   /** As of the last applied conf change: the last of `configs`. */
   config: Config;
-  /** Where it came from, oldest first, back to the one at the compaction point if that is known. Never empty. */
+  /** The configurations of the log, oldest first, back to the one at the compaction point if that is known. Never empty. */
   configs: ConfigSince[];
 
   /** Never regresses. */

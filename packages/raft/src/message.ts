@@ -92,7 +92,7 @@ export interface ReadIndexResponse extends Envelope {
 
 /**
  * Follower to leader: forwarded proposals, in one message that is never sent again. A leader appends them as often as they
- * arrive: who drives it knows them apart and steps each once.
+ * arrive: the driver tells them apart and steps each once.
  */
 export interface ProposeMessage extends Envelope {
   readonly type: 'propose';

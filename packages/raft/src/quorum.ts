@@ -41,7 +41,7 @@ export function members(config: Config): NodeId[] {
   return [...new Set([...config.voters, ...config.votersOutgoing, ...config.learners])];
 }
 
-/** Where the indexes of one half are sorted; it grows to the largest. */
+/** The buffer in which the indexes of one half are sorted. It grows to the size of the largest half. */
 let descending = new Float64Array(8);
 
 /** Example: voters at 3, 7 and 5 have 5 on a majority, the one in the middle. */

@@ -146,7 +146,7 @@ function entriesFrom({ log, limits }: Member, from: number): { entries: readonly
 }
 
 /**
- * Where the logs can agree at most. Both sides skip whole terms, so each round trip settles a term of either log.
+ * Finds the last index at which the logs can agree. Both sides skip whole terms, so each round trip settles a term of either log.
  *
  *     index          1 2 3 4 5 6 7 8    The follower refuses an append after 8 and hints at 6, where it has term 2.
  *     leader's term  1 3 3 3 5 5 5 5    The leader's last entry up to 6 with a term of at most 2 is 1, so the next

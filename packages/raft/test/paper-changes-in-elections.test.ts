@@ -1,4 +1,4 @@
-// What the variant with effect at application asks of elections: who campaigns has applied each change that it knows to be committed, and votes
+// The rules of elections when changes take effect at application: a candidate has applied each change that it knows to be committed, and votes
 // tell each other what is: one test a rule.
 import type { Config } from '@flotilla/raft';
 import t from 'tap';

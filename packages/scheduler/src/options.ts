@@ -5,7 +5,7 @@ export const schedulerOptionTable = {
   kubeconfig: {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'the API server to work for and the credential to show it; that of --config unless told',
+    help: 'the API server to work for and the credential to show it (default: that of --config)',
   },
   config: {
     kind: 'string',
@@ -15,7 +15,7 @@ export const schedulerOptionTable = {
   identity: {
     kind: 'string',
     placeholder: 'NAME',
-    help: "name in elections; the host's name and the process id unless told",
+    help: "name in elections (default: the host's name and the process id)",
   },
   'health-address': healthAddressOption,
   'leader-elect-lease-duration': {

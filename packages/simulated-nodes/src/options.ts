@@ -31,7 +31,7 @@ export const simulatedNodesOptions = {
     min: 4,
     help: 'each node renews its lease four times in this time',
   },
-  cpu: { kind: 'string', placeholder: 'QUANTITY', default: defaults.cpu, help: 'what each node has' },
-  memory: { kind: 'string', placeholder: 'QUANTITY', default: defaults.memory, help: 'what each node has' },
+  cpu: { kind: 'string', placeholder: 'QUANTITY', default: defaults.cpu, help: 'CPU of each node' },
+  memory: { kind: 'string', placeholder: 'QUANTITY', default: defaults.memory, help: 'memory of each node' },
   'max-pods': { kind: 'integer', placeholder: 'N', default: defaults.pods, min: 0, help: 'how many pods a node takes' },
 } as const satisfies OptionTable;

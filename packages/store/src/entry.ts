@@ -79,7 +79,7 @@ export function isMembershipEntry(type: EntryType): type is MembershipEntryType 
   return typeNumbers[type] >= typeNumbers.memberAdd && typeNumbers[type] <= typeNumbers.memberPromote;
 }
 
-/** By number. */
+/** The entry types, by number. */
 const types: readonly (EntryType | undefined)[] = Array.from({ length: 256 }, (_, number) =>
   (Object.keys(typeNumbers) as EntryType[]).find((type) => typeNumbers[type] === number),
 );

@@ -22,7 +22,7 @@ export interface MemberRecord {
 }
 
 export interface MembershipView {
-  /** By id. */
+  /** The members, by id. */
   readonly members: ReadonlyMap<bigint, MemberRecord>;
   readonly removed: ReadonlySet<bigint>;
   /** Raft's configuration as of the last applied conf change; undefined in a state that knows none yet. */

@@ -71,7 +71,7 @@ export function* hashRevisions(
   }
 }
 
-/** Whether a change at or below a revision, the compacted one unless told, is the one that a compaction there keeps of its key. */
+/** Whether a change at or below a revision (default: the compacted one) is the one that a compaction there keeps of its key. */
 export function isKept(
   { keyspace, compactRevision }: StateMachine,
   record: RecordCursor,

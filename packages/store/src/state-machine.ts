@@ -47,11 +47,11 @@ export interface AppliedBatch {
 }
 
 export interface StateMachineOptions {
-  /** Where history's pages are read back from; without one all stays in memory and is compacted at once. */
+  /** The archive from which the history's pages are read back. Without an archive, the history stays in memory and is compacted at once. */
   readonly archive?: PageArchive;
 }
 
-/** Where the applied state stands. */
+/** The position of the applied state. */
 export interface StatePosition {
   readonly revision: number;
   readonly compactRevision: number;

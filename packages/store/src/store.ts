@@ -94,7 +94,7 @@ export interface Store {
    * As {@link encodedRange}, a slice at a time: each step reads some of it, and entries may be applied between two steps. The
    * answer is as of one revision, the newest of the first step unless the request names another; only a compaction beyond
    * that makes it a later one.
-   * @param limits what a step reads at most; some two milliseconds' worth unless told
+   * @param limits what a step reads at most. Default: some two milliseconds' worth
    */
   slicedRange(
     request: etcdserverpb.RangeRequest.$Properties,

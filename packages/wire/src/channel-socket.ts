@@ -22,7 +22,7 @@ export interface ChannelContext {
   readonly context: SecureContext;
   /** Returns the problem with the server's certificate for `host`. Default: Node's own check that it is made for `host`. */
   readonly checkServerIdentity?: NonNullable<ConnectionOptions['checkServerIdentity']>;
-  /** Whether a CA of the context must have signed the server's certificate; so unless told. */
+  /** Whether a CA of the context must have signed the server's certificate. Default: true. */
   readonly verifies?: boolean;
 }
 

@@ -18,13 +18,13 @@ export interface ChannelOptions {
   readonly tls?: ChannelTls | ChannelContext;
   /** Connects to the target where a plain connection does not reach it. */
   readonly connect?: () => Socket;
-  /** Largest message accepted, bytes; unlimited unless told. */
+  /** Largest message accepted, bytes. Default: unlimited. */
   readonly maxReceiveBytes?: number;
-  /** Largest pause between attempts to connect again, milliseconds; 1,000 unless told. */
+  /** Largest pause between attempts to connect again, milliseconds. Default: 1,000. */
   readonly maxReconnectBackoffMs?: number;
-  /** A server that is silent for this long while calls are under way is pinged, milliseconds; 10,000 unless told. */
+  /** A server that is silent for this long while calls are under way is pinged, milliseconds. Default: 10,000. */
   readonly keepaliveMs?: number;
-  /** Time for the answer to a ping, milliseconds; 10,000 unless told. */
+  /** Time for the answer to a ping, milliseconds. Default: 10,000. */
   readonly keepaliveTimeoutMs?: number;
 }
 
@@ -38,7 +38,7 @@ export interface Channel {
 
 export interface CallOptions {
   readonly signal?: AbortSignal;
-  /** Milliseconds from now until the call fails with DEADLINE_EXCEEDED; none unless told. */
+  /** Milliseconds from now until the call fails with DEADLINE_EXCEEDED. Default: none. */
   readonly timeoutMs?: number;
   readonly metadata?: Readonly<Record<string, string>>;
   /** Wait for a connection instead of failing with UNAVAILABLE when there is none. */

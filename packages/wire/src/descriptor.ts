@@ -21,7 +21,7 @@ export interface Field {
 
 export interface Message {
   readonly fields: readonly Field[];
-  /** By either name. */
+  /** The fields, by either of their names. */
   readonly byName: ReadonlyMap<string, Field>;
 }
 

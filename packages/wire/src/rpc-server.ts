@@ -19,19 +19,19 @@ export interface CallObserver {
 }
 
 export interface RpcServerOptions {
-  /** Largest message accepted, bytes; unlimited unless told. */
+  /** Largest message accepted, bytes. Default: unlimited. */
   readonly maxReceiveBytes?: number;
-  /** Calls that a connection may have under way; 100,000 unless told. */
+  /** Calls that a connection may have under way. Default: 100,000. */
   readonly maxConcurrentStreams?: number | undefined;
-  /** A client that is silent for so long is pinged; two hours unless told. */
+  /** A client that is silent for so long is pinged. Default: two hours. */
   readonly keepaliveMs?: number;
-  /** A ping is to be answered within this time; 20 seconds unless told. */
+  /** A ping is to be answered within this time. Default: 20 seconds. */
   readonly keepaliveTimeoutMs?: number;
-  /** A client that pings more often than this, several times in a row, is cut off; five seconds unless told. Not with grpc-js. */
+  /** A client that pings more often than this, several times in a row, is cut off. Default: five seconds. Not with grpc-js. */
   readonly minPingIntervalMs?: number;
   /**
    * About how long a connection without calls, a request whose rest does not come and an answer of which nothing is taken are kept.
-   * For ever unless told. Not with grpc-js.
+   * Default: for ever. Not with grpc-js.
    */
   readonly staleMs?: number;
   /**

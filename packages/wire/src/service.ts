@@ -107,7 +107,7 @@ export interface RequestStream<Req> extends AsyncIterable<Req> {
   forEach(take: (request: Req) => void): Promise<void>;
 }
 
-/** Where the handler of a pushed stream puts its responses. Nothing here throws; after the end of the call nothing happens. */
+/** The handler of a pushed stream puts its responses here. Nothing here throws; after the end of the call nothing happens. */
 export interface ResponseSink<ResIn> {
   /**
    * Sends a response. False when more waits than the client takes: the caller is to stop until {@link drained}, for all

@@ -2,7 +2,7 @@
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 
-/** By what Node says of the socket, for `instanceof` would load `node:tls`, of which a process in clear text has no need. */
+/** Reads a property of the socket: `instanceof` would load `node:tls`, which a process in clear text does not need. */
 export function isTlsSocket(socket: Duplex): socket is TLSSocket {
   return 'encrypted' in socket && socket.encrypted === true;
 }

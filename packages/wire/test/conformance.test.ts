@@ -398,7 +398,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     await began.promise;
     listener.close();
     const closed = server.close(60_000);
-    // What was on its way is still served.
+    // A call that was on its way is still served.
     let status: unknown;
     do status = await statusOf(kv.Put({}));
     while (typeof status !== 'number');

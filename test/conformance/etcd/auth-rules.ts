@@ -19,7 +19,7 @@ export interface AuthSetting extends Setting {
   addUser(name: string, ...permissions: readonly Permission[]): Promise<void>;
   /** Makes root and turns authentication on; the answer is root's token. */
   enable(): Promise<As>;
-  /** The token of a user whose password is its name, unless told. */
+  /** The token of a user. Default password: the name. */
   login(name: string, password?: string): Promise<As>;
 }
 

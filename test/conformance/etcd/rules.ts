@@ -22,7 +22,7 @@ export interface Setting {
 }
 
 export interface RuleOptions {
-  /** The first release that the rule holds in; all of them unless told. */
+  /** The first release that the rule holds in. Default: all of them. */
   readonly since?: Level;
   /** We differ from etcd here: what the row of `docs/divergence.md` that says so begins with. */
   readonly divergence?: string;

@@ -27,7 +27,7 @@ export interface Flags {
   readonly all?: Partial<BrainOptionValues>;
   /** For servers of that release and later ones: those before do not know them. */
   readonly since?: Partial<Record<Level, Partial<BrainOptionValues>>>;
-  /** Clients speak TLS with these; the flags must give the servers theirs. Clear text unless told. */
+  /** Clients speak TLS with these; the flags must give the servers theirs. Default: clear text. */
   readonly tls?: ChannelTls;
 }
 
@@ -76,7 +76,7 @@ export const survivorKinds: readonly ServerKind[] = [
   ...(hasEtcd ? [{ name: 'a survivor of etcd', start: (flags: Flags) => survivor(startEtcd(3, flags)) }] : []),
 ];
 
-/** Where a member runs. */
+/** The place in which a member runs. */
 export interface Place {
   readonly name: string;
   readonly target: string;

@@ -203,7 +203,7 @@ conformance('Web pages', ({ rule }) => {
     }
   });
 
-  rule('programs may, whatever type they name unless told', async (setting) => {
+  rule('programs may, whatever type they name by default', async (setting) => {
     // The types that fetch and curl send, and none.
     for (const type of ['text/plain;charset=UTF-8', 'application/x-www-form-urlencoded', undefined]) {
       const headers = type === undefined ? {} : { 'content-type': type };

@@ -40,7 +40,7 @@ const allowed: Verdict = { allowed: true };
 const denied = (message: string): Verdict => ({ allowed: false, status: { code: 403, message } });
 
 export interface PolicyOperator {
-  /** Where its webhooks listen. */
+  /** The port of the operator's webhooks. */
   readonly port: number;
   /** Begins to work. @param config its credential */
   start(config: KubeConfig): Promise<void>;

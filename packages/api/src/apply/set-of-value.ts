@@ -25,7 +25,7 @@ function isNamed(shape: Shape, element: string, value: unknown): boolean {
   return value === null || (isRecord(value) && Object.keys(value).length === 0) || !shape.field(element.slice(2));
 }
 
-/** The set with the fields of structs that lead to its members: who owns a part owns the way to it. */
+/** The set with the fields of structs that lead to its members: the owner of a part owns the way to it. */
 export function withNamedFields(place: Place, set: FieldSet): FieldSet {
   const shape = shapeOf(place);
   if (shape.type === 'leaf' || set.children.size === 0) return set;

@@ -8,7 +8,7 @@ export interface GroupVersion {
   readonly kinds: readonly Kind[];
 }
 
-/** By group and version, in the order in which the kinds are registered. */
+/** Groups the kinds by group and version, in the order in which the kinds are registered. */
 export function groupVersions(kinds: readonly Kind[]): readonly GroupVersion[] {
   const byApiVersion = new Map<string, Kind[]>();
   for (const kind of kinds) byApiVersion.set(kind.apiVersion, [...(byApiVersion.get(kind.apiVersion) ?? []), kind]);

@@ -7,7 +7,7 @@ interface Description {
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** By the published names of models. */
+/** The description of each model, by the model's published name. */
 export type Descriptions = Readonly<Record<string, Description>>;
 
 type Described<T> = T & { readonly description: string };

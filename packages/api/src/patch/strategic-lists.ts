@@ -77,7 +77,7 @@ export function mergeObjectLists(target: readonly unknown[], patch: ObjectListPa
   return ordered(left, { live: target, order, keyOf: mergeKeyOf });
 }
 
-/** Where the objects with each key stand. Keys are scalars: an object as a key equals no other, and does not decode later. */
+/** Returns the positions of the objects with each key. Keys are scalars: an object as a key equals no other, and does not decode later. */
 function placesByKey(list: readonly unknown[], keyOfItem: (item: unknown) => unknown): Map<unknown, number[]> {
   const places = new Map<unknown, number[]>();
   for (const [index, item] of list.entries()) {

@@ -90,7 +90,7 @@ export class WireReader {
     return this.#buffer.readDoubleLE(start);
   }
 
-  /** Where the message, the text or the packed list ends that begins here. */
+  /** Returns the end of the message, text or packed list that begins here. */
   end(): number {
     const length = this.varint();
     const end = this.#at + length;

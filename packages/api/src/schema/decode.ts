@@ -16,7 +16,7 @@ export interface Decoded<T> {
   readonly strictProblems: readonly string[];
 }
 
-/** Where the walk is. Steps are pushed on the way down and popped on the way up; an error ends the walk, so it may leave them. */
+/** The position of the walk. Steps are pushed on the way down and popped on the way up; an error ends the walk, so it may leave them. */
 interface Walk {
   /** Keys, and indexes as numbers. */
   readonly steps: (string | number)[];

@@ -5,7 +5,7 @@
 import { fields as texts, publishedNames } from '../../gen/fields.js';
 import type { Merging } from './schema.ts';
 
-/** Where a struct is: `rbac/v1`, as Go's package is called, and its name. */
+/** The name of a struct and of its Go package, such as `rbac/v1`. */
 export interface StructName {
   readonly section: string;
   readonly name: string;

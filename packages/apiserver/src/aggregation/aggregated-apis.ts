@@ -43,7 +43,7 @@ export interface AggregatedApi {
 
 export interface AggregatedApis {
   readonly view: ApiView;
-  /** By the name of its APIService; undefined for what this server serves itself. */
+  /** Finds an API by the name of its APIService; undefined for an API that this server serves itself. */
   find(name: string): AggregatedApi | undefined;
   /** The OpenAPI v2 documents of the servers that answer. The same value again for a while. */
   published(): Promise<readonly PublishedElsewhere[]>;

@@ -9,7 +9,7 @@ export interface AggregatedVersion {
   readonly version: string;
   /** As its server listed them last. */
   readonly resources: readonly ResourceDiscovery[];
-  /** Where its server has the OpenAPI document of the version; undefined: it has none. */
+  /** The URL of the version's OpenAPI document; undefined when the server has none. */
   readonly openApiUrl: string | undefined;
   /** Whether its server answered the last time. */
   readonly isCurrent: boolean;

@@ -17,7 +17,7 @@ export interface Findings {
   readonly verdict: Verdict;
   /** The server's resources of the group version; undefined when it does not answer. */
   readonly resources: readonly ResourceDiscovery[] | undefined;
-  /** Where the server has the OpenAPI v3 document of the group version; undefined when it has none. */
+  /** The URL of the group version's OpenAPI v3 document; undefined when the server has none. */
   readonly openApiUrl: string | undefined;
 }
 

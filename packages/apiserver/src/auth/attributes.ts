@@ -35,7 +35,7 @@ export interface PathAttributes {
 
 export type Attributes = ResourceAttributes | PathAttributes;
 
-/** Elections as a whole: holding leases, asking who leads. Who may is a row of the policy like any other. */
+/** Elections as a whole: holding leases, asking who leads. The right to do so is a row of the policy like any other. */
 export const electionsPath = '/flotilla/elections';
 
 /** One election: standing in it. */

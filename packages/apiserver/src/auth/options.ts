@@ -35,7 +35,7 @@ export const accessOptionTable = {
     kind: 'list',
     default: [],
     placeholder: 'NAME,…',
-    help: 'What tokens for this server are made out to; the issuers of service accounts unless given',
+    help: 'The audiences of tokens for this server (default: the issuers of service accounts)',
   },
   ...authorizationOptionTable,
 } as const satisfies OptionTable;

@@ -21,7 +21,7 @@ export interface SubresourceHandler {
 }
 
 /**
- * By resource and subresource, such as `pods/log` or `deployments.apps/scale`. A resource that is answered and never stored, such as
+ * The handlers, by resource and subresource, such as `pods/log` or `deployments.apps/scale`. A resource that is answered and never stored, such as
  * a review, has nothing behind the slash.
  */
 export type SubresourceHandlers = Readonly<Record<string, SubresourceHandler>>;

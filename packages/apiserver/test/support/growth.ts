@@ -8,7 +8,7 @@ export async function growth<T>(
   act: (input: T) => unknown,
 ): Promise<readonly string[]> {
   const [small, large] = [inputOf(size), inputOf(4 * size)];
-  // What is made once for all requests is made now.
+  // The first request makes the things that all requests share.
   await act(small);
   // V8 misses calls while it optimises a function, which makes the smaller input look cheaper: now here, now there. A real growth is
   // in the same place each time.

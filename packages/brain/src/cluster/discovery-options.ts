@@ -38,7 +38,7 @@ export const discoveryOptionTable = {
     placeholder: 'DOMAIN',
     help: 'DNS domain whose SRV records name the members of a new cluster',
   },
-  'discovery-srv-name': { kind: 'string', help: 'What the names of those records end with' },
+  'discovery-srv-name': { kind: 'string', help: 'The suffix of the names of those records' },
 } as const satisfies OptionTable;
 
 /** An etcd cluster through which the members find each other. */

@@ -4,7 +4,7 @@
  * both sides know.
  *
  * Another member may have been at these URLs before. One that is behind may not know that it was removed, nor that it ever
- * started; who took that one's id, with an empty log, would vote again where the other had voted, and the entries that the other
+ * started; a newcomer that took that one's id, with an empty log, would vote again where the other had voted, and the entries that the other
  * had confirmed would be gone. So one answer is not enough. Any majority that could have committed the removal counts the one
  * removed and at least one of any half of the voters: when half of them (rounded up) say the same, and no change waits in their
  * logs, nothing was committed that they do not know. That is as many as it took to add this member.
@@ -38,7 +38,7 @@ export interface JoiningOptions {
   readonly files: Files;
   /** Asks whoever listens at a peer URL. */
   readonly ask: (peerUrl: string) => Promise<KnownCluster>;
-  /** How long none of the others may know of this member; they are asked once unless told. */
+  /** How long none of the others may know of this member. Default: the others are asked once. */
   readonly patience?: { readonly clock: Clock; readonly ms: number };
 }
 

@@ -19,7 +19,7 @@ export interface ClusterMember {
 
 export interface Membership {
   readonly clusterId: bigint;
-  /** By id: who is known before the state says more. */
+  /** The members that are known before the state says more, sorted by id. */
   readonly members: readonly ClusterMember[];
   readonly self: ClusterMember;
   /** The cluster began with these members; otherwise this one came to a cluster that ran. */

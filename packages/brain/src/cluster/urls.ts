@@ -56,14 +56,14 @@ function portOf(text: string): number | undefined {
   return match ? Number(match[1]) : undefined;
 }
 
-/** Where a checked URL points. */
+/** Returns the address to which a checked URL points. */
 export function addressOf(text: string): ListenAddress {
   const url = new URL(text);
   const host = url.hostname.startsWith('[') ? url.hostname.slice(1, -1) : url.hostname;
   return { host, port: portOf(text) ?? 0, tls: url.protocol === 'https:' };
 }
 
-/** Where a member listens for a checked URL. */
+/** Returns the address on which a member listens for a checked URL. */
 export function listenAddressOf(text: string): ListenAddress {
   const address = addressOf(text);
   // Machines resolve localhost differently; etcd takes IPv4.

@@ -13,7 +13,7 @@ export function contradict(a: MemberHash, b: MemberHash): boolean {
 }
 
 /**
- * Whom the leader finds damaged: itself, if it does not hash the same changes alike twice; a peer that has what the leader
+ * The members that the leader finds damaged: itself, if it does not hash the same changes alike twice; a peer that has what the leader
  * (which made sure that it leads in between) has not; a peer with another hash of the same changes.
  */
 export function damaged(

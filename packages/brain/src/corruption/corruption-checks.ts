@@ -1,6 +1,6 @@
 /**
  * Compares what the members have stored. At the start a member compares itself with the others, and ends if it differs; while
- * it runs, the leader compares all from time to time, and raises the CORRUPT alarm for who differs. All of it is off unless
+ * it runs, the leader compares all from time to time, and raises the CORRUPT alarm for a member that differs. All of it is off unless
  * flags turn it on, as in etcd.
  */
 import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
@@ -126,7 +126,7 @@ export class CorruptionChecks {
     try {
       return encodeHashAnswer(await hashOf(this.#options.machine, revision));
     } catch (error) {
-      // A damaged row is found by who reads it, whoever asked.
+      // A damaged row is found by any read of it, whoever asked.
       this.#options.onFailure(error);
       throw error;
     }

@@ -1,7 +1,7 @@
 /**
  * Elections that need not wait for a timeout. When nobody is known to lead (this member just started, or saw the leader's
  * process die) and a majority can be reached, it asks for pre-votes: the voter of the lowest id after 5 ms, each other one 15 ms
- * after the reachable voter before it, so that the first is mostly done when the second would begin. Who gets no leader that way
+ * after the reachable voter before it, so that the first is mostly done when the second would begin. A member that gets no leader that way
  * asks again after a random time, for two that see different voters may have asked at once. A pre-vote disturbs nobody: a voter
  * that still hears a leader refuses.
  */

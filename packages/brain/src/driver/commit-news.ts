@@ -16,7 +16,7 @@ const interestMs = 100;
 
 export interface CommitNewsOptions {
   readonly clock: Clock;
-  /** How long news wait, milliseconds; 2 unless told. */
+  /** How long news wait, milliseconds. Default: 2. */
   readonly delayMs?: number | undefined;
   /** Sends what has waited long enough. */
   readonly release: (messages: readonly Message[]) => void;

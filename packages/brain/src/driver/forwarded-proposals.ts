@@ -26,7 +26,7 @@ interface Run {
 
 export class ForwardedProposals {
   #term = 0;
-  /** By source. */
+  /** The run of each source. */
   #runs = new Map<string, Run>();
 
   /** Whether a message may be given to raft, which is in `term`; true once for each message. */

@@ -88,14 +88,14 @@ export class Proposals {
 
   /**
    * Proposes an entry; resolves with what became of it when it is applied here.
-   * @param caller who asked for it; nobody in particular unless told
+   * @param caller who asked for it. Default: nobody in particular
    * @throws RpcError (as a rejection) when it is refused, lost or too late: then it may or may not have happened.
    */
   submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
     return this.#options.quota.hasRoomFor(type, body) ? this.#submit(type, body, caller) : this.#refuseWithoutRoom();
   }
 
-  /** Raises the alarm first: who is refused may look for it. */
+  /** Raises the alarm first: a refused client may look for the alarm. */
   async #refuseWithoutRoom(): Promise<never> {
     await this.#submit('alarm', this.#options.quota.alarm);
     throw toRpcError('noSpace');

@@ -78,7 +78,7 @@ export class StateMachine {
     });
   }
 
-  /** Resolves in a later turn, one caller a turn: who has long work does a slice of it each time. */
+  /** Resolves in a later turn, one caller a turn: a caller with long work does a slice of it each time. */
   nextSlice(): Promise<void> {
     return new Promise((resolve) => {
       if (this.#awaitingSlice.push(resolve) === 1) this.#scheduleSlice();

@@ -7,10 +7,10 @@
 export type FlagValue = string | number | boolean | readonly string[];
 
 export interface StartBrainOptions {
-  /** How many members, all of them in this process; 1 unless told. */
+  /** How many members, all of them in this process. Default: 1. */
   readonly members?: number;
   /**
-   * Where the members keep their data, a directory each; the next start on it finds everything. In memory unless told: then
+   * The directory for the members' data, with a folder for each; the next start finds everything there. Default: in memory. Then
    * a write is acknowledged without any disk, and `close` leaves nothing.
    */
   readonly dataDir?: string;

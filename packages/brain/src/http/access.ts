@@ -1,7 +1,7 @@
 /**
  * Access to the HTTP endpoints follows etcd's rules: in clear text only for hosts of the allow-list (a page whose name was bound to
  * our address in the meantime names another one), over TLS not with a certificate where certificates are users. And which web pages
- * may read answers and call the gateway (CORS): none unless told (`docs/decisions/web-pages-and-the-gateway.md`).
+ * may read answers and call the gateway (CORS). Default: none (`docs/decisions/web-pages-and-the-gateway.md`).
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -80,7 +80,7 @@ export class Access {
 }
 
 /**
- * How a form sends a body that could be JSON. What programs send unless told is something else: `text/plain` with a character set
+ * How a form sends a body that could be JSON. By default, programs send something else: `text/plain` with a character set
  * (fetch), `application/x-www-form-urlencoded` (curl; the braces and quotes of a form would be escaped there).
  */
 const formTypes = /^\s*(text\/plain|multipart\/form-data\b.*)\s*$/i;

@@ -130,7 +130,7 @@ async function openOrCreate(
 }
 
 /**
- * Whose directory it is; undefined when it is nobody's yet, or was only begun.
+ * Returns the owner of the directory; undefined when the directory has no owner yet, or was only begun.
  * @throws OperatingError when it is damaged, or of an unknown version.
  */
 export async function directoryOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {

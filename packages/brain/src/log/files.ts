@@ -7,7 +7,7 @@
 export interface FileWrite {
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** How often they are written, one behind the other; once unless told. */
+  /** How often they are written, one behind the other. Default: once. */
   readonly times?: number;
 }
 

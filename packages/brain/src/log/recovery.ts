@@ -42,7 +42,7 @@ export interface RecoveredLog {
   /** The last record announces a snapshot: the state may be ahead of the log by just that. */
   readonly installing: EntryId | undefined;
   readonly segments: readonly SegmentExtent[];
-  /** Where the next record goes, in the newest segment. */
+  /** The place of the next record, in the newest segment. */
   readonly tail: SegmentTail;
 }
 

@@ -17,9 +17,9 @@ export interface RoomWaitOptions {
   readonly directory: string;
   /** The name of the waiting writer, for the log. */
   readonly who: string;
-  /** Between two tries at most; half a second unless told. */
+  /** Between two tries at most. Default: half a second. */
   readonly longestPauseMs?: number;
-  /** While this is so there is no sense in another try; never unless told. */
+  /** While this is so there is no sense in another try. Default: never. */
   readonly isLow?: () => boolean | Promise<boolean>;
 }
 

@@ -20,7 +20,7 @@ const batchesAhead = 32;
 /** Larger batches get none: to write all their bytes twice costs more than to make a new size durable. */
 const zerosBatchMaxBytes = 64 * 1024;
 
-/** Where a segment goes on. */
+/** The place at which a segment is continued. */
 export interface SegmentTail {
   /** Behind the last record. */
   readonly offset: number;

@@ -17,7 +17,7 @@ import { crc32 } from '@flotilla/base';
 import type { FileWrite } from './files.ts';
 import { type MemberIdentity, corrupt, foreign, unknownFormat } from './refusal.ts';
 
-/** Where the records begin. */
+/** The offset of the first record. */
 export const recordsOffset = 12_288;
 export const markBytes = 16;
 const pageBytes = 4096;
@@ -130,7 +130,7 @@ export function writeMark(target: Buffer, offset: number, headerCrc: number): vo
 export interface FoundMarks {
   /** The segment was synced up to this offset. */
   readonly offset: number;
-  /** Where the next mark goes: never over the newest one. */
+  /** The slot for the next mark: never the slot of the newest mark. */
   readonly nextSlot: MarkSlot;
 }
 

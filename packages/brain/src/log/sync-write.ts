@@ -1,4 +1,4 @@
-/** Writes and syncs a file, holding up the caller until that is done. Shared by the thread of the files and by who may wait. */
+/** Writes and syncs a file, holding up the caller until that is done. Shared by the thread of the files and by callers that may wait. */
 import * as fs from 'node:fs';
 
 /** Position, bytes and how often, for each write: what costs least to pass to a thread. */

@@ -21,7 +21,7 @@ const maxBlockingBytes = 16 * 1024;
 export interface SystemFilesOptions {
   /** Entry point of the thread; a test may give one that fails. */
   readonly thread?: URL;
-  /** False: nothing is made durable, whatever `Files` promises (`disk.ts`); true unless told. */
+  /** False: nothing is made durable, whatever `Files` promises (`disk.ts`). Default: true. */
   readonly syncs?: boolean;
 }
 

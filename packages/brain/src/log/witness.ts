@@ -77,7 +77,7 @@ export async function openWitness(
 }
 
 /**
- * Whose directory it is, as its witness says; undefined when it is nobody's yet.
+ * Returns the owner that the directory's witness names; undefined when the directory has no owner yet.
  * @throws OperatingError when the witness is damaged, or of an unknown version.
  */
 export async function witnessOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {

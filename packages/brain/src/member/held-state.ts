@@ -32,7 +32,7 @@ export class HeldState {
     this.#caught = new RoomWait({ ...options, who: 'the applied state', longestPauseMs, isLow });
   }
 
-  /** Where a write of the state waits that has found no room. */
+  /** A write of the state waits here when the disk is full. */
   get room(): StateRoom {
     return this.#caught;
   }

@@ -26,15 +26,15 @@ export interface MemberWorld {
   readonly randomness: Randomness;
   readonly logger: Logger;
   readonly files: Files;
-  /** LevelDB unless told. */
+  /** Default: LevelDB. */
   readonly openDatabase?: OpenDatabase;
-  /** The machine's own folder of the state unless told. */
+  /** Default: the machine's own folder of the state. */
   readonly openStateDirectory?: (path: string) => StateDirectory;
-  /** A segment of the log is followed by a new one at this size, bytes; 64 MiB unless told. */
+  /** A segment of the log is followed by a new one at this size, bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
   /** Default: the one for production. */
   readonly lag?: Lag;
-  /** Raft's core unless told; who simulates looks over its shoulder. */
+  /** Default: Raft's core. The simulator gives a core that it can observe. */
   readonly createRaft?: (options: RaftOptions) => Raft;
   /** The free space of the disk with the data directory. Default: always enough. */
   readonly diskRoom?: DiskRoom;

@@ -1,6 +1,6 @@
 /**
  * `etcdserverpb.Auth`: changes of users and roles go through the log, with hashes in place of passwords; questions are
- * answered from local state after a ReadIndex round. Who may ask is decided where it is answered.
+ * answered from local state after a ReadIndex round. The code that answers a request also checks the caller's rights.
  */
 import { type AuthEntryType, type Caller, permissionsOf, toRpcError } from '@flotilla/store';
 import { type CallContext, type Handlers, type authService, etcdserverpb } from '@flotilla/wire';

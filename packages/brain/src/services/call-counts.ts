@@ -48,7 +48,7 @@ interface ClientVersions {
   count(version: string | undefined): void;
 }
 
-/** By what clients say they are; made for one method, so that a call looks no further than for its version. */
+/** Counts calls by the version that clients state. Each method has its own counters, so a call only looks up its version. */
 function clientVersions({ kind }: Method, { clientRequests }: BrainMetrics): ClientVersions {
   const type = kind === 'unary' ? 'unary' : 'stream';
   const known = new Map<string, Tally>();

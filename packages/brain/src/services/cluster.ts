@@ -71,7 +71,7 @@ function isMember({ machine }: Member, id: bigint): boolean {
   return machine.store.membership.members.has(id);
 }
 
-/** Sorted. @throws RpcError `given member URLs are invalid`, unless told otherwise */
+/** Returns the URLs sorted. @throws RpcError `refused` when there is no URL, or a bad one */
 function checkedUrls(urls: readonly string[], refused: StoreErrorCode = 'invalidMemberUrls'): readonly string[] {
   const checked = urls.map((url) => url.trim());
   // The form that ids are made of, so that one place has one id.
@@ -80,7 +80,7 @@ function checkedUrls(urls: readonly string[], refused: StoreErrorCode = 'invalid
   return checked.sort();
 }
 
-/** By id. A member that never started has neither name nor client URLs. */
+/** Lists the members, sorted by id. A member that never started has neither name nor client URLs. */
 function listMembers({ machine }: Member): etcdserverpb.Member.$Properties[] {
   return [...machine.store.membership.members]
     .sort(([a], [b]) => byId(a, b))

@@ -128,7 +128,7 @@ async function proclaim(client: LocalClient, leadership: Leadership, value: Uint
   return header;
 }
 
-/** Without effect for who does not lead. */
+/** Does nothing for a candidate that does not lead. */
 async function resign(client: LocalClient, { key, createRevision }: Leadership): Promise<ResponseHeader> {
   const { header } = await client.txn({
     compare: [createdAt(key, createRevision)],

@@ -77,7 +77,7 @@ function sorted(read: Read, request: RangeRequest): NextPage {
   };
 }
 
-/** By key, ascending, is the order that there is; a target without an order is none that was asked for (etcd's `v3rpc/key.go`). */
+/** A stream is always sorted by key, ascending. A sort target without an order asks for no sorting (etcd's `v3rpc/key.go`). */
 function refuseUnstreamable(request: RangeRequest): void {
   const { sort_order, sort_target } = request;
   const isByKey = (sort_target ?? SortTarget.KEY) === SortTarget.KEY && sort_order === SortOrder.ASCEND;

@@ -15,7 +15,7 @@ export function headerOf(member: Member): HeaderOf {
   return (revision) => ({ cluster_id, member_id, raft_term: member.raft.term, revision });
 }
 
-/** Makes headers of one member as bytes: who it is is encoded once. */
+/** Makes headers of one member as bytes: the member's identity is encoded once. */
 export function encodedHeaderOf(member: Member): (revision: number) => Uint8Array {
   const { clusterId, self } = member.settings.membership;
   const ids = { cluster_id: fromUnsignedId(clusterId), member_id: fromUnsignedId(self.id) };

@@ -76,7 +76,7 @@ export const tlsOptionTable = {
     kind: 'string',
     default: '',
     check: versionProblem,
-    help: 'TLS1.2 or TLS1.3; the newest unless told',
+    help: 'TLS1.2 or TLS1.3 (default: the newest)',
   },
   'cipher-suites': {
     kind: 'list',

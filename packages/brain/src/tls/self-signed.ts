@@ -1,6 +1,6 @@
 /**
  * Certificates that a member makes for itself (`--auto-tls`, `--peer-auto-tls`), as etcd makes them: no CA vouches for them, so
- * they keep secrets from who listens, and say nothing of who is at the other end. They lie in the data directory and are used
+ * they keep secrets from an eavesdropper, and say nothing of who is at the other end. They lie in the data directory and are used
  * again by later starts, whatever became of them: a client may trust the certificate itself.
  *
  * Invariant: the two files of a pair are there together only when both are whole and belong to each other.

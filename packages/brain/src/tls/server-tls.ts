@@ -25,7 +25,7 @@ export interface ServerTls {
 }
 
 export interface ServerTlsSettings extends TlsSettings {
-  /** Whether a client must come from an address that its certificate names; it may come from anywhere unless told. */
+  /** Whether a client must come from an address that its certificate names. Default: false. */
   readonly checksAddress?: boolean;
 }
 

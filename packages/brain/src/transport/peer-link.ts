@@ -27,7 +27,7 @@ export interface PeerAddress {
   readonly id: NodeId;
   readonly host: string;
   readonly port: number;
-  /** Clear text unless told. */
+  /** Default: clear text. */
   readonly tls?: boolean;
 }
 

@@ -37,7 +37,7 @@ export interface Hello {
   readonly to: bigint;
   /** The last entry that the caller has synced. */
   readonly lastIndex: number;
-  /** Where the caller can be reached. */
+  /** The URLs at which the caller can be reached. */
   readonly peerUrls: readonly string[];
 }
 

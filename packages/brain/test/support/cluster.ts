@@ -130,7 +130,7 @@ export interface MemberProcess {
 
 const program = fileURLToPath(new URL('brain-process.js', import.meta.url));
 
-/** @param command runs a member with the flags that follow; this package's own small program unless told. */
+/** @param command runs a member with the flags that follow. Default: this package's own small program. */
 export function spawnMember(
   plan: MemberPlan,
   env: Readonly<Record<string, string>> = {},

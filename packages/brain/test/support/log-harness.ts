@@ -63,7 +63,7 @@ export function flip(bytes: Uint8Array, bit: number): Uint8Array {
   return flipped;
 }
 
-/** Where the records of a segment end and the zeros ahead of them begin, found by walking from one record to the next. */
+/** The offset at which the records of a segment end and the zeros ahead of them begin, found by walking from one record to the next. */
 export function recordsEnd(segment: Uint8Array = new Uint8Array()): number {
   const view = new DataView(segment.buffer, segment.byteOffset, segment.byteLength);
   let at = 12_288;

@@ -22,7 +22,7 @@ export interface CertsCommandOptions {
 
 export const certsHelp = `
 Members are NAME or NAME=HOST,… with the names and addresses under which clients and other members reach them;
-localhost and 127.0.0.1 unless told. When nothing is named, the member "default" and the client "root" are meant; the
+localhost and 127.0.0.1 by default. When nothing is named, the member "default" and the client "root" are meant; the
 first members get the client "root" too.
 
 Examples:

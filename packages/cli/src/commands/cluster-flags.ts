@@ -16,11 +16,11 @@ export function withState(command: Command): Command {
 export function withChoice(command: Command): Command {
   return withState(command)
     .option('--config <file>', 'the cluster of this config', configFileOf)
-    .option('--cluster <name>', 'the cluster of this name; the one that is up unless told');
+    .option('--cluster <name>', 'the cluster of this name (default: the one that is up)');
 }
 
 export function withKube(command: Command): Command {
   return withChoice(command)
-    .option('--kubeconfig <file>', 'credential to use; $KUBECONFIG, or that of the cluster that is up, unless told')
+    .option('--kubeconfig <file>', 'credential to use (default: $KUBECONFIG, or that of the cluster that is up)')
     .option('-n, --namespace <name>', 'namespace', 'default');
 }

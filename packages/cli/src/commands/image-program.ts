@@ -33,5 +33,5 @@ export function addImageCommands(program: Command, { screen, signal }: ProgramCo
 }
 
 function withDirectory(command: Command): Command {
-  return command.option('--image-dir <directory>', "where they are kept; the kubelet's own default unless told");
+  return command.option('--image-dir <directory>', "where they are kept (default: the kubelet's directory)");
 }

@@ -19,7 +19,7 @@ export interface ImageFlags {
 export async function listImages(flags: ImageFlags): Promise<string> {
   const rows = await withImages(flags, ({ list }) => {
     const images = list().flatMap(({ id, repo_tags: tags, repo_digests: digests, size, pinned }) =>
-      // A digest is a name for who has no other.
+      // A digest names an image that has no other name.
       (tags.length > 0 ? tags : digests).map((name) => [name, shortId(id), megabytes(size), pinned ? 'yes' : 'no']),
     );
     return Promise.resolve(images.sort(([a = ''], [b = '']) => a.localeCompare(b)));

@@ -10,7 +10,7 @@ export type Readiness =
 const ready: Readiness = { state: 'ready' };
 const waiting = (why: string): Readiness => ({ state: 'waiting', why });
 
-/** By the kind's name. Any other kind is ready when its condition `Ready` or `Available` says so, or when it has neither. */
+/** The rule of each kind, by the kind's name. Any other kind is ready when its condition `Ready` or `Available` says so, or when it has neither. */
 const rules: Readonly<Record<string, (object: Fields) => Readiness>> = {
   Deployment: (object) => replicas(object, { updated: 'updatedReplicas', available: 'availableReplicas' }),
   StatefulSet: (object) => replicas(object, { updated: 'updatedReplicas', available: 'readyReplicas' }),

@@ -29,7 +29,7 @@ export interface CertificateSpec {
   readonly issuer?: string;
 }
 
-/** Where the certificates of a cluster are. */
+/** The places of a cluster's certificates. */
 export interface CertificateSet {
   /** The CA's certificate, as a file. */
   readonly authority: string;

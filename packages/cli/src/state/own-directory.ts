@@ -1,5 +1,5 @@
 /**
- * Whose a state directory is. `up` believes what it finds there: a CA that somebody else has prepared would let that one in wherever
+ * Checks the owner of a state directory. `up` trusts the files there: a CA that another user has prepared would let that user in wherever
  * the cluster asks for a certificate, and keys that others can read give the cluster away.
  */
 import { lstatSync, readdirSync, statSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Where a cluster keeps what it must find again: `.flotilla/<name>/`.
+ * The directory with the files that a cluster must find again: `.flotilla/<name>/`.
  *
  *   kubeconfig           the admin's credential, mode 0600
  *   etcdctl.env          variables with which `etcdctl` reaches the store

@@ -12,7 +12,7 @@ export interface ReadinessOptions {
   readonly startedAtMs: number;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Where the logs are, for the message. */
+  /** The path of the logs, for the message. */
   readonly logs: string;
 }
 

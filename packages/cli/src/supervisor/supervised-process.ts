@@ -46,7 +46,7 @@ export interface SupervisedProcessOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly onEvent: (event: ProcessEvent) => void;
-  /** Whether it is started again when it has ended; true unless told. */
+  /** Whether it is started again when it has ended. Default: true. */
   readonly restart?: boolean;
 }
 

@@ -4,7 +4,7 @@ import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../controller.ts';
 import { conditionOf, isOver } from '../job/outcome.ts';
 
-/** The status with what the jobs tell: who still runs, and when one last succeeded. */
+/** The status that follows from the jobs: which jobs still run, and when one last succeeded. */
 export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, children: readonly Job[]): CronJobStatus {
   const { status = {} } = cronJob;
   const listed = new Set((status.active ?? []).map(({ uid }) => uid));

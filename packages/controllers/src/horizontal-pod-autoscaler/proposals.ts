@@ -196,7 +196,7 @@ function countPods(samples: Samples, { scaled, isCpu, target }: ByPods & { reado
   return { replicas: replicasByPods({ current, groups, target, tolerance }), measured };
 }
 
-/** By a load that all pods share: an amount as a whole, or so much for each pod. */
+/** Computes the count from a load that all pods share: an amount as a whole, or so much for each pod. */
 function byTotal(millis: number, { value, averageValue }: Target, scaled: Scaled): Count {
   const { current, present, pods, tolerance } = scaled;
   if (averageValue !== undefined) {

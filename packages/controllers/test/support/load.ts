@@ -23,7 +23,7 @@ export function noLoad(): Load {
   return { cpuMillis: 0, numbers: new Map(), silent: new Set() };
 }
 
-/** @param transport that of a client of the server; the server's own unless told */
+/** @param transport that of a client of the server. Default: the server's own */
 export function clientUnderLoad(
   server: MemoryServer,
   load: Load,

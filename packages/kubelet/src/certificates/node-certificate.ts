@@ -11,7 +11,7 @@ export interface NodeCertificate {
   readonly subject: Subject;
   /** Names and addresses of the server; none for a client. */
   readonly hosts: readonly string[];
-  /** Where the kubelet keeps it, with its key. */
+  /** The file in which the kubelet keeps the certificate and its key. */
   readonly file: string;
 }
 

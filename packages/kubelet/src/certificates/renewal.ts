@@ -22,7 +22,7 @@ export interface RenewalOptions {
   onRenewed(pair: KeyPair): void;
 }
 
-/** Waits between attempts that failed: who refuses now may be told to agree later. */
+/** Waits between attempts that failed: an approver that refuses now may be told to agree later. */
 const retries = { initialMs: 1_000, maxMs: 300_000 };
 
 /** Renews until the signal. */

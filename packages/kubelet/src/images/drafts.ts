@@ -38,7 +38,7 @@ export function releaseDraft(place: string, draft: string): void {
 }
 
 /**
- * Somebody makes the same. Who waits looks again every `draftPollMs`, and begins a draft in the turn of the last look, so that no two of a
+ * Somebody makes the same. A process that waits looks again every `draftPollMs`, and begins a draft in the turn of the last look, so that no two of a
  * process begin.
  */
 export function isBeingMade(place: string): boolean {

@@ -113,7 +113,7 @@ interface Start {
   readonly newer: FileHandle[];
 }
 
-/** Where the last `count` lines begin, or all of them. */
+/** Finds the start of the last `count` lines, or of all lines. */
 async function openAtTail(files: readonly FileHandle[], count: number | undefined): Promise<Start> {
   let wanted = count ?? Infinity;
   for (let index = files.length - 1; index >= 0 && count !== undefined; index--) {
@@ -128,7 +128,7 @@ async function openAtTail(files: readonly FileHandle[], count: number | undefine
   return { file, position: 0, newer };
 }
 
-/** Where the last `count` lines of a file begin, and how many there are. */
+/** Finds the start of the last `count` lines of a file, and counts those lines. */
 async function tailOf(file: FileHandle, count: number): Promise<{ readonly position: number; readonly lines: number }> {
   const { size } = await file.stat();
   let lines = 0;

@@ -1,4 +1,4 @@
-/** Where a pod comes from, and which pods the node does not do without. */
+/** The source of a pod, and the pods that a node must keep. */
 import { type Pod, mirrorPodAnnotation } from '@flotilla/api';
 
 /** From here on pods belong to the system, as Kubernetes counts. */

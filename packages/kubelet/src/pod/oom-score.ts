@@ -1,4 +1,4 @@
-/** Whom the kernel ends first when the machine has no memory left: `oom_score_adj` by a pod's class of service, as Kubernetes sets it. */
+/** The order in which the kernel ends processes when the machine has no memory left: `oom_score_adj` by a pod's class of service, as Kubernetes sets it. */
 import { qosClassOf, quantityUnits, type Container, type Pod } from '@flotilla/api';
 
 const guaranteed = -997;

@@ -66,7 +66,7 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
   };
 
   let statics: readonly Pod[] | undefined;
-  /** By namespace and name: the end of the static pod that was there before. */
+  /** The end of each static pod that is being replaced, by namespace and name. */
   const leaving = new Map<string, Promise<void>>();
   const endStatic = (pod: Pod): void => {
     const { worker } = workers.get(identityOf(pod).uid) ?? {};

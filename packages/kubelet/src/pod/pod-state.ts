@@ -1,5 +1,5 @@
 /**
- * Where a pod is on its way through a node. It goes one way, and a step may be left out:
+ * The steps of a pod on a node. A pod goes one way, and a step may be left out:
  *
  *     new → running → ending → ended
  *

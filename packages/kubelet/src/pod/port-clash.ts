@@ -1,5 +1,5 @@
 /**
- * Where pods share the machine's ports, a service that the machine's proxy serves holds its port number on one address, and a program that
+ * When pods share the machine's ports, a service that the machine's proxy serves holds its port number on one address, and a program that
  * wants the number on all addresses can't have it. Its owner is told before the program starts.
  *
  * Programs for Node are left out: they listen on their pod's address by themselves.

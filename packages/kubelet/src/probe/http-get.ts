@@ -23,7 +23,7 @@ export interface HttpAnswer {
   readonly location: string | undefined;
 }
 
-/** By the name in lower case. */
+/** The headers, by their names in lower case. */
 type Headers = ReadonlyMap<string, { readonly name: string; readonly values: readonly string[] }>;
 
 const redirectCodes: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);

@@ -9,7 +9,7 @@ export interface RequestRights {
   readonly subresources: readonly string[];
 }
 
-/** By the first part of the path. */
+/** The subresources that a request may need, by the first part of its path. */
 const subresources: Readonly<Record<string, readonly string[]>> = {
   stats: ['stats'],
   metrics: ['metrics'],

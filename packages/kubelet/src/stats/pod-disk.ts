@@ -9,9 +9,9 @@ import { addUses, diskUseOf, noUse, type DiskUse } from './disk-use.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
-  /** By the container's name: files and logs. */
+  /** The files and logs of each container, by the container's name. */
   readonly containers: ReadonlyMap<string, DiskUse>;
-  /** By the name of an `emptyDir` volume, in memory or on disk. */
+  /** The use of each `emptyDir` volume, in memory or on disk, by the volume's name. */
   readonly emptyDirs: ReadonlyMap<string, DiskUse>;
   /** All that is on the disk. */
   readonly total: DiskUse;

@@ -1,5 +1,5 @@
 /**
- * Where the files of a node's pods lie: in one directory on disk and one in the machine's shared memory, each with a folder for each pod's
+ * The files of a node's pods lie in one directory on disk and one in the machine's shared memory, each with a folder for each pod's
  * uid. Volumes are open to every user of a container, so these two directories keep the other users of the machine out.
  */
 import { createHash } from 'node:crypto';

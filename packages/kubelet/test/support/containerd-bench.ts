@@ -23,7 +23,7 @@ function whyNot(): string | false {
   return missing.length > 0 && process.env['CI'] !== 'true' && `needs ${missing.join(', ')}`;
 }
 
-/** It has a shell, and sleeps unless told otherwise: pods' networks are held by a container of it, too. */
+/** It has a shell, and sleeps by default: pods' networks are held by a container of it, too. */
 export const testImage = 'localhost/busybox:test';
 
 /** Programs that `kubectl exec` and `kubectl cp` start without a shell, and a place to write. */

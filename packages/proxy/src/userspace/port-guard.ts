@@ -1,6 +1,6 @@
 /**
  * How those who stand by for a port learn that its holder is gone, without asking again and again. The holder also listens on a Unix
- * socket with the port's name; who stands by keeps a connection to it, which the kernel ends however the holder ends.
+ * socket with the port's name; a proxy that stands by keeps a connection to it, which the kernel ends however the holder ends.
  *
  * The name is an abstract one: it is no file, and belongs to a network namespace, as the port does. Only Linux has such names. Elsewhere,
  * and where the port belongs to another program, nobody answers. An old Node takes every such name for the same one: so a guard says which

@@ -127,7 +127,7 @@ class Cluster {
 
   /** One event of the safety phase. */
   misfortune(): void {
-    // Who was stopped runs again, in the configuration or not.
+    // Each stopped member runs again, in the configuration or not.
     if (this.#retired.size > 0) this.#retired = new Set();
     let at = this.#random.next() * this.#totalWeight;
     for (const [i, [, event]] of this.#events.entries()) {

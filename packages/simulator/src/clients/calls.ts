@@ -81,7 +81,7 @@ export class Calls {
   }
 }
 
-/** The context of a call with these request bytes, of somebody whose certificate names a user: the one who may do all unless told. */
+/** The context of a call with these request bytes, of somebody whose certificate names a user. Default: the user who may do all. */
 export function contextOf(host: string, requestBytes: Uint8Array, signal: AbortSignal, user = 'root'): CallContext {
   return {
     signal,

@@ -6,7 +6,7 @@ import type { RunReport } from '../run/run-seed.ts';
 export interface FarmOptions {
   readonly from: number;
   readonly count: number;
-  /** One for each processor unless told. */
+  /** Default: one for each processor. */
   readonly threads?: number;
   /** Called once a seed, in the order of the seeds. */
   readonly onReport: (report: RunReport) => void;

@@ -25,7 +25,7 @@ export type Verdict<Input, Output> =
   | { readonly kind: 'undecided' };
 
 export interface SearchOptions {
-  /** Calls of the model before the search gives up; 500,000 unless told. */
+  /** Calls of the model before the search gives up. Default: 500,000. */
   readonly maxSteps?: number;
 }
 

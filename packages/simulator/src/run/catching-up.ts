@@ -1,4 +1,4 @@
-/** The way of healed members to the last entry: who stands still on it. */
+/** Follows healed members on their way to the last entry, and finds those that stand still. */
 
 /** A member as far as this goes. */
 export interface Walker {

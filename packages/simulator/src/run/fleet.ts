@@ -77,7 +77,7 @@ export class Fleet {
     this.machines.splice(this.machines.indexOf(machine), 1);
   }
 
-  /** As `etcdctl member add` prints them, from who the members are now. */
+  /** As `etcdctl member add` prints them, from the present members. */
   #flags(name: string, url: string): BrainSettings {
     const [template] = this.#plan.settings as [BrainSettings];
     const urls = [...this.#surroundings.ledger.membership.now.byId.values()].map(

@@ -40,7 +40,7 @@ const elections = 20;
  */
 const syncsOfAStep = 40;
 
-/** Where members change, a majority may need a newcomer: who begins its directory, is given a snapshot, and follows. */
+/** When members change, a majority may need a newcomer. The newcomer begins its directory, is given a snapshot, and follows. */
 const stepsOfNewcomers = 3;
 
 export function healingBounds(

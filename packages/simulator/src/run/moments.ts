@@ -6,7 +6,7 @@ export type Moment = RaftMoment | 'logWrite' | 'witnessWrite' | 'stateWrite' | '
 export class Moments {
   readonly #awaited = new Map<Moment, () => void>();
 
-  /** Calls `act` once, when that next happens. Who waited for the same before waits no longer. */
+  /** Calls `act` once, when that next happens. An earlier `act` for the same moment is dropped. */
   atNext(moment: Moment, act: () => void): void {
     this.#awaited.set(moment, act);
   }

@@ -1,4 +1,4 @@
-/** Draws from one seeded source, in the words of who draws. */
+/** Draws from one seeded source, with a method for each kind of draw. */
 import { crc32 } from 'node:zlib';
 import { type Randomness, seededRandomness } from '@flotilla/base';
 

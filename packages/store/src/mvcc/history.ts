@@ -6,7 +6,7 @@
  *
  * Invariants: pages are ordered by their first revision and do not overlap; a page's name is the first revision
  * it ever held, also after that record is gone; a page that the archive does not hold as it is stays resident; a tombstone
- * is there for as long as a page holds an older version of its key, dead or not: who reads the pages back knows of no death.
+ * is there for as long as a page holds an older version of its key, dead or not: a reader of the pages knows of no death.
  */
 import { AssertionFailure, assert } from '@flotilla/base';
 import { type KeyVersion, encodeInto, encodedLength } from './key-value.ts';
@@ -19,7 +19,7 @@ const defaultCacheBytes = 32 * 1024 * 1024;
 /** The weight of a page's deletion: a batch of many thousands would hold up the turn that makes it. */
 const deletionBytes = 4 * 1024;
 
-/** Where pages are read back from. */
+/** The archive from which pages are read back. */
 export interface PageArchive {
   /** The records of the page of that name. @throws OperatingError when they are damaged. */
   read(name: Revision): Uint8Array;
@@ -39,7 +39,7 @@ export interface PageContent {
   readonly length: number;
 }
 
-/** Where the encoded version of a change lies. */
+/** The place of a change's encoded version. */
 export interface VersionPlace {
   readonly bytes: Uint8Array;
   readonly start: number;

@@ -51,7 +51,7 @@ export class KeyHash {
     }
   }
 
-  /** Where the key is, or the free slot where it would go. */
+  /** Returns the slot of the key, or the free slot where the key would go. */
   #slotOf(key: Uint8Array, hash: number): number {
     const slots = this.#slots;
     let slot = hash & this.#mask;

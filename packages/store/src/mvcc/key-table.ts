@@ -81,7 +81,7 @@ export class KeyTable {
     this.#words[id * wordsPerRow + wordAt.leaseSlot] = slot;
   }
 
-  /** Where the superseded versions are listed, see `superseded.ts`. */
+  /** The handle of the list of superseded versions, see `superseded.ts`. */
   olderHandle(id: KeyId): Handle {
     return this.#words[id * wordsPerRow + wordAt.olderHandle] as Handle;
   }
@@ -146,12 +146,12 @@ export class KeyTable {
     return this.slabs.bytesOf(this.#handle(id));
   }
 
-  /** Where the newest version begins in its memory. */
+  /** The offset of the newest version in its memory. */
   versionStart(id: KeyId): number {
     return this.slabs.offsetOf(this.#handle(id));
   }
 
-  /** Where the key begins in the memory of the newest version. */
+  /** The offset of the key in the memory of the newest version. */
   keyStart(id: KeyId): number {
     return this.slabs.offsetOf(this.#handle(id)) + keyOffset(this.keyLength(id));
   }

@@ -23,11 +23,11 @@ export class RecordCursor implements Revision {
   main = 0;
   sub = 0;
   isTombstone = false;
-  /** Where the record begins. */
+  /** The offset of the record. */
   start = 0;
-  /** Where the version begins. */
+  /** The offset of the version. */
   versionStart = 0;
-  /** Where the record and its version end. */
+  /** The end of the record and of its version. */
   end = 0;
   readonly #bytes: Uint8Array;
 

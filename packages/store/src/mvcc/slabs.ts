@@ -17,7 +17,7 @@ const maxSlotBytes = maxChunkBytes;
 const slotsPerHandle = 65_536;
 const noSlot = 0xffff;
 
-/** Where a byte string lies; a whole number below 2^32. */
+/** The place of a byte string: a whole number below 2^32. */
 export type Handle = number;
 
 class Chunk {

@@ -102,7 +102,7 @@ class Reading {
   isDone = false;
   readonly #revision: number;
   readonly #interval: Interval;
-  /** Where the next slice begins. */
+  /** The key at which the next slice begins. */
   #start: Uint8Array;
   /** Versions that are still wanted. */
   #wanted: number;

@@ -30,7 +30,7 @@ export function sortByKey(table: KeyTable, ids: Uint32Array, from = 0): void {
   if (ids.length - runStart > 1) sortByKey(table, ids.subarray(runStart), depth + bytesPerRound);
 }
 
-/** By insertion. */
+/** Sorts by insertion. */
 function sortFew(table: KeyTable, ids: Uint32Array): void {
   for (let i = 1; i < ids.length; i++) {
     const id = ids[i] as KeyId;

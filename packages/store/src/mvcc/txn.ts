@@ -24,7 +24,7 @@ type PutRequest = etcdserverpb.PutRequest.$Properties;
 interface Branch {
   readonly succeeded: boolean;
   readonly ops: readonly RequestOp[];
-  /** By operation, what a nested txn takes; absent when there is none. */
+  /** For each operation, the branch that its nested txn takes; absent when no txn is nested. */
   readonly nested: readonly (Branch | undefined)[] | undefined;
 }
 

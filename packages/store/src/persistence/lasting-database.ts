@@ -5,7 +5,7 @@
  *
  *     generation 4 is spent → 5 is copied from it, opened, checked → the record says 5 → reads and batches go to 5
  *
- * Reads find the old one until the new one is there, and never none. Who reads a snapshot reads on in the old one, which goes
+ * Reads find the old one until the new one is there, and never none. The reader of a snapshot reads on in the old one, which goes
  * when the last of them has ended. A crash in between leaves one of the two as what counts, and both are whole.
  *
  * Invariant: the copy holds all batches that were written, and perhaps the one that failed. Its rows must add up to its head, and

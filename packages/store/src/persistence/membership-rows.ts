@@ -9,7 +9,7 @@ export function membershipRowChanges(ledger: RowLedger, batches: readonly Applie
   return batches.flatMap(({ membership }) => (membership ? rowChangesOf(ledger, membership) : []));
 }
 
-/** The rows of the members that a state begins with: who starts it again may not know them any more. */
+/** The rows of the members that a state begins with: the flags of a later start may not name them any more. */
 export function initialMembershipRows(ledger: RowLedger, initial: InitialMembership | undefined): RowChange[] {
   const members = new MemberTable();
   if (initial) members.seed(initial);

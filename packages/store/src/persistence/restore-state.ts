@@ -1,5 +1,5 @@
 /**
- * Makes the state of a new cluster's member from a snapshot of another cluster. Who the old members were is left out;
+ * Makes the state of a new cluster's member from a snapshot of another cluster. The old members are left out;
  * everything else, the revision and the position in the log included, goes on from where the snapshot stood.
  */
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ export interface RestoreOptions extends Pick<
 > {
   /**
    * Raises the revision by so much and compacts everything up to there, so that whoever knew a later revision than the
-   * snapshot's never sees one twice, and whoever watches from one learns that it must read anew; 0 unless told.
+   * snapshot's never sees one twice, and whoever watches from one learns that it must read anew. Default: 0.
    */
   readonly bumpRevisionBy?: number;
 }

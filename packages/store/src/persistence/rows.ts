@@ -126,7 +126,7 @@ export interface SealedRow {
   readonly checksum: number;
 }
 
-/** @param memory where the value goes; into memory of its own unless told */
+/** @param memory where the value goes. Default: into memory of its own */
 export function sealRow(key: Uint8Array, content: Uint8Array, memory?: RowMemory): SealedRow {
   const checksum = crc32(content, crc32(key));
   const length = content.length + checksumBytes;

@@ -54,7 +54,7 @@ export async function* streamSnapshot(
 }
 
 export interface SnapshotReaderOptions {
-  /** The cluster that it must be of; any unless told. */
+  /** The cluster that it must be of. Default: any. */
   readonly clusterId?: bigint;
   /** Whether anything may follow the stream. */
   readonly isPadded?: boolean;

@@ -48,7 +48,7 @@ export interface OpenDatabaseOptions {
 
 /** Options for data on a disk. */
 export interface SyncOptions {
-  /** False: nothing is made durable, whatever is promised otherwise: what the machine loses when it stops is lost. True unless told. */
+  /** False: nothing is made durable, whatever is promised otherwise: what the machine loses when it stops is lost. Default: true. */
   readonly syncs?: boolean;
 }
 

@@ -47,18 +47,18 @@ export interface OpenStateOptions {
   readonly onWrite?: (durationMs: number) => void;
   /** Called once the files are locked to this process, before their rows are read. */
   readonly onLocked?: () => void;
-  /** How long what was applied may wait to be written, milliseconds; a second unless told. */
+  /** How long what was applied may wait to be written, milliseconds. Default: a second. */
   readonly lagMs?: number;
-  /** A database on disk unless told. */
+  /** Default: a database on disk. */
   readonly openDatabase?: OpenDatabase;
-  /** The machine's own files unless told. */
+  /** Default: the machine's own files. */
   readonly openDirectory?: (path: string) => StateDirectory;
   /**
    * Runs the next slice of a compaction later: how much later is its pace. The one before took `tookMs`. `setImmediate` unless
    * told.
    */
   readonly defer?: (slice: () => void, tookMs: number) => void;
-  /** Waits for room on the disk, and has what failed for want of it done again; unless told, that is a failure like any other. */
+  /** Waits for room on the disk, and has what failed for want of it done again. By default that is a failure like any other. */
   readonly room?: StateRoom;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Where a value lies that LevelDB does not hold itself, and the rows of LevelDB that say so:
+ * The place of a value that LevelDB does not hold itself, and the rows of LevelDB that name the place:
  *
  *   0xfe + key of the row    u64 number of the value file   u64 offset   u32 length
  *

@@ -50,7 +50,7 @@ export class WatchEvent {
   }
 }
 
-/** Where previous versions come from. */
+/** The source of previous versions. */
 export interface EventSource {
   readonly keyspace: Keyspace;
   readonly compactRevision: number;

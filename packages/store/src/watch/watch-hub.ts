@@ -21,11 +21,11 @@ export interface WatchHubOptions {
   readonly clock: Clock;
   /** Spreads the automatic progress answers. */
   readonly randomness: Randomness;
-  /** Interval of the automatic progress answers; 10 minutes unless told. */
+  /** Interval of the automatic progress answers. Default: 10 minutes. */
   readonly progressIntervalMs?: number;
-  /** Bytes of events that may wait in one stream; 8 MiB and 4 KiB for each of its watchers unless told. */
+  /** Bytes of events that may wait in one stream. Default: 8 MiB and 4 KiB for each of its watchers. */
   readonly maxQueuedBytes?: number;
-  /** Runs a later slice of work after pending I/O was served; `setImmediate` unless told. */
+  /** Runs a later slice of work after pending I/O was served. Default: `setImmediate`. */
   readonly defer?: (slice: () => void) => void;
   /** Called when history could not be read: the state is damaged, and the member must stop. */
   readonly onFailure: (error: unknown) => void;

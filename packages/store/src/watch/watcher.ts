@@ -2,7 +2,7 @@
 import type { Interval } from '../interval.ts';
 import type { EventBatch } from './event-batch.ts';
 
-/** Where a watcher's responses go. */
+/** The receiver of a watcher's responses. */
 export interface WatcherSink {
   /** Whether another response may be queued. */
   readonly hasRoom: boolean;

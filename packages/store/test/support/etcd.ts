@@ -9,7 +9,7 @@ import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
 const binary = process.env['ETCD_PATH'] ?? '/usr/bin/etcd';
 
-/** Where there is none, tests are skipped, except in CI. */
+/** Without etcd, tests are skipped, except in CI. */
 export const hasEtcd = existsSync(binary) || process.env['CI'] === 'true';
 
 export interface RealEtcd {

@@ -53,7 +53,7 @@ function openTestStream(hub: WatchHub, maxFragmentBytes: number): TestStream {
   const stream = hub.openStream({ header, maxFragmentBytes, sink });
   const next = async (): Promise<WatchResponse | undefined> => {
     const response = sink.take();
-    // What waits behind it reaches the sink before the turn ends.
+    // The responses that wait behind reach the sink before the turn ends.
     await new Promise((resolve) => setImmediate(resolve));
     return response && decoded(response);
   };

@@ -116,7 +116,7 @@ export class CallChannel {
     });
   }
 
-  /** In a turn to come: who tries again and again must not hold up the rest of the process. */
+  /** In a turn to come: a caller that tries again and again must not hold up the rest of the process. */
   #refuseSoon(): void {
     if (this.#isRefusing) return;
     this.#isRefusing = true;

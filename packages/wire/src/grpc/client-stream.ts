@@ -23,11 +23,11 @@ export interface StreamOptions<ReqIn, Res> {
   readonly metadata?: Readonly<Record<string, string>>;
   /** Ends the stream with CANCELLED. */
   readonly signal?: AbortSignal;
-  /** Largest message accepted, bytes; unlimited unless told. */
+  /** Largest message accepted, bytes. Default: unlimited. */
   readonly maxReceiveBytes?: number;
-  /** A server that is silent for this long is pinged, milliseconds; 10,000 unless told. */
+  /** A server that is silent for this long is pinged, milliseconds. Default: 10,000. */
   readonly keepaliveMs?: number;
-  /** The answer to a ping is due within this time; 10,000 unless told. */
+  /** The answer to a ping is due within this time. Default: 10,000. */
   readonly keepaliveTimeoutMs?: number;
   /** Takes a response. What it throws ends the stream. */
   readonly onMessage: (message: Res) => void;

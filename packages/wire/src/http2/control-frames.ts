@@ -65,7 +65,7 @@ export function takeGoAway({ streamId }: FrameHeader, payload: Buffer): GoAway {
   return { lastStreamId: readWord(payload, 0), code: payload.readUInt32BE(4), text: payload.toString('utf8', 8) };
 }
 
-/** By how much a WINDOW_UPDATE widens; one of the connection by something. */
+/** Returns the increment of a WINDOW_UPDATE. For the connection's window, the increment must not be 0. */
 export function takeWindowUpdate({ streamId }: FrameHeader, bytes: Buffer, start: number, end: number): number {
   if (end - start !== 4) throw frameSizeError('WINDOW_UPDATE');
   const increment = readWord(bytes, start);

@@ -10,7 +10,7 @@ export interface KeepAliveOptions {
   readonly greetingTimeoutMs: number;
   readonly ping: (payload: number) => void;
   readonly giveUp: () => void;
-  /** Whether nothing is under way: then silence is no sign, and servers take pings amiss. Never, unless told. */
+  /** Whether nothing is under way: then silence is no sign, and servers take pings amiss. Default: never. */
   readonly isIdle?: () => boolean;
 }
 

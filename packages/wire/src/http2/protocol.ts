@@ -42,9 +42,9 @@ export const SettingId = {
 export const frameHeaderBytes = 9;
 /** The bytes that a client sends before its first frame. */
 export const clientPreface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
-/** The largest frame that both sides take unless told otherwise. We never ask for more. */
+/** The largest frame that both sides take by default. We never ask for more. */
 export const defaultMaxFrameBytes = 16_384;
-/** The window of a connection, and of a stream unless told otherwise. */
+/** The window of a connection, and of a stream by default. */
 export const defaultWindowBytes = 65_535;
 export const maxWindowBytes = 0x7fff_ffff;
 export const maxStreamId = 0x7fff_ffff;

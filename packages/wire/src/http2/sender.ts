@@ -183,7 +183,7 @@ export class Sender {
     if (socket.writableLength > congestedBytes && !this.congested) this.#awaitDrain();
   }
 
-  /** To be asked by who writes much in one turn. @param bytes what may be gathered; little unless told */
+  /** A caller that writes much in one turn asks this. @param bytes what may be gathered. Default: little */
   flushIfLarge(bytes = eagerBytes): void {
     if (this.out.size > bytes) this.flush();
   }

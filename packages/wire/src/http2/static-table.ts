@@ -72,7 +72,7 @@ vary
 via
 www-authenticate`;
 
-/** By index less one. */
+/** The field with index `i` stands at `i - 1`. */
 export const staticTable: readonly HeaderField[] = rows
   .trim()
   .split('\n')

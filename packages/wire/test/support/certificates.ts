@@ -15,9 +15,9 @@ export interface KeyPair {
 export interface CertificateRequest {
   readonly commonName?: string;
   readonly organization?: string;
-  /** Names and addresses that it is for; 127.0.0.1 unless told. */
+  /** Names and addresses that it is for. Default: 127.0.0.1. */
   readonly hosts?: readonly string[];
-  /** When it ends, milliseconds from now; a day unless told. */
+  /** When it ends, milliseconds from now. Default: a day. */
   readonly lifeMs?: number;
 }
 

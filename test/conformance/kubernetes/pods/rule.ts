@@ -14,7 +14,7 @@ export interface Rule {
   readonly manifest?: string;
   /** Each is tried until it prints this: what a cluster does takes a moment. */
   readonly steps: readonly (readonly [line: string, printed: RegExp])[];
-  /** The exit code of each step; 0 unless told. */
+  /** The exit code of each step. Default: 0. */
   readonly code?: number;
   /** The time that a line may take. Default: 30 s. */
   readonly lineSeconds?: number;

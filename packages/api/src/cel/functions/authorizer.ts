@@ -1,6 +1,6 @@
 /**
  * Asks whether somebody may do something: `authorizer.group('apps').resource('deployments').check('create').allowed()`. An answer may
- * take a while, an expression can't wait. It stops at a question without an answer; who runs it finds the answer, and runs it again.
+ * take a while, an expression can't wait. It stops at a question without an answer; the caller finds the answer, and runs the expression again.
  */
 import { constant, type CostModel, listCost, objectCost, perCharacter } from '../cost/model.ts';
 import { exactly, nothing, type Range, scaled, sum } from '../cost/range.ts';

@@ -1,4 +1,4 @@
-/** Where an admission policy is in force, and with which parameters. */
+/** A binding says for which objects an admission policy is in force, and with which parameters. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';

@@ -1,4 +1,4 @@
-/** CertificateSigningRequests: somebody asks a signer for a certificate. Who asks is written by the server, never by the client. */
+/** CertificateSigningRequests: somebody asks a signer for a certificate. The server writes the requester's name; the client can't. */
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { humanDuration } from '../../duration.ts';

@@ -9,7 +9,7 @@ export interface BootstrapToken {
   readonly mayAuthenticate: boolean;
   /** Whether it signs what the cluster says of itself. */
   readonly maySign: boolean;
-  /** Groups of who shows it, beside the one of all. */
+  /** The groups of the token's holder, besides the group of all holders. */
   readonly extraGroups: readonly string[];
 }
 

@@ -21,7 +21,7 @@ const valueMaxBytes = 64;
 const taintsMax = 16;
 const counterSetsMax = 8;
 
-/** Where a slice, or one device of it, is to be had. */
+/** The nodes that can use a slice, or one device of it. */
 type Place = Pick<v1.ResourceSliceSpec, 'nodeName' | 'nodeSelector' | 'allNodes' | 'perDeviceNodeSelection'>;
 const placeFields = ['nodeName', 'nodeSelector', 'allNodes', 'perDeviceNodeSelection'] as const;
 

@@ -45,7 +45,7 @@ export interface OpenApiV2Operation {
   readonly produces: readonly string[];
   readonly schemes: readonly string[];
   readonly parameters: readonly OpenApiV2Parameter[];
-  /** By status code. */
+  /** The responses, by status code. */
   readonly responses: Readonly<Record<string, OpenApiV2Response>>;
   readonly [extension: `x-${string}`]: unknown;
 }

@@ -1,6 +1,6 @@
 /**
  * Limits the writes of a kubelet's credential to its own node, lease and pods, and there to the fields that a kubelet reports. An attacker
- * who takes over a machine must not be able to move pods to it, nor to reach pods of other machines. The rules and their messages are those
+ * an attacker who takes over a machine must not be able to move pods to it, nor to reach pods of other machines. The rules and their messages are those
  * of Kubernetes' plugin of this name. One rule is stricter: finalizers belong to controllers, so a kubelet can't change them.
  */
 import {

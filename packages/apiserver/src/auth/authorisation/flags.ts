@@ -15,7 +15,7 @@ export const authorizationOptionTable = {
   'authorization-config': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'What decides on access, as an AuthorizationConfiguration, in the place of the other flags of authorisation',
+    help: 'An AuthorizationConfiguration; it replaces the other flags of authorisation',
   },
   'authorization-webhook-config-file': {
     kind: 'string',

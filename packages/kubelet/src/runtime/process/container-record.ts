@@ -40,7 +40,7 @@ export interface SandboxRecord {
   readonly createdAtMs: number;
   readonly config: PodSandboxConfig;
   readonly address: string;
-  /** Addresses of other IP families; none unless told. */
+  /** Addresses of other IP families. Default: none. */
   readonly furtherAddresses?: readonly string[];
   /** False for a sandbox in the host's network: the address is the node's own. */
   readonly ownAddress: boolean;

@@ -1,5 +1,5 @@
 /**
- * Where the containers of a runtime live: on the machine as it is (`machine.ts`), or in namespaces (`../sandbox/`). Records, logs, events
+ * The containers of a runtime live either on the machine as it is (`machine.ts`), or in namespaces (`../sandbox/`). Records, logs, events
  * and the steps from a container's creation to its end are the same for both; they stand beside this file.
  */
 import type { ContainerConfig, PodSandboxConfig } from '../cri.ts';
@@ -40,7 +40,7 @@ export interface Isolation {
 
 export interface PodAddress {
   readonly address: string;
-  /** Addresses of other IP families; none unless told. */
+  /** Addresses of other IP families. Default: none. */
   readonly furtherAddresses?: readonly string[];
   /** False for a pod in the node's network: the address is the node's. */
   readonly ownAddress: boolean;

@@ -38,7 +38,7 @@ export interface SandboxRuntimeOptions {
   readonly owner: DirectoryOwner;
   /** Range of the pods' addresses, e.g. `10.244.1.0/24`. The first one is the node's, unless the node has the machine's network. */
   readonly podCidr: string;
-  /** Address of pods in the node's network; that of the router unless told. */
+  /** Address of pods in the node's network. Default: that of the router. */
   readonly nodeAddress?: string;
   /** The same of IPv6, in a dual-stack cluster: pods have an address of each family. */
   readonly ipv6?: Ipv6Place | undefined;

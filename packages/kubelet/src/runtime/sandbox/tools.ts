@@ -13,7 +13,7 @@ const tools: Readonly<Record<string, string>> = {
   hostname: 'hostname',
 };
 
-/** Where administration programs are, which the PATH of an ordinary user often lacks. */
+/** The directories of administration programs, which the PATH of an ordinary user often lacks. */
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /** The environment of these programs. It holds nothing that a pod's owner wrote, which could make them load a library. */

@@ -21,7 +21,7 @@ const deletedTable = 6;
 const newTable = 7;
 const previousLogNumber = 9;
 
-/** By number. @throws OperatingError `STATE_DAMAGED` */
+/** Returns the live tables, sorted by number. @throws OperatingError `STATE_DAMAGED` */
 export function liveTables(manifest: LevelFile): readonly LiveTable[] {
   /** Level and number: an edit may move a table to the next level. */
   const live = new Map<string, LiveTable>();

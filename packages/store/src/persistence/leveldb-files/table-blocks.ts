@@ -16,7 +16,7 @@ const magic = Buffer.from('57fb808b247547db', 'hex');
 const plain = 0;
 const snappy = 1;
 
-/** Where a block is, without what follows it. */
+/** The place of a block, without its trailer. */
 interface Block {
   readonly offset: number;
   readonly length: number;

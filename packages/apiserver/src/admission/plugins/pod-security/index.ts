@@ -72,7 +72,7 @@ export function podSecurity(settings: PodSecuritySettings): AdmissionPlugin {
   };
 }
 
-/** By what a pod is exempt from all policies, in Kubernetes' word for the audit log. */
+/** Returns the reason why a pod is exempt from all policies, in Kubernetes' word for the audit log. */
 function exemptionOf(
   { namespaces: exempt, usernames, runtimeClasses }: Exemptions,
   { namespace, user }: AdmissionAttributes,

@@ -5,7 +5,7 @@ import type { User } from '../../user.ts';
 export interface OidcSettings {
   /** The provider's URL, as its tokens name it. */
   readonly issuer: string;
-  /** Where its discovery document is. Default: below the issuer. */
+  /** The URL of the issuer's discovery document. Default: below the issuer. */
   readonly discoveryUrl?: string | undefined;
   /** A token must be made out to one of these. */
   readonly audiences: readonly string[];

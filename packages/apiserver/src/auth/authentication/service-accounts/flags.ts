@@ -9,7 +9,7 @@ export const serviceAccountOptionTable = {
     default: [],
     uses: 'all',
     placeholder: 'URL,…',
-    help: "Who issues the tokens of service accounts; of several, the first one does, and the others' are still taken",
+    help: 'The issuer of service account tokens; of several, the first one issues, and tokens of the others are still accepted',
   },
   'service-account-signing-key-file': {
     kind: 'string',
