@@ -55,7 +55,7 @@ await t.test('the job for GitHub Actions', { skip: missingTools('unshare', 'kube
 await t.test('the job for GitLab', { skip: missingTools('unshare', 'curl') }, async (t) => {
   const { before_script, script, after_script } = ((await readJobFile('gitlab-ci.yml')) as GitLabFile).cluster;
   // A runner without privileges has no sandbox for pods. Here the trial pod finds no temporary directory.
-  const commands = ['export TMPDIR=/nonexistent', ...before_script, ...script];
+  const commands = ['export TMPDIR=/dev/null', ...before_script, ...script];
   const printed = await runJob('gitlab', { commands, cleanUp: after_script });
   t.match(printed, /pods are plain processes[^]*services\/web created[^]*cluster local is down/);
 });
