@@ -91,10 +91,13 @@ export function* membersOf({ children }: FieldSet, path: readonly string[] = [])
 type FieldsV1 = { readonly [element: string]: FieldsV1 };
 
 /** The JSON of a set, its elements in order, so that equal sets have equal texts. */
-export function fieldsV1Of(set: FieldSet): FieldsV1 {
-  const elements = [...set.children].sort(([a], [b]) => (a < b ? -1 : 1));
-  const inner = elements.map(([element, child]) => [element, fieldsV1Of(child)] as const);
-  return Object.fromEntries(set.member && inner.length > 0 ? [['.', {}] as const, ...inner] : inner);
+export function fieldsV1Of({ member, children }: FieldSet): FieldsV1 {
+  const fields: Record<string, FieldsV1> = {};
+  if (children.size === 0) return fields;
+  if (member) fields['.'] = {};
+  // Every element has a prefix, so none is `__proto__`.
+  for (const element of [...children.keys()].sort()) fields[element] = fieldsV1Of(children.get(element) ?? emptySet);
+  return fields;
 }
 
 /** @returns undefined for what is no such JSON. */

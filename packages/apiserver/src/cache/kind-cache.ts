@@ -19,7 +19,7 @@ import type { WindowLimits } from './event-window.ts';
 import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import type { StoreChange, StoreWatch, Subscriber } from './store-watch.ts';
-import { type Version, storedVersion } from './version.ts';
+import { type Draft, type Version, storedVersion } from './version.ts';
 import { type Bookmark, type QueueLimits, Watcher } from './watcher.ts';
 
 export interface KindCacheOptions {
@@ -61,6 +61,8 @@ export class KindCache implements Subscriber {
   #objects = new Map<string, Version>();
   /** Keys whose present value is no object to us. */
   readonly #unreadable = new Set<string>();
+  /** The objects that this server is writing, by key, until the store reports a change there. */
+  readonly #drafts = new Map<string, Draft>();
   #keys = new SortedKeys();
   #loadRevision = 0;
   /** Changes that arrive while the list is read; undefined once it is there. */
@@ -162,6 +164,15 @@ export class KindCache implements Subscriber {
     if (this.isReady) follower.onState(this.#objects.values());
   }
 
+  /** Announces a write, so that its event needs no parsing. The writer must call `forget` when the draft was not written. */
+  expect(draft: Draft): void {
+    if (this.isReady) this.#drafts.set(draft.key, draft);
+  }
+
+  forget({ key }: Draft): void {
+    this.#drafts.delete(key);
+  }
+
   /** Makes watches possible that begin at `revision`, if that can be: `windowStart` tells. */
   reachBack(revision: number): Promise<void> {
     return this.#recent.reachBack(revision);
@@ -194,6 +205,7 @@ export class KindCache implements Subscriber {
 
   onLost(): void {
     this.#endWatchers();
+    this.#drafts.clear();
     this.#pending = [];
     // Readers wait for this promise and see its failure; the next reader tries again.
     this.#loading = undefined;
@@ -275,7 +287,8 @@ export class KindCache implements Subscriber {
     const key = Buffer.from(keyBytes).toString();
     try {
       const { resource } = this.#options;
-      const version = storedVersion(resource, key, value, revision);
+      const draft = this.#drafts.get(key);
+      const version = draft?.value.equals(value) ? draft.at(revision) : storedVersion(resource, key, value, revision);
       return isOutdated === true ? { ...version, isOutdated } : version;
     } catch (error) {
       // A value that another writer left there in another format: it is no object to us, and must not hide the others.
@@ -288,6 +301,7 @@ export class KindCache implements Subscriber {
     if (revision <= this.#loadRevision) return;
     const previous = this.#objects.get(key);
     const current = type === 'put' ? this.#presentVersion(kv) : undefined;
+    this.#drafts.delete(key);
     if (type === 'delete') this.#unreadable.delete(key);
     if (!previous && !current) return;
     if (current) {

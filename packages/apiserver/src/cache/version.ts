@@ -59,10 +59,42 @@ export function versionOf(resource: Resource, key: string, object: KubeObject, r
 /** The version that a value of the store is. @throws as `decodeStored`. */
 export function storedVersion(resource: Resource, key: string, value: Uint8Array, revision: number): Version {
   const object = currentObject(resource, value);
+  if (isReadOtherwise(resource)) return versionOf(resource, key, object, revision);
+  return versionOfValue(resource, key, { value, object }, revision);
+}
+
+/** A custom resource may be read as another value than the stored one. */
+const isReadOtherwise = ({ versions }: Resource): boolean => versions[0]?.conversion !== undefined;
+
+/** @param object the value, parsed. */
+function versionOfValue(
+  resource: Resource,
+  key: string,
+  { value, object }: { readonly value: Uint8Array; readonly object: KubeObject },
+  revision: number,
+): Version {
   const bytes = bytesWithRevision(value, object, revision);
-  // A custom resource may be read as another value than the stored one.
-  if (!bytes || resource.versions[0]?.conversion) return versionOf(resource, key, object, revision);
+  if (!bytes) return versionOf(resource, key, object, revision);
   return { key, revision, ...selectedOf(resource, object), bytes };
+}
+
+/** An object on its way into the store. Its JSON is written once, for the store, the cache and the answer, and nobody parses it. */
+export interface Draft {
+  readonly key: string;
+  readonly value: Buffer;
+  /** Returns the version that the value is at this revision of the store. */
+  at(revision: number): Version;
+}
+
+export function draftOf(resource: Resource, key: string, written: KubeObject): Draft {
+  const object = withoutRevision(written);
+  const value = Buffer.from(JSON.stringify(object));
+  const versionAt = (revision: number): Version =>
+    isReadOtherwise(resource)
+      ? storedVersion(resource, key, value, revision)
+      : versionOfValue(resource, key, { value, object }, revision);
+  let last: Version | undefined;
+  return { key, value, at: (revision) => (last = last?.revision === revision ? last : versionAt(revision)) };
 }
 
 const lineFeed = 0x0a;
@@ -130,8 +162,12 @@ export function currentObject({ versions }: Resource, value: Uint8Array): KubeOb
 
 /** Returns the stored form of an object: all but the resourceVersion, which is the key's mod revision. */
 export function encodeStored(object: KubeObject): Buffer {
+  return Buffer.from(JSON.stringify(withoutRevision(object)));
+}
+
+function withoutRevision(object: KubeObject): KubeObject {
   const { resourceVersion: _, ...metadata } = object.metadata;
-  return Buffer.from(JSON.stringify({ ...object, metadata }));
+  return { ...object, metadata };
 }
 
 /** The last state of an object at the revision of its deletion, or of the write by which it left a selection. */

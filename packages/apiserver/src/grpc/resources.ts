@@ -187,11 +187,11 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
       // Components name themselves; a caller that does not is recorded by its identity.
       const fieldManager = request.field_manager || caller.user.name;
       const force = request.force ?? false;
-      const { answer } = await dispatch.write(
+      const { answer, json } = await dispatch.write(
         { operation, target: at, subresource, body, contentType, fieldManager, force },
         writeContext(request, caller),
       );
-      return objectResponse(answer, caller);
+      return objectResponse(answer, caller, json);
     };
 
   const outcomeOf = async (request: flotilla.v1.ICreateRequest, frame: Frame): Promise<flotilla.v1.ICreateOutcome> => {
@@ -383,9 +383,9 @@ function textOf(bytes: Uint8Array | null | undefined): string {
   return bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : '';
 }
 
-function objectResponse(object: KubeObject | Status, { audited }: Caller): flotilla.v1.IObjectResponse {
+function objectResponse(object: KubeObject | Status, { audited }: Caller, json?: Buffer): flotilla.v1.IObjectResponse {
   audited?.answered(() => object);
-  return { object: Buffer.from(JSON.stringify(object)) };
+  return { object: json ?? Buffer.from(JSON.stringify(object)) };
 }
 
 /** Each event is encoded as a response of its own, for responses simply join into longer ones. */

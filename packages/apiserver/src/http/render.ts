@@ -19,8 +19,9 @@ export interface Rendering extends Negotiated {
   readonly nowMs: () => number;
 }
 
-/** An object of the rendering's kind. */
-export function renderObject(rendering: Rendering, object: KubeObject): Body {
+/** An object of the rendering's kind. @param bytes its JSON, where it is at hand. */
+export function renderObject(rendering: Rendering, object: KubeObject, bytes?: Buffer): Body {
+  if (bytes && rendering.shape === 'object' && rendering.format === json) return bytes;
   const { resourceVersion } = object.metadata;
   return rendering.format.encode(shaped(rendering, object, { resourceVersion }, true));
 }

@@ -185,9 +185,9 @@ class ResourceRequest {
     const management = fieldManagementOf(this.#exchange);
     const write = { operation, target, subresource: this.#subresource, body, contentType, ...management };
     try {
-      const { answer, isNew } = await this.#options.dispatch.write(write, this.#write());
+      const { answer, json, isNew } = await this.#options.dispatch.write(write, this.#write());
       const code = isNew ? 201 : 200;
-      return isStatus(answer) ? this.#status(code, answer) : this.#object(code, answer);
+      return isStatus(answer) ? this.#status(code, answer) : this.#object(code, answer, json);
     } catch (error) {
       // The warnings that came before a refusal are sent with it.
       if (error instanceof ApiError && this.#warnings.length > 0) return this.#status(error.code, error.status);
@@ -240,9 +240,9 @@ class ResourceRequest {
     return readObject(this.#exchange.request.headers['content-type'], () => this.#exchange.readBody(), codec);
   }
 
-  #object(code: number, object: KubeObject): Answer {
+  #object(code: number, object: KubeObject, json?: Buffer): Answer {
     this.#exchange.audited?.answered(() => object);
-    return this.#answer(code, renderObject(this.#rendering, object));
+    return this.#answer(code, renderObject(this.#rendering, object, json));
   }
 
   /** A Status has one shape only. */

@@ -48,7 +48,7 @@ import {
   writeObject,
 } from './write-object.ts';
 
-export interface RegistryOptions extends Omit<WriteSources, 'lives' | 'known' | 'clusterReaders'> {
+export interface RegistryOptions extends Omit<WriteSources, 'lives' | 'cacheOf' | 'clusterReaders'> {
   readonly kinds: LiveKinds;
   readonly freshness: Freshness;
   readonly standing: StandingWatches;
@@ -119,7 +119,7 @@ export function createRegistry(options: RegistryOptions): Registry {
         ...(definitions ? [definitionLife(definitions, target)] : []),
       ];
     },
-    known: (target) => readCached(cacheOf(target), objectKey(target)),
+    cacheOf,
     clusterReaders: readers,
   };
 
@@ -133,9 +133,11 @@ export function createRegistry(options: RegistryOptions): Registry {
     const write = { ...context, dryRun, options: deleteOptions };
     const { resource } = target.kind;
     for (const warning of resource.strategy.deleteWarnings?.(deleteOptions) ?? []) context.warn(warning);
+    const cache = cacheOf(target);
     const removed = await transact(target, write, {
       client,
-      known: sources.known(target),
+      cache,
+      known: readCached(cache, objectKey(target)),
       async compute(stored) {
         if (!stored) throw notFound(resourceOf(target), target.name);
         checkPreconditions(deleteOptions.preconditions ?? {}, stored, target);

@@ -5,7 +5,8 @@
  */
 import { type KubeObject, type Target, conflict, deepEqual, objectModified, resourceOf } from '@flotilla/api';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
-import { encodeStored, withRevision } from '../cache/version.ts';
+import type { KindCache } from '../cache/kind-cache.ts';
+import { type Draft, draftOf, withRevision } from '../cache/version.ts';
 import { fenceGuard } from '../elections/fence.ts';
 import { commit } from '../store/commit.ts';
 import type { Guard } from '../store/guard.ts';
@@ -34,10 +35,13 @@ export interface Transacted {
   readonly object: KubeObject;
   /** The store's, at which this holds. */
   readonly revision: number;
+  /** The JSON of `object`, where it is at hand. */
+  readonly json?: Buffer | undefined;
 }
 
 export interface Attempt {
   readonly client: EtcdClient;
+  readonly cache: KindCache;
   /** The cached object; undefined: the store is read first. Creations begin with `'nothing'`. */
   readonly known: StoredObject | 'nothing' | undefined;
   /** @throws ApiError when the write can't be done on that version; undefined stands for none. */
@@ -52,7 +56,7 @@ const attemptsMax = 100;
  * @throws ApiError LeaderFenced, Conflict, or whatever `compute` throws.
  */
 export async function transact(target: Target, context: WriteContext, attempt: Attempt): Promise<Transacted> {
-  const { client, known, compute } = attempt;
+  const { client, cache, known, compute } = attempt;
   const { kind } = target;
   const resource = cachedResource(kind.resource);
   const read = (): Promise<StoredObject | undefined> => readStored(client, resource, objectKey(target), context.signal);
@@ -70,22 +74,33 @@ export async function transact(target: Target, context: WriteContext, attempt: A
       continue;
     }
     let written: number | undefined;
+    let draft: Draft | undefined;
     try {
       const stored = { ...change, object: await objectToStore(kind, change.object) };
-      if (current?.isOutdated === undefined && kind.conversion && !changes(stored, current)) {
+      const isChange = changes(stored, current);
+      if (current?.isOutdated === undefined && kind.conversion && !isChange) {
         // Only the store tells whether there is nothing to do: the object may lie there in an old version.
         current = await read();
         isNewest = true;
         continue;
       }
-      const outcome = await commit(client, writeOf(target, current, stored, context), { signal: context.signal });
+      const key = objectKey({ ...target, name: stored.object.metadata.name });
+      // A dry run is the same transaction without its effects.
+      const hasEffect = isChange && !context.dryRun;
+      draft = hasEffect && stored.type === 'put' ? draftOf(resource, key, stored.object) : undefined;
+      if (draft) cache.expect(draft);
+      const operations = hasEffect ? operationsOf(key, change, draft) : [];
+      const write = { key, expected: current?.revision ?? 0, guards: guardsOf(target, change, context), operations };
+      const outcome = await commit(client, write, { signal: context.signal });
       if (outcome.type === 'done') {
-        if (!context.dryRun && changes(stored, current)) written = outcome.revision;
+        if (hasEffect) written = outcome.revision;
         const left = kind.conversion ? { ...change, object: await reread(kind, stored.object) } : change;
-        return transacted(left, current, outcome.revision, written);
+        const json = kind.conversion ? undefined : draft?.at(outcome.revision).bytes;
+        return { json, ...transacted(left, current, outcome.revision, written) };
       }
       current = outcome.current && storedObject(resource, outcome.current);
     } finally {
+      if (draft && written === undefined) cache.forget(draft);
       change.over?.(written);
     }
     isNewest = true;
@@ -98,29 +113,13 @@ function changes({ type, object }: Change, current: StoredObject | undefined): b
   return current?.isOutdated === true || !deepEqual(object, current?.object);
 }
 
-function writeOf(
-  target: Target,
-  current: StoredObject | undefined,
-  change: Change,
-  context: WriteContext,
-): Parameters<typeof commit>[1] {
-  const { name } = change.object.metadata;
-  const key = objectKey({ ...target, name });
-  return {
-    key,
-    expected: current?.revision ?? 0,
-    guards: [
-      fenceGuard(context.user.name, context.fence, { resource: resourceOf(target), name }),
-      ...(change.guards ?? []),
-    ],
-    // A dry run is the same transaction without its effects.
-    operations: context.dryRun || !changes(change, current) ? [] : operationsOf(key, change),
-  };
+function guardsOf(target: Target, { object, guards = [] }: Change, { user, fence }: WriteContext): readonly Guard[] {
+  return [fenceGuard(user.name, fence, { resource: resourceOf(target), name: object.metadata.name }), ...guards];
 }
 
-function operationsOf(key: string, { type, object, lease = 0n, operations = [] }: Change): readonly Operation[] {
-  if (type === 'delete') return [{ type: 'deleteRange', key }, ...operations];
-  return [{ type: 'put', key, value: encodeStored(object), lease }, ...operations];
+/** @param draft undefined for a deletion. */
+function operationsOf(key: string, { lease = 0n, operations = [] }: Change, draft: Draft | undefined): Operation[] {
+  return [draft ? { type: 'put', key, value: draft.value, lease } : { type: 'deleteRange', key }, ...operations];
 }
 
 /** @param written the revision at which the change was written; undefined when there was nothing to write. */

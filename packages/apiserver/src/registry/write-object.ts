@@ -17,8 +17,9 @@ import type { AdmissionAttributes, Reservation } from '../admission/plugin.ts';
 import type { Behaviour } from './behaviour.ts';
 import type { Life } from './life-guard.ts';
 import { withConversions } from './served-versions.ts';
-import type { Write, WriteContext } from './request.ts';
-import type { StoredObject } from './stored-object.ts';
+import { type Write, type WriteContext, objectKey } from './request.ts';
+import type { KindCache } from '../cache/kind-cache.ts';
+import { readCached } from './stored-object.ts';
 import type { Guard } from '../store/guard.ts';
 import { type Change, transact } from './transact.ts';
 
@@ -32,13 +33,14 @@ export interface WriteSources {
   lives(target: Target): readonly Life[];
   /** For admission. */
   readonly clusterReaders: ClusterReaders;
-  /** Returns the cached object, if the cache is loaded. */
-  known(target: Target): StoredObject | undefined;
+  cacheOf(target: Target): KindCache;
 }
 
 export interface Written {
   /** The object as the caller sees it. */
   readonly object: KubeObject;
+  /** The JSON of `object`, where it is at hand. */
+  readonly json: Buffer | undefined;
   /** Whether the write made it. */
   readonly isNew: boolean;
 }
@@ -54,8 +56,9 @@ export async function writeObject(sources: WriteSources, write: Write, context: 
   const rules = objectWrite({ ...write, fieldValidation, warn }, sources);
   for (let tries = 1; ; tries++) {
     try {
-      const { object, isNew } = await written(sources, write, rules, context);
-      return { object: rules.view(object), isNew };
+      const { object, json, isNew } = await written(sources, write, rules, context);
+      const seen = rules.view(object);
+      return { object: seen, json: seen === object ? json : undefined, isNew };
     } catch (error) {
       if (!rules.drawsName || !isReason(error, 'AlreadyExists')) throw error;
       if (tries === drawnNamesMax) {
@@ -77,9 +80,11 @@ async function written(
   const lives = subresource === '' ? sources.lives(target) : [];
   const isCreation = operation === 'create' && subresource === '';
   let isNew = false;
-  const { object, revision } = await transact(target, context, {
+  const cache = sources.cacheOf(target);
+  const { object, json, revision } = await transact(target, context, {
     client,
-    known: isCreation ? 'nothing' : sources.known(target),
+    cache,
+    known: isCreation ? 'nothing' : readCached(cache, objectKey(target)),
     async compute(stored) {
       isNew = stored === undefined;
       // Nothing may fail between this and the transaction: reservations wait for its end.
@@ -87,7 +92,7 @@ async function written(
     },
   });
   sources.clusterReaders.wrote(target.kind.resource, revision);
-  return { object, isNew };
+  return { object, json, isNew };
 }
 
 /** Computes the object that the request wants, admits it, and completes it with what the store allots. */

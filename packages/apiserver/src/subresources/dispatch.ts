@@ -28,6 +28,8 @@ export type SubresourceHandlers = Readonly<Record<string, SubresourceHandler>>;
 
 export interface Outcome {
   readonly answer: KubeObject | Status;
+  /** The JSON of `answer`, where it is at hand. */
+  readonly json?: Buffer | undefined;
   /** Whether the call made something: 201 instead of 200. */
   readonly isNew: boolean;
 }
@@ -82,8 +84,8 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
       }
       const isCollection = operation === 'create' && subresource === '';
       if (isCollection !== (target.name === '')) throw methodNotAllowed(resourceOf(target), operation);
-      const { object, isNew } = await registry.write(write, context);
-      return { answer: object, isNew };
+      const { object, json, isNew } = await registry.write(write, context);
+      return { answer: object, json, isNew };
     },
 
     connection: (target, subresource) => handlerOf(target, subresource)?.connect,
