@@ -26,17 +26,18 @@ export const benchmark: Benchmark = {
       const samples = new Samples();
       for (let run = 0; run < runs * endings.length; run++) {
         const [signal, ending] = endings[run % endings.length] ?? endings[0];
-        await delay(warmUpMs);
         const leader = (await api.resource(leases).get(election)).spec?.holderIdentity ?? '';
         const pid = cluster.pidOf(leader);
+        const holders = api
+          .resource(leases)
+          .watch({ namespace: election.namespace, fieldSelector: `metadata.name=${election.name}` });
+        const replaced = untilSeen(holders, ({ spec }) => ![leader, ''].includes(spec?.holderIdentity ?? ''));
+        await delay(warmUpMs);
         const startMs = performance.now();
         const note = (name: string): void =>
           samples.add({ name, side: 'flotilla', unit: 'ms' }, performance.now() - startMs);
         process.kill(pid, signal);
-        const holders = api
-          .resource(leases)
-          .watch({ namespace: election.namespace, fieldSelector: `metadata.name=${election.name}` });
-        await untilSeen(holders, ({ spec }) => ![leader, ''].includes(spec?.holderIdentity ?? ''));
+        await replaced;
         note(`${ending} until the standby leads`);
         const namespace = `run-${run}`;
         await api
