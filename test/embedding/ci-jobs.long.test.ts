@@ -30,7 +30,7 @@ async function readJobFile(name: string): Promise<unknown> {
   return parse(await readFile(join(repository, 'examples/ci', name), 'utf8'));
 }
 
-/** Returns the output of the job. The ports of the default cluster are fixed, so the job gets a network of its own. */
+/** Returns the output of the job. The addresses of the default cluster are fixed, so the job gets a network of its own. */
 async function runJob(name: string, { commands, cleanUp }: Job): Promise<string> {
   const cwd = join(directory, name);
   await cp(join(repository, 'examples/web.yaml'), join(cwd, 'deploy/web.yaml'));
@@ -49,7 +49,7 @@ await t.test('the job for GitHub Actions', { skip: missingTools('unshare', 'kube
   // The runner gives the variables of this file to each later step.
   const commands = ['GITHUB_ENV=./variables; : > $GITHUB_ENV', ...own.flatMap((one) => [one, 'set -a; . $GITHUB_ENV'])];
   const printed = await runJob('github', { commands, cleanUp: commandsIf('always()') });
-  t.match(printed, /web condition met[^]*cluster local is down/);
+  t.match(printed, /web condition met[^]*cluster single is down/);
 });
 
 await t.test('the job for GitLab', { skip: missingTools('unshare', 'curl') }, async (t) => {
@@ -57,5 +57,5 @@ await t.test('the job for GitLab', { skip: missingTools('unshare', 'curl') }, as
   // A runner without privileges has no sandbox for pods. Here the trial pod finds no temporary directory.
   const commands = ['export TMPDIR=/dev/null', ...before_script, ...script];
   const printed = await runJob('gitlab', { commands, cleanUp: after_script });
-  t.match(printed, /pods are plain processes[^]*services\/web created[^]*cluster local is down/);
+  t.match(printed, /pods are plain processes[^]*services\/web created[^]*cluster single is down/);
 });
