@@ -1,5 +1,5 @@
 /**
- * How V8 runs a member of the store, or an API server: what it compiles how early, and how often it collects the whole heap.
+ * How V8 runs a member of the store, an API server or a scheduler: what it compiles how early, and how often it collects the whole heap.
  *
  * **When.** Node brings its own modules compiled, and V8 refuses compiled code that was made with other flags: a module that is loaded
  * after this takes several times as long. So it waits until the process is ready.

@@ -4,6 +4,7 @@ import { readConfiguration, schedulerOptionTable, startScheduler } from '@flotil
 import type { SchedulerMetrics } from '@flotilla/scheduler/metrics';
 import { clientOptionTable, logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
+import { runServerFast } from './engine.ts';
 import { defaultIdentity, startWithClient } from './with-client.ts';
 import { withHealth } from './with-health.ts';
 
@@ -34,6 +35,7 @@ export const schedulerComponent: Component = {
       return served ? withHealth(scheduler, served.serve, log) : scheduler;
     });
   },
+  whenReady: runServerFast,
 };
 
 /** Most schedulers serve no metrics, and need not load the library. */
