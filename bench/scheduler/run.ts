@@ -35,7 +35,7 @@ export interface Measured {
   readonly decisionMicros: number;
 }
 
-const plainPodsMax = 3_000;
+const warmUpPodsMax = 3_000;
 
 /** Moments of the wall clock, which the scheduler's log has too. */
 interface Bindings {
@@ -119,9 +119,9 @@ const versionNow = async (client: ApiClient): Promise<string> =>
   (await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 })).resourceVersion;
 
 /** Binds pods like the measured ones, watches them as it does those, and removes them again. @returns bindings a second */
-async function plainRate(clients: Clients, { measured }: Workload, nodes: readonly string[]): Promise<number> {
+async function plainRate(clients: Clients, measured: Workload['measured'], nodes: readonly string[]): Promise<number> {
   const { client } = clients;
-  const names = numbered('plain', Math.min(measured.count, plainPodsMax));
+  const names = numbered('plain', measured.count);
   await storeCopies(clients, pods, { names, model: (name) => podOf(name, measuredNamespace, measured.template) });
   const awaited = { prefix: 'plain-', count: names.length, resourceVersion: await versionNow(client) };
   const gathering = client.withGatheredCreations();
@@ -162,12 +162,10 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
     clients.store.close();
   });
   const nodes = await fill(clients, workload);
+  const { measured, meanwhile } = workload;
+  const { count } = measured;
   // An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now.
-  await plainRate(clients, workload, nodes);
-  const {
-    measured: { count },
-    meanwhile,
-  } = workload;
+  await plainRate(clients, { ...measured, count: Math.min(count, warmUpPodsMax) }, nodes);
   const resourceVersion = await versionNow(client);
 
   const scheduler = startSchedulerProcess(scope, cluster);
@@ -200,7 +198,7 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   return {
     scheduled,
     steady: (count * 1000) / Math.max(1, lastMs - firstMs),
-    plain: scheduled < ampleRate(workload) ? await plainRate(clients, workload, nodes) : undefined,
+    plain: scheduled < ampleRate(workload) ? await plainRate(clients, measured, nodes) : undefined,
     decisionMicros,
     ...used,
   };
