@@ -39,7 +39,7 @@ const schemaOrFlag: Union = {
   fieldsOf: (value) => (isObject(value) ? { allows: true, schema: value } : { allows: value }),
 };
 
-/** By keyword. */
+/** The keys are keywords. */
 export const unionsOfSchema: ReadonlyMap<string, Union> = new Map([
   ['items', schemaOrList('JSONSchemaPropsOrArray', schemaType)],
   ['additionalProperties', schemaOrFlag],

@@ -6,7 +6,7 @@ import type { Conversion, Kind, KubeObject } from '@flotilla/api';
 
 type Convert = (objects: readonly KubeObject[], kind: Kind) => Promise<readonly KubeObject[]>;
 
-/** By version and content of the object. */
+/** A key names the wanted version and the content of the object. */
 type Outcomes = Map<string, PromiseSettledResult<readonly KubeObject[]>>;
 
 /** A version needs the objects before and after a write, and four more for the fields that an apply gives up. */

@@ -7,7 +7,7 @@ import { type Kind, loadDescriptions, openApiDocument, openApiHash, openApiPath 
 
 export type IndexPaths = Readonly<Record<string, { readonly serverRelativeURL: string }>>;
 
-/** By the first kind of a group version. */
+/** The key is the first kind of a group version. */
 const known = new WeakMap<Kind, { readonly members: readonly Kind[]; readonly hash: string }>();
 
 function knownHash(first: Kind, members: readonly Kind[]): string | undefined {
