@@ -87,6 +87,15 @@ t.test('whoever writes running.json can not have a process of another user ended
   t.equal(chooseRunning({ stateDir: base }).pid, theirs.pid, 'root may end a cluster of theirs');
 });
 
+t.test('git does not offer to commit a state directory', (t) => {
+  const { base, state } = prepared(t);
+  writeFileSync(join(state.pki, 'ca.key'), 'secret');
+  const git = (...args: string[]): string => execFileSync('git', args, { cwd: base, encoding: 'utf8' });
+  git('init', '--quiet');
+  t.equal(git('status', '--porcelain'), '');
+  t.end();
+});
+
 t.test('a state directory that can not be made is one sentence', (t) => {
   const { base } = prepared(t);
   writeFileSync(join(base, 'file'), '');

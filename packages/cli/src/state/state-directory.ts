@@ -79,6 +79,9 @@ export function prepareStateDirectory(state: StateDirectory): void {
   const trusted = [pki, storePki, join(root, 'kubeconfigs')];
   try {
     for (const directory of [root, ...trusted, join(root, 'logs')]) makeDirectory(directory);
+    // The directory often lies in a project, and holds keys.
+    const ignored = join(root, '.gitignore');
+    if (!existsSync(ignored)) writeFileSync(ignored, '*\n', { flag: 'wx' });
   } catch (error) {
     const text = `the state can't be kept in ${root} (${messageOf(error)}): choose another --state-dir`;
     throw new OperatingError('STATE_UNUSABLE', text, { cause: error });
