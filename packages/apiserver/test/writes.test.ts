@@ -85,6 +85,26 @@ t.test('concurrent patches all land', async (t) => {
   t.strictSame(Object.keys((await client.get(`${configMaps}/busy`)).json.data).sort(), names.sort());
 });
 
+t.test('when two servers race for an object, a watch shows what was stored, not what lost', async (t) => {
+  const other = cluster.client(undefined, await cluster.another());
+  t.teardown(() => other.close());
+  const { json } = await client.create(configMaps, configMap('contested'));
+  const watch = client.watch(
+    `${configMaps}?watch=true&fieldSelector=metadata.name=contested&resourceVersion=${json.metadata.resourceVersion}`,
+  );
+  t.teardown(() => watch.stop());
+  const answers = await Promise.all(
+    Array.from({ length: 20 }, (_, index) =>
+      (index % 2 === 0 ? client : other).patch(`${configMaps}/contested`, { data: { [`key-${index}`]: 'x' } }),
+    ),
+  );
+  const written = new Map(answers.map(({ json }) => [json.metadata.resourceVersion, json]));
+  for (let seen = 0; seen < answers.length; seen++) {
+    const { object } = await watch.next();
+    t.strictSame(object, written.get(object.metadata.resourceVersion));
+  }
+});
+
 t.test('JSON, merge and strategic merge patches are applied, others are refused', async (t) => {
   await client.create(deployments, deployment('patched'));
   const url = `${deployments}/patched`;
