@@ -22,7 +22,8 @@ export function namespacesMissing(): string | undefined {
 
 /** Messages of the process: first where everything is, then how the round went. */
 export type NamespaceNews =
-  { readonly kind: 'begun'; readonly hasNetem: boolean } | { readonly kind: 'done'; readonly report: RoundReport };
+  | { readonly kind: 'begun'; readonly hasNetem: boolean }
+  | { readonly kind: 'done'; readonly report: RoundReport };
 
 /** A round under way, in its process. */
 export interface NamespaceRound {

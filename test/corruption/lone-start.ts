@@ -18,7 +18,8 @@ export interface Started {
 }
 
 export type LoneStart =
-  Started | { readonly kind: 'refused'; readonly code: string | undefined; readonly message: string };
+  | Started
+  | { readonly kind: 'refused'; readonly code: string | undefined; readonly message: string };
 
 export async function startAlone(plan: MemberPlan, directory: string): Promise<LoneStart> {
   let found: RaftOptions | undefined;

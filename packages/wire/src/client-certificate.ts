@@ -26,7 +26,8 @@ export function clientCertificateOf(
 ): ClientCertificate | undefined {
   // Node answers an empty object when the client sent no certificate.
   const subject: Readonly<Record<string, string | string[] | undefined>> | undefined = certificate.subject as
-    Record<string, string | string[] | undefined> | undefined;
+    | Record<string, string | string[] | undefined>
+    | undefined;
   if (!subject) return undefined;
   const list = (value: string | string[] | undefined): readonly string[] =>
     value === undefined ? [] : Array.isArray(value) ? value : [value];

@@ -33,7 +33,9 @@ export interface BidiMethod<ReqIn, Req, ResIn, Res> extends MethodBase<ReqIn, Re
 // A table holds methods of many message types: only `any` is assignable both ways here.
 /* oxlint-disable typescript/no-explicit-any */
 export type Method =
-  UnaryMethod<any, any, any, any> | ServerStreamMethod<any, any, any, any> | BidiMethod<any, any, any, any>;
+  | UnaryMethod<any, any, any, any>
+  | ServerStreamMethod<any, any, any, any>
+  | BidiMethod<any, any, any, any>;
 /* oxlint-enable typescript/no-explicit-any */
 
 /** Method name → method. */

@@ -14,7 +14,8 @@ const revisionIntervalMs = 5 * 60 * 1000;
 const samplesPerInterval = 10;
 
 export type AutoCompactionRule =
-  { readonly mode: 'periodic'; readonly periodMs: number } | { readonly mode: 'revision'; readonly retention: number };
+  | { readonly mode: 'periodic'; readonly periodMs: number }
+  | { readonly mode: 'revision'; readonly retention: number };
 
 export interface AutoCompactionOptions {
   readonly rule: AutoCompactionRule;

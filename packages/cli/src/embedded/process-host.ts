@@ -7,7 +7,8 @@ import type { ClusterHost } from './cluster-host.ts';
 type Ready = Pick<ClusterHost, 'access' | 'kubeconfig'>;
 
 export type ProcessMessage =
-  ({ readonly type: 'ready' } & Ready) | { readonly type: 'failed'; readonly code: string; readonly message: string };
+  | ({ readonly type: 'ready' } & Ready)
+  | { readonly type: 'failed'; readonly code: string; readonly message: string };
 
 export async function startProcess({ nodes }: { readonly nodes: number }): Promise<ClusterHost> {
   const child = fork(fileURLToPath(new URL('./start.cjs', import.meta.url)), ['real-cluster', String(nodes)], {

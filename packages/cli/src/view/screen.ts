@@ -29,7 +29,8 @@ const leaveAlternate = '\x1b[?1049l';
 const clear = '\x1b[H\x1b[J';
 
 type State =
-  { readonly type: 'lines' | 'closed' } | { readonly type: 'picture'; readonly text: string; readonly size: string };
+  | { readonly type: 'lines' | 'closed' }
+  | { readonly type: 'picture'; readonly text: string; readonly size: string };
 
 export function createLiveScreen(screen: Screen): LiveScreen {
   let state: State = { type: 'lines' };

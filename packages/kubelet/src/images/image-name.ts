@@ -8,7 +8,8 @@ export interface ImageName {
   readonly repository: string;
   /** The tag or digest of one version of the image; a digest counts more than a tag. */
   readonly version:
-    { readonly tag: string; readonly digest?: never } | { readonly digest: string; readonly tag?: never };
+    | { readonly tag: string; readonly digest?: never }
+    | { readonly digest: string; readonly tag?: never };
 }
 
 export const dockerHub = 'docker.io';

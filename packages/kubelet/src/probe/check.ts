@@ -29,7 +29,8 @@ export interface CheckTarget {
 
 /** An outcome, not an error: what a failing check says, or what is odd about a successful one. */
 export type CheckResult =
-  { readonly success: true; readonly warning?: string } | { readonly success: false; readonly message: string };
+  | { readonly success: true; readonly warning?: string }
+  | { readonly success: false; readonly message: string };
 
 /** The output of a command is read up to here, for messages. */
 const outputMaxBytes = 10 * 1024;

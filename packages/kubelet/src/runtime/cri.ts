@@ -217,7 +217,10 @@ export interface ContainerFilter {
 }
 
 export type ContainerEventType =
-  'CONTAINER_CREATED_EVENT' | 'CONTAINER_STARTED_EVENT' | 'CONTAINER_STOPPED_EVENT' | 'CONTAINER_DELETED_EVENT';
+  | 'CONTAINER_CREATED_EVENT'
+  | 'CONTAINER_STARTED_EVENT'
+  | 'CONTAINER_STOPPED_EVENT'
+  | 'CONTAINER_DELETED_EVENT';
 
 export interface ContainerEventResponse {
   readonly container_id: string;

@@ -81,7 +81,8 @@ interface RawStrategy {
   readonly type: ScoringStrategy['type'];
   readonly resources: readonly WeightedResource[];
   readonly requestedToCapacityRatio:
-    { readonly shape: readonly { readonly utilization: number; readonly score: number }[] } | undefined;
+    | { readonly shape: readonly { readonly utilization: number; readonly score: number }[] }
+    | undefined;
 }
 
 const rawStrategy: Schema<RawStrategy> = record({

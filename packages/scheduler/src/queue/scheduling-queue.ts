@@ -42,7 +42,12 @@ export interface SchedulingQueueOptions {
 
 /** The reason for which a pod comes to a place of the queue. */
 export type MoveCause =
-  ClusterEventType | 'podAdded' | 'podChanged' | 'attemptFailed' | 'backoffOver' | 'waitedLongest';
+  | ClusterEventType
+  | 'podAdded'
+  | 'podChanged'
+  | 'attemptFailed'
+  | 'backoffOver'
+  | 'waitedLongest';
 
 export interface QueueSizes {
   readonly active: number;

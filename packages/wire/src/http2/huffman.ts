@@ -6,7 +6,7 @@
 import { ConnectionError, ErrorCode } from './protocol.ts';
 
 /** Code length in bits of each symbol 0 to 255, 16 a row; the end-of-string symbol has 30. */
-// prettier-ignore
+// oxfmt-ignore
 const codeLengths: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
   28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,

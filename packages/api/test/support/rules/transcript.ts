@@ -33,7 +33,9 @@ export interface Step {
 }
 
 export type Answer =
-  { readonly object: Json } | { readonly problems: readonly string[] } | { readonly cells: readonly string[] };
+  | { readonly object: Json }
+  | { readonly problems: readonly string[] }
+  | { readonly cells: readonly string[] };
 
 /** The side that answers: this package, or Kubernetes. */
 export interface Answerer {

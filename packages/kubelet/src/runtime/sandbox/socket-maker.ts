@@ -32,7 +32,8 @@ process.on('message', ({ id, what, host, port, type }) => {
 });`;
 
 type Answer = { readonly id: number } & (
-  { readonly code?: never } | { readonly code: string; readonly message: string }
+  | { readonly code?: never }
+  | { readonly code: string; readonly message: string }
 );
 type Settle = (answer: Answer | Error, handle?: unknown) => void;
 
