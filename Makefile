@@ -44,7 +44,7 @@ down: build ## stop a cluster that runs in the background
 
 check: build ## types, lint, format, import rules, unused code
 	node_modules/.bin/oxlint -c .oxlintrc.json
-	node_modules/.bin/prettier --check --cache --log-level warn .
+	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
 	node dist-test/check-imports.js
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' packages/*/src packages/*/test test || \
@@ -98,17 +98,18 @@ chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
 
 # Other releases of Node than the one at hand: npm has the binaries.
 NODE_PACKAGE := node-linux-$(if $(filter aarch64,$(shell uname -m)),arm64,x64)
-node = .node/$(1)/node_modules/$(NODE_PACKAGE)/bin/node
+node = .node/$(1)/bin/node
 # The store is judged on Node 24, whatever Node builds it.
 NODE24 := $(call node,24)
 # The oldest one that README.md names: what differs there has a test.
 OLDEST_NODE := $(call node,$(shell sed -nE 's/.*Node ([0-9.]+) or newer.*/\1.0/p' README.md))
 
-.node/%/node_modules/$(NODE_PACKAGE)/bin/node:
-	@mkdir -p .node/$* && echo '{"private": true}' > .node/$*/package.json
-	npm install --prefix .node/$* --no-audit --no-fund $(NODE_PACKAGE)@$* || \
+# `npm install` would take a minute to write the thousands of headers beside the binary.
+.node/%/bin/node:
+	@mkdir -p .node/$*
+	cd .node/$* && archive=$$(npm pack --prefer-offline --loglevel=error $(NODE_PACKAGE)@$*) && \
+	tar -xzf $$archive --strip-components=1 package/bin/node && rm $$archive || \
 	{ echo 'make: npm could not bring Node $*; make bench takes one of your own: NODE24=PATH'; exit 1; }
-	@test -x $@ || { echo 'make: $(NODE_PACKAGE) holds no bin/node'; exit 1; }
 
 # The main line first, then the store beside etcd: a pass with Node 24, and one with the Node at hand.
 bench: build $(NODE24) ## measure a whole cluster, and the store beside etcd

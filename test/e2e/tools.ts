@@ -22,7 +22,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url));
 
 /** The path at which `make` puts a release of Node, such as `24` or `20.15.0`. */
 export function nodeOf(release: string): string {
-  return join(root, `.node/${release}/node_modules/node-linux-${process.arch}/bin/node`);
+  return join(root, `.node/${release}/bin/node`);
 }
 
 /** The oldest Node that the README names, where `make test` puts it; undefined where npm could not bring it. */

@@ -1,7 +1,7 @@
 /** The settings that the process of a member or a kubelet gives V8 and its threads, on the Node whose threads have names: `make test` brings one. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { arch, getPriority } from 'node:os';
+import { getPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
@@ -23,7 +23,7 @@ const program = `
 function findNode(): { readonly node: string } | { readonly skip: string } {
   if (process.platform !== 'linux') return { skip: 'only Linux shows threads' };
   if (Number.parseInt(process.versions.node, 10) >= 24) return { node: process.execPath };
-  const node = fileURLToPath(new URL(`../../../.node/24/node_modules/node-linux-${arch()}/bin/node`, import.meta.url));
+  const node = fileURLToPath(new URL('../../../.node/24/bin/node', import.meta.url));
   return existsSync(node) || process.env['CI'] === 'true' ? { node } : { skip: 'make test has not brought Node 24' };
 }
 
