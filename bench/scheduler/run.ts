@@ -35,7 +35,7 @@ export interface Measured {
   readonly decisionMicros: number;
 }
 
-const warmUpPodsMax = 3_000;
+const warmUpPods = 10_000;
 
 /** Moments of the wall clock, which the scheduler's log has too. */
 interface Bindings {
@@ -165,7 +165,7 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   const { measured, meanwhile } = workload;
   const { count } = measured;
   // An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now.
-  await plainRate(clients, { ...measured, count: Math.min(count, warmUpPodsMax) }, nodes);
+  await plainRate(clients, { ...measured, count: warmUpPods }, nodes);
   const resourceVersion = await versionNow(client);
 
   const scheduler = startSchedulerProcess(scope, cluster);

@@ -3,44 +3,73 @@
  * cycles, and undoes the reservation if it fails.
  */
 import { type Clock, sleep } from '@flotilla/base';
-import type { PermitAnswer, Placement } from './framework/plugin.ts';
+import type { AnyPlugin, PermitAnswer, Placement } from './framework/plugin.ts';
 import type { Profile } from './framework/profile.ts';
 
 export type BindingResult = { readonly outcome: 'bound' } | { readonly outcome: 'denied'; readonly reason: string };
 
-/** Claims the placement with every reserve plugin; on a rejection gives all claims back. @returns the reason, if refused. */
-export function reserve(placement: Placement, profile: Profile): string | undefined {
-  for (const { plugin } of profile.plugins) {
-    const rejection = plugin.reserve?.(placement);
-    if (!rejection) continue;
-    unreserve(placement, profile);
-    return rejection.reasons.join(', ');
-  }
-  return undefined;
+export interface BindingInput {
+  readonly profile: Profile;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** Is called with 1 when the write of a binding begins, and with -1 when it has ended. */
+  readonly onWrite: (change: 1 | -1) => void;
 }
 
-export function unreserve(placement: Placement, profile: Profile): void {
-  for (const { plugin } of profile.plugins.toReversed()) plugin.unreserve?.(placement);
-}
+type ExtensionPoint = 'reserve' | 'unreserve' | 'permit' | 'preBind' | 'bind' | 'postBind';
 
-/** Permit, preBind, bind, postBind. Throws what the binding itself throws. */
-export async function runBindingCycle(
-  placement: Placement,
-  profile: Profile,
-  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
-): Promise<BindingResult> {
-  const plugins = profile.plugins.map(({ plugin }) => plugin);
-  for (const plugin of plugins) {
-    const permit = plugin.permit?.(placement);
-    if (!permit) continue;
-    const answer =
-      permit.outcome === 'wait' ? await answerWithin(permit.answer, permit.timeoutMs, { clock, signal }) : permit;
-    if (answer.outcome === 'deny') return { outcome: 'denied', reason: answer.reason };
+export class BindingCycles {
+  readonly #input: BindingInput;
+  readonly #plugins: Readonly<Record<ExtensionPoint, readonly AnyPlugin[]>>;
+
+  constructor(input: BindingInput) {
+    const at = (point: ExtensionPoint): readonly AnyPlugin[] =>
+      input.profile.plugins.map(({ plugin }) => plugin).filter((plugin) => plugin[point]);
+    this.#input = input;
+    this.#plugins = {
+      reserve: at('reserve'),
+      unreserve: at('unreserve').toReversed(),
+      permit: at('permit'),
+      preBind: at('preBind'),
+      bind: at('bind'),
+      postBind: at('postBind'),
+    };
   }
-  for (const plugin of plugins) if (plugin.preBind) await plugin.preBind(placement, signal);
-  await plugins.find((plugin) => plugin.bind)?.bind?.(placement, signal);
-  for (const plugin of plugins) plugin.postBind?.(placement);
-  return { outcome: 'bound' };
+
+  /** Claims the placement with every reserve plugin; on a rejection gives all claims back. @returns the reason, if refused. */
+  reserve(placement: Placement): string | undefined {
+    for (const plugin of this.#plugins.reserve) {
+      const rejection = plugin.reserve?.(placement);
+      if (!rejection) continue;
+      this.unreserve(placement);
+      return rejection.reasons.join(', ');
+    }
+    return undefined;
+  }
+
+  unreserve(placement: Placement): void {
+    for (const plugin of this.#plugins.unreserve) plugin.unreserve?.(placement);
+  }
+
+  /** Permit, preBind, bind, postBind. Throws what the binding itself throws. */
+  async run(placement: Placement): Promise<BindingResult> {
+    const { signal, onWrite } = this.#input;
+    for (const plugin of this.#plugins.permit) {
+      const permit = plugin.permit?.(placement);
+      const answer =
+        permit?.outcome === 'wait' ? await answerWithin(permit.answer, permit.timeoutMs, this.#input) : permit;
+      if (answer?.outcome === 'deny') return { outcome: 'denied', reason: answer.reason };
+    }
+    for (const plugin of this.#plugins.preBind) await plugin.preBind?.(placement, signal);
+    onWrite(1);
+    try {
+      await this.#plugins.bind[0]?.bind?.(placement, signal);
+    } finally {
+      onWrite(-1);
+    }
+    for (const plugin of this.#plugins.postBind) plugin.postBind?.(placement);
+    return { outcome: 'bound' };
+  }
 }
 
 async function answerWithin(

@@ -5,7 +5,7 @@
 import { type Pod, pods } from '@flotilla/api';
 import { type InformerFactory, isConflict, isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
 import { AssertionFailure, type Clock, type Logger, type Randomness, assert, messageOf } from '@flotilla/base';
-import { reserve, runBindingCycle, unreserve } from './binding-cycle.ts';
+import { BindingCycles } from './binding-cycle.ts';
 import { type ClusterView, createClusterView } from './cluster-view.ts';
 import { nearestMiss } from './explain/nearest-miss.ts';
 import { Nominations } from './framework/nominations.ts';
@@ -35,10 +35,16 @@ export interface SchedulerOptions {
 const cyclesPerTurn = 32;
 /** A turn ends earlier after this time: a search for victims is long, and the lease of the election must be renewed. */
 const turnMaxMs = 10;
+/**
+ * No pod leaves the queue while so many bindings wait to be written. They keep the API server busy. With more, an urgent pod that
+ * arrives would wait behind all of them.
+ */
+const writesMax = 400;
 
 interface Scheduled {
   readonly profile: Profile;
   readonly cycles: SchedulingCycles;
+  readonly binding: BindingCycles;
 }
 
 /** Schedules until the signal is aborted. Rejects when a write is fenced (the term is over) and with bugs. */
@@ -62,6 +68,8 @@ class Term {
   readonly #background = new Set<Promise<void>>();
   /** Pod → its latest report that is on its way. The next report and the binding wait for it, so that neither is overwritten. */
   readonly #reporting = new Map<string, Promise<void>>();
+  /** The number of bindings that wait to be written. */
+  #writes = 0;
   #wake: () => void = () => undefined;
   #failure: { readonly error: unknown } | undefined;
 
@@ -70,10 +78,18 @@ class Term {
     const [nodes, nominations] = [this.#nodes, this.#nominations];
     this.#options = options;
     this.#signal = signal;
+    const onWrite = (change: number): void => {
+      this.#writes += change;
+      if (change < 0) this.#wake();
+    };
     this.#profiles = new Map(
       profiles.map((profile) => [
         profile.schedulerName,
-        { profile, cycles: new SchedulingCycles({ nodes, profile, nominations, randomness }) },
+        {
+          profile,
+          cycles: new SchedulingCycles({ nodes, profile, nominations, randomness }),
+          binding: new BindingCycles({ profile, clock, signal, onWrite }),
+        },
       ]),
     );
     const queue = createSchedulingQueue({
@@ -111,13 +127,15 @@ class Term {
   #somethingToDo(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
-      if (this.#signal.aborted || this.#failure || this.#queue.sizes.active > 0) resolve();
+      const canSchedule = this.#queue.sizes.active > 0 && this.#writes < writesMax;
+      if (this.#signal.aborted || this.#failure || canSchedule) resolve();
     });
   }
 
-  /** @returns whether pods may be left. */
+  /** @returns whether more pods may be ready to schedule. */
   #scheduleSome(): boolean {
     const { clock } = this.#options;
+    if (this.#writes >= writesMax) return false;
     const endMs = clock.monotonicMs() + turnMaxMs;
     for (let cycles = 0; cycles < cyclesPerTurn && clock.monotonicMs() < endMs; cycles++) {
       const queued = this.#queue.pop();
@@ -131,7 +149,7 @@ class Term {
     const { pod } = queued;
     const scheduled = this.#profiles.get(pod.spec.schedulerName ?? '');
     assert(scheduled !== undefined, 'the queue holds only pods of its own profiles');
-    const { profile, cycles } = scheduled;
+    const { profile, cycles, binding } = scheduled;
     const startedMs = this.#options.clock.monotonicMs();
     const result = cycles.run(pod);
     this.#options.metrics?.decided((this.#options.clock.monotonicMs() - startedMs) / 1000);
@@ -142,8 +160,8 @@ class Term {
     }
     const placement: Placement = { pod, node: result.node };
     this.#view.assume(pod, result.node);
-    const refused = reserve(placement, profile);
-    if (refused === undefined) this.#inBackground(this.#bind(queued, placement, profile, startedMs));
+    const refused = binding.reserve(placement);
+    if (refused === undefined) this.#inBackground(this.#bind(queued, placement, scheduled, startedMs));
     else this.#giveUp(queued, placement, refused);
   }
 
@@ -200,22 +218,23 @@ class Term {
     }
   }
 
-  async #bind(queued: QueuedPod, placement: Placement, profile: Profile, startedMs: number): Promise<void> {
+  async #bind(queued: QueuedPod, placement: Placement, scheduled: Scheduled, startedMs: number): Promise<void> {
+    const { profile, binding } = scheduled;
     const { clock, reports, logger, metrics } = this.#options;
     const { pod, node } = placement;
     try {
       const reporting = this.#reporting.get(keyOf(pod));
       if (reporting) await reporting;
-      const result = await runBindingCycle(placement, profile, { clock, signal: this.#signal });
+      const result = await binding.run(placement);
       if (result.outcome === 'denied') {
-        unreserve(placement, profile);
+        binding.unreserve(placement);
         return this.#giveUp(queued, placement, result.reason);
       }
       reports.scheduled(pod, node);
       this.#attempted('scheduled', profile, startedMs);
       metrics?.placed(queued.attempts, (clock.monotonicMs() - queued.queuedMs) / 1000);
     } catch (error) {
-      unreserve(placement, profile);
+      binding.unreserve(placement);
       this.#attempted('error', profile, startedMs);
       if (isLeaderFenced(error) || error instanceof AssertionFailure) throw error;
       if (!this.#signal.aborted && !isNotFound(error) && !isConflict(error)) {

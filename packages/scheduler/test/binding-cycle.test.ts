@@ -98,3 +98,18 @@ for (const [need, spec, why] of [
     t.match(await place('needy'), why);
   });
 }
+
+t.test('an urgent pod does not wait behind the bindings of all pods that came before it', async (t) => {
+  const { client, hold, run, place } = await cluster(t);
+  await client.resource(nodes).create(node('a', { pods: '500' }));
+  const release = hold(({ ref }) => ref.subresource === 'binding');
+  for (let i = 0; i < 500; i++) await client.resource(pods).create(pod(`early-${i}`));
+  await run(1000);
+  await client.resource(pods).create(pod('urgent', { priority: 10, preemptionPolicy: 'Never' }));
+  await run(1000);
+  release();
+  await run(2000);
+  t.equal(await place('urgent'), 'a');
+  const { items } = await client.resource(pods).list();
+  t.equal(items.filter(({ spec }) => spec.nodeName === 'a').length, 500, 'the others go on after the wait');
+});

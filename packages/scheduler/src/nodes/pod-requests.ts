@@ -26,21 +26,36 @@ export interface PodRequests {
   readonly scoringRequests: Requests;
 }
 
-const known = new WeakMap<Pod | PodSpec, PodRequests>();
 /** Pods of one template share one object: a cluster has far more pods than different requests. */
 const shared = createBoundedMap<string, PodRequests>(4096);
+/** The answers by pod, for pods whose status has a say. Nobody changes a pod object. */
+const ofPods = new WeakMap<Pod, PodRequests>();
+/** The answers for all other pods. The pods of one template share their containers (`lean-pod.ts`), also once they are bound. */
+const ofTemplates = new WeakMap<readonly Container[], { readonly spec: PodSpec; readonly requests: PodRequests }>();
 
-/** Computed once a pod object, which nobody changes; once a spec for the pods whose status has no say. */
 export function requestsOf(pod: Pod): PodRequests {
   const { spec, status } = pod;
-  const source = status?.containerStatuses || status?.initContainerStatuses ? pod : (spec ?? pod);
-  const before = known.get(source);
-  if (before) return before;
+  if (status?.containerStatuses || status?.initContainerStatuses || !spec?.containers) {
+    const requests = ofPods.get(pod) ?? sharedRequests(pod);
+    ofPods.set(pod, requests);
+    return requests;
+  }
+  const before = ofTemplates.get(spec.containers);
+  if (before && addsTheSame(before.spec, spec)) return before.requests;
+  const requests = sharedRequests(pod);
+  ofTemplates.set(spec.containers, { spec, requests });
+  return requests;
+}
+
+/** Whether two specs have the very same fields that count beside their containers. */
+const addsTheSame = (a: PodSpec, b: PodSpec): boolean =>
+  a.initContainers === b.initContainers && a.resources === b.resources && a.overhead === b.overhead;
+
+function sharedRequests(pod: Pod): PodRequests {
   const written = writtenRequests(pod);
-  const made = shared.get(written) ?? counted(pod);
-  shared.set(written, made);
-  known.set(source, made);
-  return made;
+  const requests = shared.get(written) ?? counted(pod);
+  shared.set(written, requests);
+  return requests;
 }
 
 /** All that `count` reads of a pod, as a text. It costs much less than to parse the quantities. */
