@@ -45,6 +45,7 @@ t.test('a cluster in a test', async (t) => {
     const { items } = await cluster.client.resource(pods).list({ namespace: place.name });
     t.equal(items.length, 4);
     await t.rejects(place.apply(`${directory}/*.yaml`), { code: 'MANIFEST_INVALID' });
+    await t.rejects(place.apply('nowhere.yaml'), { code: 'MANIFEST_INVALID', message: /^cannot read nowhere\.yaml/ });
     await place.delete();
   });
 

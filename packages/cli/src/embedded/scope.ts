@@ -1,11 +1,9 @@
 /** One namespace of an embedded cluster, with the verbs that tests need. */
-import { readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { discoverResources, findKind, findResource, resourcePath } from '../kube/discovery.ts';
 import { type Fields, isFields, listOf, textOf } from '../kube/fields.ts';
 import { type KubeConnection, successful } from '../kube/kube-connection.ts';
-import { manifestFiles } from '../kube/manifest-files.ts';
-import { type Manifest, parseManifests } from '../kube/manifests.ts';
+import { type Manifest, parseManifests, readManifests } from '../kube/manifests.ts';
 import type { ReadyOptions, Scope } from './options.ts';
 import { type Readiness, readinessOf } from './readiness.ts';
 import { monotonicMs, pause } from './real-time.ts';
@@ -38,7 +36,7 @@ export function scopeOf(connection: KubeConnection, namespace: string): Scope {
 function readAll(manifest: string | object): readonly Manifest[] {
   // JSON is YAML too.
   if (typeof manifest !== 'string') return parseManifests(JSON.stringify(manifest), 'the given object');
-  return manifestFiles(manifest).flatMap((file) => parseManifests(readFileSync(file, 'utf8'), file));
+  return readManifests(manifest);
 }
 
 async function applyOne(connection: KubeConnection, manifest: Manifest, namespace: string): Promise<void> {
