@@ -6,7 +6,7 @@
  * Code from elsewhere would be run as ours: it is kept in a directory that belongs to this user and lets nobody else in, or not at all.
  * V8 believes what it is given, so each file ends with a checksum.
  */
-import { lstatSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -60,7 +60,7 @@ function engineKey(): string | undefined {
 /** For this user alone; undefined where there is no such place, or where Node's own cache is not wanted either. */
 function privateDirectory(): string | undefined {
   const uid = process.getuid?.();
-  if (uid === undefined || process.env['NODE_DISABLE_COMPILE_CACHE']) return undefined;
+  if (uid === undefined || process.env['NODE_DISABLE_COMPILE_CACHE'] || !existsSync(tmpdir())) return undefined;
   const path = join(tmpdir(), `flotilla-code-${uid}`);
   try {
     mkdirSync(path, { mode: 0o700, recursive: true });

@@ -83,6 +83,13 @@ t.test('nothing is kept for those who want no such thing', async (t) => {
   t.strictSame(await place.kept(), []);
 });
 
+t.test('a temporary directory that is missing is not made', async (t) => {
+  const place = await makePlace(t);
+  const missing = join(dirname(place.directory), 'missing');
+  t.equal(await place.run('a', { TMPDIR: missing }), 'version a at there');
+  await t.rejects(stat(missing), { code: 'ENOENT' });
+});
+
 t.test('a directory that others may write to is left alone', async (t) => {
   const place = await makePlace(t);
   await mkdir(place.directory);
