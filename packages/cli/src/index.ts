@@ -1,6 +1,7 @@
 /** The parts of the command, for its tests. Nothing of ours imports this package. */
 export { chooseRunning } from './commands/choose-cluster.ts';
 export { type CertsCommandOptions, runCerts } from './commands/certs.ts';
+export { runDown } from './commands/down.ts';
 export { type ClusterConfig } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
 export { type Backend, type Forwarder, type ForwarderOptions, startForwarder } from './forwarder.ts';

@@ -4,11 +4,13 @@ import { once } from 'node:events';
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { systemClock } from '@flotilla/base';
 import {
   chooseRunning,
   etcdctlEnvironment,
   prepareStateDirectory,
   processIdentity,
+  runDown,
   stateDirectory,
 } from '@flotilla/cli';
 import t, { type Test } from 'tap';
@@ -121,4 +123,16 @@ t.test('a shell that reads etcdctl.env has its variables, whatever the paths are
   writeFileSync(file, etcdctlEnvironment(['a:1'], undefined));
   t.equal(read(), 'a:1\nunset\nunset\n');
   t.end();
+});
+
+t.test('down is content with a supervisor that ends just before it is asked to', async (t) => {
+  const { base, state } = prepared(t);
+  const supervisor = spawn('sleep', ['600']);
+  const pid = supervisor.pid ?? 0;
+  writeFileSync(state.running, JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid) }));
+  t.capture(process, 'kill', () => {
+    supervisor.kill();
+    throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH' });
+  });
+  t.equal(await runDown({ stateDir: base }, systemClock), 'mine');
 });

@@ -1,5 +1,5 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. */
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
 import { processIdentity } from '../supervisor/process-identity.ts';
 import { type ClusterChoice, chooseRunning } from './choose-cluster.ts';
 
@@ -8,7 +8,7 @@ const deadlineMs = 10_000;
 /** @returns the name of the cluster that was stopped. @throws OperatingError `NOT_UP`, `STILL_UP` */
 export async function runDown(choice: ClusterChoice, clock: Clock): Promise<string> {
   const { cluster, pid, identity } = chooseRunning(choice);
-  process.kill(pid, 'SIGTERM');
+  askToStop(pid);
   const endMs = clock.monotonicMs() + deadlineMs;
   while (processIdentity(pid) === identity) {
     if (clock.monotonicMs() > endMs) {
@@ -20,4 +20,13 @@ export async function runDown(choice: ClusterChoice, clock: Clock): Promise<stri
     await sleep(clock, 20);
   }
   return cluster;
+}
+
+function askToStop(pid: number): void {
+  try {
+    process.kill(pid, 'SIGTERM');
+  } catch (error) {
+    // The supervisor has just ended by itself.
+    if (codeOf(error) !== 'ESRCH') throw error;
+  }
 }
