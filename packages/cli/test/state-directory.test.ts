@@ -125,6 +125,14 @@ t.test('a shell that reads etcdctl.env has its variables, whatever the paths are
   t.end();
 });
 
+t.test('the hint for a cluster that is not up starts that cluster', (t) => {
+  const { base: stateDir } = prepared(t);
+  const hint = (config: string) => ({ message: `\`npx flotilla up --config ${config} --state-dir ${stateDir}\`` });
+  t.throws(() => chooseRunning({ stateDir, cluster: 'local' }), hint('local'));
+  t.throws(() => chooseRunning({ stateDir, cluster: 'mine' }), hint('FILE'));
+  t.end();
+});
+
 t.test('down is content with a supervisor that ends just before it is asked to', async (t) => {
   const { base, state } = prepared(t);
   const supervisor = spawn('sleep', ['600']);

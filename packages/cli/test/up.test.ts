@@ -205,7 +205,10 @@ void t.test(
     t.equal(statSync(join(place.directory, '.flotilla/test/kubeconfig')).mode & 0o777, 0o600);
 
     const second = await place.run('up', '--config', 'test.yaml');
-    t.match(second, { code: 1, stderr: /cluster test is up already \(process \d+\): `flotilla down` stops it/ });
+    t.match(second, {
+      code: 1,
+      stderr: /cluster test is up already \(process \d+\): `npx flotilla down --cluster test` stops it/,
+    });
 
     t.match((await place.run('get', 'nodes')).stdout, /^NAME +STATUS[^]*node-1 +Ready/);
     await until('the log of the pod', async () => (await place.run('logs', 'hello')).stdout === 'hello from the pod\n');
@@ -249,7 +252,10 @@ void t.test(
     await place.run('apply', '-f', 'pod.yaml');
     t.equal((await place.run('down')).stdout, 'cluster test is down\n');
     t.same(processesOf(place.directory), [], 'no process is left');
-    t.match(await place.run('status'), { code: 1, stderr: /no cluster is up in \.flotilla: `flotilla up` starts one/ });
+    t.match(await place.run('status'), {
+      code: 1,
+      stderr: /no cluster is up in \.flotilla: `npx flotilla up` starts one/,
+    });
 
     const again = await place.run('up', '--config', 'test.yaml', '--detach');
     t.equal(again.code, 0, again.stderr);
@@ -367,8 +373,8 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   const { stdout, stderr } = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
   t.match(stdout, /It runs in the background/, stderr);
   t.notMatch(stdout, /Ctrl-C|another terminal/);
-  const type = (hint: RegExp, then = ''): string => {
-    const line = (hint.exec(stdout)?.[0] ?? 'false').replace('npx flotilla', `"${process.execPath}" "${command}"`);
+  const type = (hint: RegExp, then = '', printed = stdout): string => {
+    const line = (hint.exec(printed)?.[0] ?? 'false').replaceAll('npx flotilla', `"${process.execPath}" "${command}"`);
     return execSync(line + then, {
       cwd: place.directory,
       env: { ...process.env, KUBECONFIG: 'another' },
@@ -378,6 +384,8 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   t.match(type(/export KUBECONFIG.*/, '; cat "$KUBECONFIG"'), /flotilla-admin/);
   t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
   t.match(type(/npx flotilla get.*/), /node-1/);
+  const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
+  t.match(type(/npx flotilla status[^`]*/, '', second.stderr), /^cluster test .* is up/);
   t.equal(type(/npx flotilla down.*/), 'cluster test is down\n');
 });
 

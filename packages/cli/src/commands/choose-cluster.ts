@@ -2,8 +2,9 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { loadClusterConfig } from '../config/load.ts';
+import { configFileOf, shippedConfig } from '../config/shipped-configs.ts';
 import { type RunningCluster, readRunning } from '../state/running-file.ts';
-import { pathWord, stateFlag } from '../state/shell-words.ts';
+import { ownCommand, pathWord, stateFlag } from '../state/shell-words.ts';
 import { defaultStateBase, stateDirectory } from '../state/state-directory.ts';
 
 export interface ClusterChoice {
@@ -15,8 +16,8 @@ export interface ClusterChoice {
 /** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER` */
 export function chooseRunning(choice: ClusterChoice): RunningCluster {
   const name = choice.cluster ?? (choice.config === undefined ? undefined : loadClusterConfig(choice.config).name);
-  const configFlag = choice.config === undefined ? '' : ` --config ${pathWord(choice.config)}`;
-  const up = `flotilla up${configFlag}${stateFlag(choice.stateDir)}`;
+  const configFlag = name === undefined ? '' : ` --config ${configWord(name, choice)}`;
+  const up = `${ownCommand} up${configFlag}${stateFlag(choice.stateDir)}`;
   if (name !== undefined) {
     const running = readRunning(stateDirectory(name, choice.stateDir).running);
     if (running) return running;
@@ -28,6 +29,12 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
   if (all.length === 1) return only;
   const names = all.map(({ cluster }) => cluster).join(', ');
   throw new OperatingError('AMBIGUOUS_CLUSTER', `several clusters are up (${names}): choose one with --cluster NAME`);
+}
+
+/** Returns the value of `--config` that starts the cluster of this name, or `FILE` where only the user knows it. */
+function configWord(name: string, { config }: ClusterChoice): string {
+  if ((config ?? configFileOf(name)) === shippedConfig(name)) return name;
+  return config === undefined ? 'FILE' : pathWord(config);
 }
 
 /** Returns the flags with which other commands find this cluster, each behind a space. */

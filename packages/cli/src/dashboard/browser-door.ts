@@ -18,6 +18,7 @@ import { Agent, request as httpsRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { ownCommand } from '../state/shell-words.ts';
 
 export interface BrowserDoor {
   /** The address of the dashboard. Anybody on this machine who knows it has the rights of the kubeconfig, until `close`. */
@@ -57,7 +58,8 @@ export async function openBrowserDoor(kubeconfig: string, port = 0): Promise<Bro
   const server = createServer((request, response) => {
     const call = passOn(request);
     if (call) relayAnswer(request.pipe(call), response);
-    else refuse(response, 403, 'This link is not valid, or not any more. `flotilla dashboard` prints a new one.');
+    else
+      refuse(response, 403, `This link is not valid, or not any more. \`${ownCommand} dashboard\` prints a new one.`);
   });
   server.on('upgrade', (request: IncomingMessage, socket: Socket) => {
     socket.on('error', () => socket.destroy());

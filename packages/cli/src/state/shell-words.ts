@@ -2,6 +2,9 @@
 import { isAbsolute, relative, resolve } from 'node:path';
 import { defaultStateBase } from './state-directory.ts';
 
+/** The command's name in a hint. With `npx` a shell finds the command wherever it is: in a project, installed globally, or in npm's cache. */
+export const ownCommand = 'npx flotilla';
+
 export function quoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -8,7 +8,7 @@ import { type ClusterConfig, controlPlanePorts } from '../config/cluster-config.
 import { checkPortsFree, drawPorts } from '../config/draw-ports.ts';
 import { loadClusterConfig } from '../config/load.ts';
 import { readRunning, removeRunning } from '../state/running-file.ts';
-import { stateFlag } from '../state/shell-words.ts';
+import { ownCommand, stateFlag } from '../state/shell-words.ts';
 import { type StateDirectory, prepareStateDirectory, stateDirectory } from '../state/state-directory.ts';
 import type { Observer } from '../view/observe.ts';
 import { type Launcher, type StopStage, createMixedLauncher, createProcessLauncher } from './launcher.ts';
@@ -113,9 +113,9 @@ function forComponents(env: UpOptions['env']): UpOptions['env'] {
 function refuseSecond(state: StateDirectory): void {
   const running = readRunning(state.running);
   if (!running) return;
-  const flag = stateFlag(dirname(state.root));
+  const flags = `${stateFlag(dirname(state.root))} --cluster ${running.cluster}`;
   throw new OperatingError(
     'ALREADY_UP',
-    `cluster ${running.cluster} is up already (process ${running.pid}): \`flotilla down${flag}\` stops it, \`flotilla status${flag}\` shows it`,
+    `cluster ${running.cluster} is up already (process ${running.pid}): \`${ownCommand} down${flags}\` stops it, \`${ownCommand} status${flags}\` shows it`,
   );
 }
