@@ -127,6 +127,11 @@ void t.test('the live picture fits, with the problems first and the next command
     '! dns-2 is not ready (waiting)',
     '! pod default/crashing is not ready (CrashLoopBackOff)',
   ]);
+  const [, longProblem] = renderSummary(
+    { ...view, pods: [{ ...crashing, name: `${'long-'.repeat(20)}x7k2p` }] },
+    terminal,
+  );
+  t.match(longProblem, /^(?=.{80}$)! pod default\/long-.*….*x7k2p is not ready \(CrashLoopBackOff\)$/);
   t.match(lines.join('\n'), /\n\ndefault\/crashing [^]*web-4 .*\n… and 996 more\n/);
   for (const size of [
     { rows: 24, columns: 80 },

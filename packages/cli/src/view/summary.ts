@@ -29,7 +29,7 @@ const elections: Readonly<Record<string, string>> = {
 
 export function renderSummary(view: ClusterView, options: SummaryOptions): readonly string[] {
   const { cluster, footer, rows, columns, processes } = options;
-  const problems = problemsOf(view, processes).map((problem) => `! ${problem}`);
+  const problems = problemsOf(view, processes).map((problem) => cutInTheMiddle(`! ${problem}`, columns));
   const verdict = problems.length === 0 ? 'all is well' : counted(problems.length, 'problem');
   const table = textTable([...componentRows(view, processes), ...objectRows(view, options)]).split('\n');
   const top = [`Cluster ${cluster}: ${verdict}`, ...atMost(maxProblemLines, problems), '', ...table];
@@ -96,6 +96,13 @@ function podLines({ pods }: ClusterView, room: number): readonly string[] {
   if (pods.length === 0 || room < 3) return [];
   const table = textTable(sorted.map((pod) => [podKey(pod), pod.status, pod.node, pod.address]));
   return atMost(room, ['', ...table.split('\n')]);
+}
+
+/** A problem ends with its reason, which a long name must not push out of sight. */
+function cutInTheMiddle(line: string, columns: number): string {
+  if (line.length <= columns) return line;
+  const half = Math.floor(columns / 2);
+  return `${line.slice(0, columns - half - 1)}…${line.slice(line.length - half)}`;
 }
 
 function atMost(count: number, lines: readonly string[]): readonly string[] {
