@@ -89,7 +89,10 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     const picky = { metadata: { finalizers: ['example.com/hold'] }, spec: { nodeSelector: { disk: 'gold' } } };
     await kubectl(`run picky --image=none --overrides=${JSON.stringify(picky)}`);
     await shows(t, rows('Needs attention'), /picky.*Unschedulable.*didn't match Pod's node affinity/);
+    await kubectl('run crashing --image=none --image-pull-policy=Never --command -- false');
+    await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing ended with code 1/);
     await fitsScreens(t, page, 'overview');
+    await kubectl('delete pod crashing');
     await kubectl('delete pod picky --wait=false');
     await shows(t, rows('Needs attention'), /picky.*finalizers: example.com\/hold/);
   });

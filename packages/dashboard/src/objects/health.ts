@@ -63,11 +63,13 @@ function podHealth(pod: Pod): Health {
   if (phase === 'Failed' && reason) return failing({ reason, message });
   const unplaced = conditionOf(pod, 'PodScheduled', 'False');
   if (unplaced && !pod.spec.nodeName) return { ...failing(unplaced), tone: 'waiting' };
-  for (const { name, state } of [...initContainerStatuses, ...containerStatuses]) {
+  for (const { name, state, lastState } of [...initContainerStatuses, ...containerStatuses]) {
     const { waiting, terminated } = state ?? {};
+    // The kubelet's own message names only the pause.
+    if (waiting?.reason === 'CrashLoopBackOff' && lastState?.terminated)
+      return failing({ ...waiting, message: `${howItEnded(name, lastState.terminated)}, and waits to start again` });
     if (waiting?.reason && !usualWaits.has(waiting.reason)) return failing(waiting);
-    if (terminated?.exitCode)
-      return failing({ ...terminated, message: `Container ${name} ended with code ${terminated.exitCode}` });
+    if (terminated?.exitCode) return failing({ ...terminated, message: howItEnded(name, terminated) });
   }
   if (phase === 'Failed') return failing({ message });
   if (conditionOf(pod, 'Ready', 'True')) return { tone: 'good', word: 'Running' };
@@ -76,6 +78,13 @@ function podHealth(pod: Pod): Health {
     word: phase === 'Running' ? 'Not ready' : phase,
     why: conditionOf(pod, 'Ready', 'False')?.message,
   };
+}
+
+function howItEnded(
+  container: string,
+  { exitCode, reason }: Condition & { readonly exitCode?: number | undefined },
+): string {
+  return `Container ${container} ended with code ${exitCode ?? 0}${reason ? ` (${reason})` : ''}`;
 }
 
 function nodeHealth(node: Node): Health {
