@@ -1,6 +1,6 @@
 /** `flotilla/brain` of the packed package: what a program that installs it can do with it. */
 import { execFile } from 'node:child_process';
-import { readFile, symlink, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
@@ -21,7 +21,7 @@ t.test('the packed package', async (t) => {
     const readme = await readFile(join(repository, 'README.md'), 'utf8');
     const examples = [...readme.matchAll(/```js\n([\s\S]*?)```/g)].map(([, example = '']) => example);
     t.match(examples, [/flotilla\/cluster/, /flotilla\/brain/]);
-    await symlink(join(repository, 'examples'), join(directory, 'examples'));
+    await run('sh', ['-c', /^npx flotilla example >.*/m.exec(readme)?.[0] ?? 'false'], { cwd: directory });
     for (const example of examples) {
       const asserted = example.replace('console.assert', 'assert');
       await t.resolves(runProgram(`import assert from 'node:assert';\n${asserted}`));

@@ -1,7 +1,8 @@
 /** The packed package in projects of every kind: module systems, TypeScript's ways to find a module, and the command in an empty directory. */
 import { execFile } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { missingTools } from '../e2e/tools.ts';
@@ -9,6 +10,12 @@ import { doorsWork, moduleSystems, runDoors } from './doors.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 
 const run = promisify(execFile);
+
+/** Returns the paths to which the relative links of a page lead. */
+function linksOf(page: string): readonly string[] {
+  const links = [...readFileSync(page, 'utf8').matchAll(/\]\((?!\w+:)([^)#]+)/g)];
+  return links.map(([, path = '']) => join(dirname(page), path));
+}
 
 t.test('the packed package', async (t) => {
   const { directory, packedBytes, unpackedBytes, remove } = await installPackage(['@types/node']);
@@ -25,6 +32,19 @@ t.test('the packed package', async (t) => {
     t.comment(`megabytes to download and on disk: ${measured.map((size) => size.toFixed(1)).join(', ')}`);
     // It grows a little with every change.
     for (const [i, size] of measured.entries()) t.ok(Math.abs((stated[i] ?? 0) - size) < 0.15 * size, `${size} MB`);
+  });
+
+  await t.test('has the pages to which its README links, and those to which they link', (t) => {
+    const linked = ['README.md', 'CHANGELOG.md'].flatMap((name) =>
+      linksOf(join(directory, 'node_modules/flotilla', name)),
+    );
+    const further = linked.filter((path) => existsSync(path)).flatMap(linksOf);
+    t.ok(linked.length > 0);
+    t.strictSame(
+      [...linked, ...further].filter((path) => !existsSync(path)),
+      [],
+    );
+    t.end();
   });
 
   for (const system of moduleSystems) {

@@ -384,6 +384,7 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   t.match(type(/export KUBECONFIG.*/, '; cat "$KUBECONFIG"'), /flotilla-admin/);
   t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
   t.match(type(/npx flotilla get.*/), /node-1/);
+  t.equal(type(/npx flotilla example.*/), 'deployments.apps/web created\nservices/web created\n');
   const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
   t.match(type(/npx flotilla status[^`]*/, '', second.stderr), /^cluster test .* is up/);
   t.equal(type(/npx flotilla down.*/), 'cluster test is down\n');

@@ -2,6 +2,7 @@
  * The commands that people type. Components are dispatched before, in main.ts; here they only have their line in the help.
  * A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
  */
+import { readFileSync } from 'node:fs';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import { Command, Option } from 'commander';
 import { componentNames, componentSummaries } from '../components/component.ts';
@@ -24,6 +25,8 @@ export interface ProgramContext {
   readonly signal: AbortSignal;
 }
 
+const exampleManifest = new URL('../../../../examples/web.yaml', import.meta.url);
+
 export function createProgram(context: ProgramContext): Command {
   const version = `flotilla ${ownVersion()} (Node ${process.version})`;
   const program = new Command('flotilla')
@@ -39,6 +42,10 @@ export function createProgram(context: ProgramContext): Command {
   addCertsCommand(program, context);
   for (const name of componentNames) program.command(name).description(componentSummaries[name]).allowUnknownOption();
   const say = (line: string): void => context.screen.write(`${line}\n`);
+  program
+    .command('example')
+    .description('print a manifest to begin with: a web server with three replicas')
+    .action(() => context.screen.write(readFileSync(exampleManifest, 'utf8')));
   program
     .command('version')
     .description('print the version')

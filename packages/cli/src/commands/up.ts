@@ -2,7 +2,7 @@
 import { createTaskGroup, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import { keepCompiledCode } from '../kept-code.ts';
 import { readManifests } from '../kube/manifests.ts';
-import { pathWord } from '../state/shell-words.ts';
+import { ownCommand, pathWord } from '../state/shell-words.ts';
 import { type UpCluster, withCluster } from '../supervisor/up.ts';
 import { flagsToChoose } from './choose-cluster.ts';
 import { detachedVariable } from './up-detached.ts';
@@ -93,9 +93,10 @@ function nextSteps({ config, state }: UpCluster, { stateDir, env, apply }: UpCom
   const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
   return [
     `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,
-    `kubectl ${get}    # or: npx flotilla ${get}${flags}`,
+    `kubectl ${get}    # or: ${ownCommand} ${get}${flags}`,
+    ...(apply === undefined ? [`${ownCommand} example | ${ownCommand} apply -f -${flags}    # runs a web server`] : []),
     `. ${pathWord(state.etcdctl)} && etcdctl endpoint status -w table`,
-    `npx flotilla down${flags}    # stops everything${isDetached(env) ? '' : ', as Ctrl-C here does'}`,
+    `${ownCommand} down${flags}    # stops everything${isDetached(env) ? '' : ', as Ctrl-C here does'}`,
   ].map((line) => `    ${line}`);
 }
 
