@@ -145,6 +145,7 @@ export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
 export { namedPort } from './pod/named-port.ts';
+export { type RoomQuestion, type RoomRefusal, roomRefusalOf, shortageOf } from './pod/node-room.ts';
 export { isFinished } from './pod/phase.ts';
 export { restartsAfter } from './pod/restart-policy.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';

@@ -30,7 +30,7 @@ import { collectImages, defaultImageGcLimits, removeUnusedImages, type ImageGcLi
 import { machineCapacity, machineHostname, nodeArchitecture, nodeOperatingSystem, systemInfo } from './node/machine.ts';
 import { createNodeAgent } from './node/node-agent.ts';
 import { keepNodeLease } from './node/node-lease.ts';
-import { placementRefusalOf, refusalOf, resizeRefusalOf } from './pod/admission.ts';
+import { allocatableFor, placementRefusalOf, refusalOf, resizeRefusalOf } from './pod/admission.ts';
 import type { NodeDns } from './pod/dns-config.ts';
 import { endPodsInOrder, type ShutdownPeriod } from './node/shutdown.ts';
 import { endAllPods } from './pod/end-all-pods.ts';
@@ -201,9 +201,10 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
     async refusalOf(pod, signal) {
       const sources = { client, nodeName, labels: nodeLabels, known: nodeAgent.current(), signal };
       const misplaced = await placementRefusalOf(pod, sources);
+      const room = await allocatableFor(pod, allocatable, sources);
       if (isShuttingDown) return { reason: 'NodeShutdown', message: 'Pod was rejected as the node is shutting down.' };
       const others = othersOf(pod);
-      const refusal = evictions.refusalOf(pod) ?? misplaced ?? refusalOf({ pod, others, allocatable });
+      const refusal = evictions.refusalOf(pod) ?? misplaced ?? refusalOf({ pod, others, allocatable: room });
       const holders = refusal || isStatic(pod) ? others : [...others, pod];
       admitted = new Set(holders.map((one) => identityOf(one).uid));
       return refusal;

@@ -57,12 +57,25 @@ t.test('a refusal counts in millicores and bytes', async (t) => {
   t.match((await outcomeOf(bench, 'memory', memory)).message, `memory, requested: ${2 ** 50}, used: 0`);
 });
 
-t.test('of pods that come at the same moment, no more are taken than fit', async (t) => {
-  const bench = await openKubelet(t, { maxPods: 2 });
-  const names = ['a', 'b', 'c', 'd'];
-  await Promise.all(names.map((name) => bench.createPod(name, { containers: [main(['sleep', '3600'])] })));
-  const settled = await Promise.all(
-    names.map((name) => bench.podUntil(name, ({ status }) => ['Running', 'Failed'].includes(status?.phase ?? ''))),
-  );
-  t.equal(settled.filter(({ status }) => status?.reason === 'OutOfpods').length, 2);
-});
+const device = { 'example.com/device': '1' };
+
+for (const [resource, limits, maxPods] of [
+  ['pods', {}, 2],
+  ['example.com/device', device, 10],
+] as const) {
+  t.test(`of pods that come at the same moment, no more are taken than the node has of ${resource}`, async (t) => {
+    const bench = await openKubelet(t, { maxPods });
+    await bench.kubelet.registered;
+    const body = { status: { allocatable: { 'example.com/device': '2' } } };
+    await bench.client
+      .resource(nodes)
+      .patch({ name: 'node-1' }, { type: 'application/merge-patch+json', body }, { subresource: 'status' });
+    const names = ['a', 'b', 'c', 'd'];
+    const containers = [main(['sleep', '3600'], { resources: { limits } })];
+    await Promise.all(names.map((name) => bench.createPod(name, { containers })));
+    const settled = await Promise.all(
+      names.map((name) => bench.podUntil(name, ({ status }) => ['Running', 'Failed'].includes(status?.phase ?? ''))),
+    );
+    t.equal(settled.filter(({ status }) => status?.reason === `OutOf${resource}`).length, 2);
+  });
+}
