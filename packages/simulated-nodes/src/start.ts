@@ -1,8 +1,8 @@
 /**
  * Many nodes from one process. They register, renew their leases and let pods run, without a container, a port or a program: what
- * is bound to them counts as running. One watch of pods and one of nodes serve them all.
+ * is bound to them counts as running, if it has room. One watch of pods and one of nodes serve them all.
  */
-import { type Node, type Pod, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, type PodStatus, nodes, pods } from '@flotilla/api';
 import {
   type ApiClient,
   type Requeue,
@@ -26,10 +26,11 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import { Admissions } from './admissions.ts';
 import { createLeaseKeeper, spread } from './heartbeats.ts';
 import { type Machine, hostIpOf, nodeConditions, nodeObject } from './node.ts';
 import { defaults } from './options.ts';
-import { statusAfter } from './pod-stages.ts';
+import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
 
 export interface SimulatedNodesOptions {
@@ -71,6 +72,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const podCache = createInformer<Pod>(client, pods, { ...common, fieldSelector: 'spec.nodeName!=' });
   const leaseKeeper = createLeaseKeeper(client, { clock, leaseDurationSeconds });
   const timetable = createTimetable(clock, randomness);
+  const admissions = new Admissions();
   const queueOf = (): WorkQueue => createWorkQueue({ clock, randomness, backoff: { initialMs: 100, maxMs: 10_000 } });
   const [nodeQueue, leaseQueue, podQueue] = [queueOf(), queueOf(), queueOf()];
   const lives = (name: string | undefined): boolean => name !== undefined && machines.has(name) && !paused.has(name);
@@ -98,6 +100,15 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       .updateStatus({ ...node, status: { ...node.status, ...status, conditions } }, { signal });
   };
 
+  const statusOn = (machine: Machine, pod: Pod, stage: Exclude<Stage, 'delete'>): PodStatus => {
+    const nowMs = clock.wallMs();
+    const refusal =
+      stage === 'ready' && admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
+    if (refusal) return { ...pod.status, phase: 'Failed', ...refusal };
+    const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
+    return statusAfter(pod, stage, { hostIP: hostIpOf(machine.ordinal), podIP, nowMs });
+  };
+
   const advance = async (key: string, signal: AbortSignal): Promise<Requeue | void> => {
     const pod = podCache.get(key);
     const machine = machines.get(pod?.spec.nodeName ?? '');
@@ -113,8 +124,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
         await client.resource(pods).delete({ name, namespace }, deleteOptions, { signal });
         return;
       }
-      const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
-      const status = statusAfter(pod, stage, { hostIP: hostIpOf(machine.ordinal), podIP, nowMs: clock.wallMs() });
+      const status = statusOn(machine, pod, stage);
       await client.resource(pods).updateStatus({ ...pod, status }, { signal });
     } catch (error) {
       // The pod has changed or gone: its own event brings it back.
@@ -126,6 +136,11 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
     const next = lives(pod.spec.nodeName) ? timetable.nextOf(pod) : undefined;
     if (next) podQueue.addAfter(keyOf(pod), next.inMs);
   };
+  podCache.onChange({
+    added: (pod) => admissions.seen(pod),
+    updated: (_, pod) => admissions.seen(pod),
+    deleted: (pod) => admissions.release(pod),
+  });
   podCache.onChange({ added: planned, updated: (_, pod) => planned(pod), deleted: timetable.forget });
   const registered = new Promise<void>((resolve) => {
     const unseen = new Set(names);

@@ -77,3 +77,29 @@ t.test('a stage takes its own time, although the time of the stage before it end
   await clock.advance(2000);
   t.equal((await resource.list()).items.length, 0);
 });
+
+t.test('a node refuses a pod for which it has no room, also after a restart, until another pod is gone', async (t) => {
+  const clock = createManualClock();
+  const client = createMemoryServer({ clock }).client();
+  const start = () => startSimulatedNodes({ client, count: 1, cpu: '1', clock });
+  const outcomeOf = async (name: string): Promise<string | undefined> => {
+    const { metadata } = await client.resource(pods).create({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name, namespace: 'default' },
+      spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a', resources: { requests: { cpu: '600m' } } }] },
+    });
+    await clock.advance(1000);
+    const { status } = await client.resource(pods).get(metadata);
+    return status?.reason ?? status?.phase;
+  };
+  const first = start();
+  t.equal(await outcomeOf('one'), 'Running');
+  t.equal(await outcomeOf('two'), 'OutOfcpu');
+  await first.close();
+  const second = start();
+  t.teardown(() => second.close());
+  t.equal(await outcomeOf('three'), 'OutOfcpu');
+  await client.resource(pods).delete({ namespace: 'default', name: 'one' }, { gracePeriodSeconds: 0 });
+  t.equal(await outcomeOf('four'), 'Running');
+});

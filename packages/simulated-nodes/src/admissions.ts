@@ -1,0 +1,32 @@
+/** The pods that hold room on each node. As on a kubelet, a pod holds its room from its admission until it has ended or is gone. */
+import { type Node, type Pod, type RoomRefusal, isFinished, roomRefusalOf } from '@flotilla/api';
+
+export class Admissions {
+  /** Node → uid → pod. */
+  readonly #holders = new Map<string | undefined, Map<string | undefined, Pod>>();
+
+  /** Gives the pod its room, unless the pod has that already. @returns the refusal, if the node has no room */
+  admit(pod: Pod, { status }: Node): RoomRefusal | undefined {
+    const holders = this.#holdersBeside(pod);
+    if (holders.has(pod.metadata.uid)) return undefined;
+    const refusal = roomRefusalOf({ pod, others: [...holders.values()], allocatable: status?.allocatable ?? {} });
+    if (!refusal) holders.set(pod.metadata.uid, pod);
+    return refusal;
+  }
+
+  /** Takes notice of a pod's state. An earlier process may have started the pod. */
+  seen(pod: Pod): void {
+    if (isFinished(pod)) this.release(pod);
+    else if (pod.status?.startTime !== undefined) this.#holdersBeside(pod).set(pod.metadata.uid, pod);
+  }
+
+  release({ metadata, spec }: Pod): void {
+    this.#holders.get(spec.nodeName)?.delete(metadata.uid);
+  }
+
+  #holdersBeside({ spec }: Pod): Map<string | undefined, Pod> {
+    const holders = this.#holders.get(spec.nodeName) ?? new Map<string | undefined, Pod>();
+    this.#holders.set(spec.nodeName, holders);
+    return holders;
+  }
+}
