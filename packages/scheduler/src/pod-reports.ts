@@ -1,11 +1,27 @@
-/** The scheduler's reports about a pod: its conditions, the promised node, and events. */
-import { type Pod, pods, timestamp } from '@flotilla/api';
-import { type ApiClient, type EventRecorder, isConflict, isLeaderFenced, isNotFound } from '@flotilla/api-client';
-import type { Clock, Logger } from '@flotilla/base';
+/**
+ * The scheduler's reports about a pod: its conditions, the promised node, and events.
+ *
+ * Each new node changes the message of every waiting pod, so refusals come faster than they can be written. A pod has at most one
+ * refusal on its way and one that waits; a newer refusal takes the place of the one that waits.
+ */
+import { type Pod, type PodStatus, pods, timestamp } from '@flotilla/api';
+import {
+  type ApiClient,
+  type EventRecorder,
+  type ReadonlyIndexer,
+  isConflict,
+  isLeaderFenced,
+  isNotFound,
+  keyOf,
+} from '@flotilla/api-client';
+import { type Clock, type Logger, createBoundedMap } from '@flotilla/base';
+import { leanPod } from './nodes/lean-pod.ts';
 
 export interface PodReports {
-  /** Resolves once the pod's status says so. */
+  /** Resolves when the writes that this call began have ended. Rejects when a write is fenced. */
   unschedulable(pod: Pod, report: UnschedulableReport): Promise<void>;
+  /** Drops the refusal that waits. @returns the write that is on its way, if any: it must not overtake the pod's binding */
+  withdraw(pod: Pod): Promise<void> | undefined;
   scheduled(pod: Pod, node: string): void;
   failed(pod: Pod, reason: string): void;
 }
@@ -21,41 +37,48 @@ export interface UnschedulableReport {
 
 export interface PodReportsOptions {
   readonly client: ApiClient;
+  readonly podCache: ReadonlyIndexer<Pod>;
   readonly recorder: EventRecorder;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
 
-export function createPodReports({ client, recorder, clock, logger, signal }: PodReportsOptions): PodReports {
+/** So many refusals are on their way at one time. More would fill the API server's queues ahead of the bindings. */
+const writesMax = 16;
+/** So many answers to writes are kept, for the time in which the cache lags. */
+const answersKept = 1024;
+
+type Uid = string | undefined;
+
+export function createPodReports(options: PodReportsOptions): PodReports {
+  const { recorder, signal } = options;
+  const write = refusalWriter(options);
+  /** The pod that has waited longest comes first. */
+  const waiting = new Map<Uid, { readonly pod: Pod; readonly report: UnschedulableReport }>();
+  const writing = new Map<Uid, Promise<void>>();
+
+  const writeWaiting = async (): Promise<void> => {
+    // The loop also meets the refusals that come while it runs.
+    for (const [uid, { pod, report }] of waiting) {
+      if (writing.size >= writesMax || signal.aborted) return;
+      if (writing.has(uid)) continue;
+      waiting.delete(uid);
+      const written = write(pod, report);
+      writing.set(uid, written);
+      await written.finally(() => writing.delete(uid));
+    }
+  };
   return {
-    async unschedulable(pod, { message, hint, promisedNode }) {
-      const text = hint === undefined ? message : `${message} ${hint}`;
-      recorder.record(pod, { type: 'Warning', reason: 'FailedScheduling', message: text });
-      const old = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
-      const said = old?.status === 'False' && old.message === message;
-      if (said && promisedNode === undefined) return;
-      const lastTransitionTime = old?.status === 'False' ? old.lastTransitionTime : timestamp(clock.wallMs());
-      const condition = { type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message, lastTransitionTime };
-      const status = {
-        conditions: [condition],
-        ...(promisedNode !== undefined && { nominatedNodeName: promisedNode }),
-      };
-      const { namespace, name, uid } = pod.metadata;
-      try {
-        await client
-          .resource(pods)
-          .patch(
-            { namespace, name },
-            { type: 'application/strategic-merge-patch+json', body: { metadata: { uid }, status } },
-            { subresource: 'status', signal },
-          );
-      } catch (error) {
-        if (isLeaderFenced(error)) throw error;
-        if (!signal.aborted && !isNotFound(error) && !isConflict(error)) {
-          logger.warn('could not write the PodScheduled condition', { pod: `${namespace}/${name}`, err: error });
-        }
-      }
+    unschedulable(pod, report) {
+      const { uid } = pod.metadata;
+      const { promisedNode = waiting.get(uid)?.report.promisedNode } = report;
+      waiting.set(uid, { pod, report: { ...report, promisedNode } });
+      return writeWaiting();
+    },
+    withdraw({ metadata: { uid } }) {
+      waiting.delete(uid);
+      return writing.get(uid);
     },
     scheduled(pod, node) {
       const { namespace, name } = pod.metadata;
@@ -63,5 +86,50 @@ export function createPodReports({ client, recorder, clock, logger, signal }: Po
       recorder.record(pod, { type: 'Normal', reason: 'Scheduled', message });
     },
     failed: (pod, reason) => recorder.record(pod, { type: 'Warning', reason: 'FailedScheduling', message: reason }),
+  };
+}
+
+/** Makes the function that writes one refusal: the event, and the status unless the status says the same already. */
+function refusalWriter({ client, podCache, recorder, clock, logger, signal }: PodReportsOptions) {
+  const answers = createBoundedMap<Uid, Pod>(answersKept);
+  const revisionOf = (pod: Pod): number => Number(pod.metadata.resourceVersion);
+  /** @returns undefined for a pod that is gone, or was given a node by somebody else */
+  const newestOf = (pod: Pod): Pod | undefined => {
+    const cached = podCache.get(keyOf(pod));
+    if (!cached || cached.metadata.uid !== pod.metadata.uid || (cached.spec.nodeName ?? '') !== '') return undefined;
+    const answer = answers.get(pod.metadata.uid);
+    return answer && revisionOf(answer) > revisionOf(cached) ? answer : cached;
+  };
+  return async (refused: Pod, report: UnschedulableReport): Promise<void> => {
+    const pod = newestOf(refused);
+    if (!pod) return;
+    const message = report.hint === undefined ? report.message : `${report.message} ${report.hint}`;
+    recorder.record(pod, { type: 'Warning', reason: 'FailedScheduling', message });
+    const status = statusPatch(pod.status, report, clock.wallMs());
+    if (!status) return;
+    const { namespace, name, uid } = pod.metadata;
+    const patch = { type: 'application/strategic-merge-patch+json', body: { metadata: { uid }, status } } as const;
+    try {
+      const answer = await client.resource(pods).patch({ namespace, name }, patch, { subresource: 'status', signal });
+      answers.set(uid, leanPod(answer));
+    } catch (error) {
+      if (isLeaderFenced(error)) throw error;
+      if (signal.aborted || isNotFound(error) || isConflict(error)) return;
+      logger.warn('could not write the PodScheduled condition', { pod: keyOf(pod), err: error });
+    }
+  };
+}
+
+function statusPatch(
+  status: PodStatus | undefined,
+  { message, promisedNode }: UnschedulableReport,
+  nowMs: number,
+): object | undefined {
+  const old = status?.conditions?.find((one) => one.type === 'PodScheduled' && one.status === 'False');
+  if (old?.message === message && promisedNode === undefined) return undefined;
+  const lastTransitionTime = old?.lastTransitionTime ?? timestamp(nowMs);
+  return {
+    conditions: [{ type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message, lastTransitionTime }],
+    ...(promisedNode !== undefined && { nominatedNodeName: promisedNode }),
   };
 }

@@ -15,7 +15,7 @@ import type { Diagnosis } from './framework/rejection.ts';
 import { SchedulingCycles } from './framework/scheduling-cycle.ts';
 import type { AttemptResult, SchedulerMetrics } from './metrics.ts';
 import { NodeTable } from './nodes/node-table.ts';
-import type { PodReports, UnschedulableReport } from './pod-reports.ts';
+import type { PodReports } from './pod-reports.ts';
 import { type SchedulingQueue, createSchedulingQueue } from './queue/scheduling-queue.ts';
 
 export interface SchedulerOptions {
@@ -66,10 +66,6 @@ class Term {
   readonly #view: ClusterView;
   readonly #signal: AbortSignal;
   readonly #background = new Set<Promise<void>>();
-  /** Pod → its latest report that is on its way. The next report and the binding wait for it, so that neither is overwritten. */
-  readonly #reporting = new Map<string, Promise<void>>();
-  /** The number of bindings that wait to be written. */
-  #writes = 0;
   #wake: () => void = () => undefined;
   #failure: { readonly error: unknown } | undefined;
 
@@ -187,21 +183,12 @@ class Term {
     this.#queue.rejected(queued, diagnosis.rejectedBy);
     const nowPromised = this.#nominations.nodeOf(key);
     this.#inBackground(
-      this.#report(pod, {
+      this.#options.reports.unschedulable(pod, {
         message: result?.outcome === 'helpless' ? `${diagnosis.message} ${result.message}` : diagnosis.message,
         hint: nearestMiss(pod, this.#nodes, diagnosis),
         promisedNode: nowPromised === promisedNode ? undefined : (nowPromised ?? null),
       }),
     );
-  }
-
-  async #report(pod: Pod, report: UnschedulableReport): Promise<void> {
-    const key = keyOf(pod);
-    const write = (): Promise<void> => this.#options.reports.unschedulable(pod, report);
-    const written = this.#reporting.get(key)?.then(write) ?? write();
-    this.#reporting.set(key, written);
-    await written;
-    if (this.#reporting.get(key) === written) this.#reporting.delete(key);
   }
 
   async #makeRoom(
@@ -223,7 +210,7 @@ class Term {
     const { clock, reports, logger, metrics } = this.#options;
     const { pod, node } = placement;
     try {
-      const reporting = this.#reporting.get(keyOf(pod));
+      const reporting = reports.withdraw(pod);
       if (reporting) await reporting;
       const result = await binding.run(placement);
       if (result.outcome === 'denied') {

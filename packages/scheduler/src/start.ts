@@ -141,7 +141,7 @@ async function lead({ client, electedRevision, signal }: LeaderTerm, surrounding
   const context = pluginContext(client, surroundings);
   const { recorder } = context;
   const profiles = plans.map((plan) => composeProfile(plan, context));
-  const reports = createPodReports({ client, recorder, clock, logger, signal });
+  const reports = createPodReports({ client, podCache: informers.informer(pods), recorder, clock, logger, signal });
   const { podInitialBackoffSeconds, podMaxBackoffSeconds } = configuration;
   const backoffInitialMs = podInitialBackoffSeconds * 1000;
   const backoffMaxMs = podMaxBackoffSeconds * 1000;

@@ -1,0 +1,74 @@
+/** The writes of refusals, when they come faster than the API server takes them. */
+import { nodes, pods } from '@flotilla/api';
+import t, { type Test } from 'tap';
+import { cluster } from './support/cluster.ts';
+import { node, pod } from './support/objects.ts';
+
+/** A small node, and so many pods that wait. All patches are held back. Each further node has a taint and wakes every pod. */
+async function crowded(t: Test, count: number) {
+  const fixture = await cluster(t);
+  const { client, run, hold } = fixture;
+  const patched: (string | undefined)[] = [];
+  await client.resource(nodes).create(node('small', { cpu: '1' }));
+  const release = hold(({ verb, ref }) => verb === 'patch' && ref.resource === 'pods' && patched.push(ref.name) > 0);
+  for (let i = 0; i < count; i++) await client.resource(pods).create(pod(`p${i}`, { cpu: '2' }));
+  await run(500);
+  const addClosedNode = async (name: string): Promise<void> => {
+    await client.resource(nodes).create(node(name, { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
+    await run(200);
+  };
+  return { ...fixture, patched, release, addClosedNode };
+}
+
+t.test('of the refusals that come during a write, only the newest is written', async (t) => {
+  const { run, place, release, addClosedNode, hold } = await crowded(t, 1);
+  for (const name of ['a', 'b', 'c']) await addClosedNode(name);
+  release();
+  let further = 0;
+  hold(({ verb, ref }) => verb === 'patch' && ref.resource === 'pods' && further++ < 0);
+  await run(200);
+  t.match(await place('p0'), /^0\/4 nodes are available/);
+  t.equal(further, 1);
+});
+
+t.test('few refusals are on their way at one time, and all pods get theirs', async (t) => {
+  const { client, run, patched, release, addClosedNode } = await crowded(t, 40);
+  await addClosedNode('a');
+  t.equal(patched.length, 16);
+  release();
+  await run(200);
+  const { items } = await client.resource(pods).list();
+  t.equal(items.filter(({ status }) => status?.conditions?.[0]?.message?.startsWith('0/2 nodes')).length, 40);
+});
+
+t.test(
+  'a binding does not wait for a refusal that is not yet on its way, and that refusal is never written',
+  async (t) => {
+    const { client, run, release } = await crowded(t, 40);
+    const scheduled = async (): Promise<number> =>
+      (await client.resource(pods).list()).items.filter(({ status }) => status?.conditions?.[0]?.status === 'True')
+        .length;
+    await client.resource(nodes).create(node('large', { cpu: '80' }));
+    await run(500);
+    t.equal(await scheduled(), 40 - 16);
+    release();
+    await run(200);
+    t.equal(await scheduled(), 40);
+  },
+);
+
+t.test('a newer refusal keeps the promise of a node that the replaced refusal had', async (t) => {
+  const { client, run, release, hold, pod: get } = await crowded(t, 0);
+  release();
+  const releaseOthers = hold(({ verb, ref }) => verb === 'patch' && ref.name?.startsWith('other') === true);
+  for (let i = 0; i < 16; i++) await client.resource(pods).create(pod(`other${i}`, { cpu: '9' }));
+  await client.resource(pods).create(pod('victim', { cpu: '1', nodeName: 'small' }));
+  await run(200);
+  await client.resource(pods).create(pod('urgent', { cpu: '1', priority: 10 }));
+  await run(200);
+  await client.resource(nodes).create(node('closed', { unschedulable: true }));
+  await run(200);
+  releaseOthers();
+  await run(200);
+  t.match((await get('urgent')).status, { nominatedNodeName: 'small', conditions: [{ message: /^0\/2 nodes/ }] });
+});
