@@ -13,22 +13,23 @@ export interface HealthServerOptions {
   /** `host:port`; port 0 takes a free one. */
   readonly address: string;
   readonly metrics: Registry;
+  /** Makes the metrics of `/metrics/resources`, for each reading anew. */
+  readonly resourceMetrics?: () => Registry;
   /** Returns the problems, a line each. Without any the component is ready. */
   readonly problems: () => readonly string[];
 }
 
-export async function startHealthServer({ address, metrics, problems }: HealthServerOptions): Promise<HealthServer> {
+export async function startHealthServer(options: HealthServerOptions): Promise<HealthServer> {
+  const { address, metrics, resourceMetrics, problems } = options;
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/gu, '');
   const server = createServer((request, response) => {
     const [pathname] = (request.url ?? '/').split('?', 1);
     if (pathname === '/healthz' || pathname === '/livez') return answer(response, 200, 'ok');
     if (pathname === '/readyz') return answerReady(response, problems());
-    if (pathname !== '/metrics') return answer(response, 404, 'not found');
-    metrics.metrics().then(
-      (text) => answer(response, 200, text, metrics.contentType),
-      (error: unknown) => answer(response, 500, String(error)),
-    );
+    if (pathname === '/metrics') return answerMetrics(response, metrics);
+    if (pathname === '/metrics/resources' && resourceMetrics) return answerMetrics(response, resourceMetrics());
+    answer(response, 404, 'not found');
   });
   server.listen(Number(address.slice(colon + 1)), host);
   await once(server, 'listening');
@@ -44,6 +45,13 @@ export async function startHealthServer({ address, metrics, problems }: HealthSe
 
 function answer(response: ServerResponse, code: number, text: string, type = 'text/plain; charset=utf-8'): void {
   response.writeHead(code, { 'content-type': type }).end(text);
+}
+
+function answerMetrics(response: ServerResponse, metrics: Registry): void {
+  metrics.metrics().then(
+    (text) => answer(response, 200, text, metrics.contentType),
+    (error: unknown) => answer(response, 500, String(error)),
+  );
 }
 
 function answerReady(response: ServerResponse, problems: readonly string[]): void {

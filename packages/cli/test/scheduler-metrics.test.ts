@@ -31,4 +31,5 @@ t.test('a scheduler answers for its health and metrics where it is told to, also
   const ask = async (path: string): Promise<string> => (await fetch(`http://127.0.0.1:${String(port)}${path}`)).text();
   t.equal(await ask('/readyz'), 'ok');
   t.match(await ask('/metrics'), /^scheduler_pending_pods\{queue="active"\} 0$/m);
+  t.match(await ask('/metrics/resources'), /^# TYPE kube_pod_resource_request gauge$/m);
 });

@@ -1,5 +1,8 @@
 /** The scheduler's metrics, under kube-scheduler's names. */
-import { Counter, Gauge, Histogram, type Registry } from '@flotilla/base/metrics';
+import { type Pod, isFinished, parseQuantity, podResources } from '@flotilla/api';
+import { Counter, Gauge, Histogram, Registry } from '@flotilla/base/metrics';
+import type { Profile } from './framework/profile.ts';
+import type { Stopwatch } from './framework/stopwatch.ts';
 import type { MoveCause, QueueSizes } from './queue/scheduling-queue.ts';
 
 export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';
@@ -11,7 +14,9 @@ export interface SchedulerMetrics {
   queued(place: keyof QueueSizes, cause: MoveCause): void;
   /** The choice of a node, or that none fits, took so long. */
   decided(seconds: number): void;
-  attempted(result: AttemptResult, profile: string, seconds: number): void;
+  /** Whether the attempt that begins at this monotonic time is to be timed by extension point. */
+  takesSample(nowMs: number): boolean;
+  attempted(result: AttemptResult, profile: Profile, seconds: number): void;
   /** A pod has its node: tries since it was queued, and the time that this took. */
   placed(attempts: number, seconds: number): void;
   preempted(victims: number): void;
@@ -20,6 +25,7 @@ export interface SchedulerMetrics {
 const attemptBuckets = Array.from({ length: 15 }, (_none, i) => 0.0001 * 2 ** i);
 /** From 10 µs on. */
 const decisionBuckets = Array.from({ length: 15 }, (_none, i) => 0.00001 * 2 ** i);
+const pointBuckets = Array.from({ length: 12 }, (_none, i) => 0.0001 * 2 ** i);
 const waitBuckets = Array.from({ length: 20 }, (_none, i) => 0.01 * 2 ** i);
 
 /** The values of the label `event`. kube-scheduler has a value for each kind of storage object. */
@@ -41,10 +47,27 @@ const eventLabels: Readonly<Record<MoveCause, string>> = {
   storageChanged: 'StorageUpdate',
 };
 
+/** One attempt in this time is timed by extension point: each attempt of a quiet cluster, and few of a burst. */
+const sampleEveryMs = 100;
+
+const statusLabels = { scheduled: 'Success', unschedulable: 'Unschedulable', error: 'Error' } as const;
+
+/** The point that ended an attempt has the attempt's status, and so has a postFilter that found no node. The others succeeded. */
+function timesOf(stopwatch: Stopwatch, result: AttemptResult) {
+  const spent = [...stopwatch.stop()];
+  const [ending] = spent.findLast(([point]) => point !== 'PostFilter' && point !== 'Unreserve') ?? [];
+  return spent.map(([point, ms]) => ({
+    point,
+    status: point === ending || (point === 'PostFilter' && !stopwatch.hasNominated) ? statusLabels[result] : 'Success',
+    seconds: ms / 1000,
+  }));
+}
+
 const noSizes: QueueSizes = { active: 0, backoff: 0, unschedulable: 0, gated: 0 };
 
 export function schedulerMetrics(registry: Registry): SchedulerMetrics {
   const registers = [registry];
+  let sampledMs = -Infinity;
   let sizes = (): QueueSizes => noSizes;
   new Gauge({
     name: 'scheduler_pending_pods',
@@ -84,6 +107,13 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
     buckets: decisionBuckets,
     registers,
   });
+  const pointSeconds = new Histogram({
+    name: 'scheduler_framework_extension_point_duration_seconds',
+    help: 'The time of all plugins of an extension point, in a sample of the tries.',
+    labelNames: ['extension_point', 'status', 'profile'],
+    buckets: pointBuckets,
+    registers,
+  });
   const triesNeeded = new Histogram({
     name: 'scheduler_pod_scheduling_attempts',
     help: 'Tries until a pod was bound.',
@@ -114,9 +144,18 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
     },
     queued: (place, cause) =>
       incoming.inc({ queue: place === 'gated' ? 'unschedulable' : place, event: eventLabels[cause] }),
-    attempted(result, profile, seconds) {
+    takesSample(nowMs) {
+      if (nowMs - sampledMs < sampleEveryMs) return false;
+      sampledMs = nowMs;
+      return true;
+    },
+    attempted(result, { schedulerName: profile, stopwatch }, seconds) {
       attempts.inc({ result, profile });
       attemptSeconds.observe({ result, profile }, seconds);
+      if (!stopwatch) return;
+      for (const { point, status, seconds: spent } of timesOf(stopwatch, result)) {
+        pointSeconds.observe({ extension_point: point, status, profile }, spent);
+      }
     },
     decided: (seconds) => decisionSeconds.observe(seconds),
     placed(tries, seconds) {
@@ -128,4 +167,32 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
       victims.observe(count);
     },
   };
+}
+
+const podLabels = ['namespace', 'pod', 'node', 'scheduler', 'priority', 'resource', 'unit'];
+
+function unitOf(resource: string): string {
+  if (resource === 'cpu') return 'cores';
+  return /^(memory$|(ephemeral-)?storage$|hugepages-)/u.test(resource) ? 'bytes' : '';
+}
+
+/** The page `/metrics/resources`. It has several lines for each pod, so it is made for one reading and not kept. */
+export function podResourceMetrics(pods: readonly Pod[]): Registry {
+  const registry = new Registry();
+  for (const [name, side] of [
+    ['kube_pod_resource_request', 'requests'],
+    ['kube_pod_resource_limit', 'limits'],
+  ] as const) {
+    const help = `The ${side} of each pod that has not ended.`;
+    const gauge = new Gauge({ name, help, labelNames: podLabels, registers: [registry] });
+    for (const { metadata, spec } of pods.filter((pod) => !isFinished(pod))) {
+      const { nodeName: node = '', schedulerName: scheduler = '', priority = '' } = spec;
+      const ofPod = { namespace: metadata.namespace ?? '', pod: metadata.name, node, scheduler, priority };
+      for (const [resource, quantity] of Object.entries(podResources(spec, side))) {
+        const amount = Number(parseQuantity(quantity).nanos) / 1e9;
+        if (amount > 0) gauge.set({ ...ofPod, resource, unit: unitOf(resource) }, amount);
+      }
+    }
+  }
+  return registry;
 }

@@ -10,7 +10,7 @@ import { type ClusterView, createClusterView } from './cluster-view.ts';
 import { nearestMiss } from './explain/nearest-miss.ts';
 import { Nominations } from './framework/nominations.ts';
 import type { Placement, PostFilterResult, QueuedPod } from './framework/plugin.ts';
-import type { Profile } from './framework/profile.ts';
+import { type Profile, timedProfile } from './framework/profile.ts';
 import type { Diagnosis } from './framework/rejection.ts';
 import { SchedulingCycles } from './framework/scheduling-cycle.ts';
 import type { AttemptResult, SchedulerMetrics } from './metrics.ts';
@@ -145,20 +145,23 @@ class Term {
     const { pod } = queued;
     const scheduled = this.#profiles.get(pod.spec.schedulerName ?? '');
     assert(scheduled !== undefined, 'the queue holds only pods of its own profiles');
-    const { profile, cycles, binding } = scheduled;
-    const startedMs = this.#options.clock.monotonicMs();
-    const result = cycles.run(pod);
-    this.#options.metrics?.decided((this.#options.clock.monotonicMs() - startedMs) / 1000);
+    const { clock, metrics } = this.#options;
+    const { cycles } = scheduled;
+    const startedMs = clock.monotonicMs();
+    const profile = metrics?.takesSample(startedMs) ? timedProfile(scheduled.profile, clock) : scheduled.profile;
+    const result = cycles.run(pod, profile.stopwatch);
+    metrics?.decided((clock.monotonicMs() - startedMs) / 1000);
     if (result.outcome === 'unschedulable') {
+      this.#tryPostFilter(queued, { profile, cycles }, result.diagnosis);
       this.#attempted('unschedulable', profile, startedMs);
-      this.#tryPostFilter(queued, scheduled, result.diagnosis);
       return;
     }
     const placement: Placement = { pod, node: result.node };
     this.#view.assume(pod, result.node);
-    const refused = binding.reserve(placement);
-    if (refused === undefined) this.#inBackground(this.#bind(queued, placement, scheduled, startedMs));
-    else this.#giveUp(queued, placement, refused);
+    const refused = reserve(placement, profile);
+    if (refused === undefined) return this.#inBackground(this.#bind(queued, placement, profile, startedMs));
+    this.#attempted('unschedulable', profile, startedMs);
+    this.#giveUp(queued, placement, refused);
   }
 
   /** Lets the plugins make room for a pod that fits nowhere, and sends it back to the queue. */
@@ -214,7 +217,8 @@ class Term {
       if (reporting) await reporting;
       const result = await binding.run(placement);
       if (result.outcome === 'denied') {
-        binding.unreserve(placement);
+        unreserve(placement, profile);
+        this.#attempted('unschedulable', profile, startedMs);
         return this.#giveUp(queued, placement, result.reason);
       }
       reports.scheduled(pod, node);
@@ -231,9 +235,9 @@ class Term {
     }
   }
 
-  #attempted(result: AttemptResult, { schedulerName }: Profile, startedMs: number): void {
+  #attempted(result: AttemptResult, profile: Profile, startedMs: number): void {
     const { metrics, clock } = this.#options;
-    metrics?.attempted(result, schedulerName, (clock.monotonicMs() - startedMs) / 1000);
+    metrics?.attempted(result, profile, (clock.monotonicMs() - startedMs) / 1000);
   }
 
   /** A pod that did not get its node waits out a back-off, unless it is gone or was placed by somebody else. */

@@ -3,7 +3,7 @@
  * each election leads. A scheduler without an election always leads, and its writes carry no fence.
  */
 import { setMaxListeners } from 'node:events';
-import { namespaces, pods } from '@flotilla/api';
+import { type Pod, namespaces, pods } from '@flotilla/api';
 import {
   type ApiClient,
   type InformerFactory,
@@ -48,6 +48,8 @@ export interface StartSchedulerOptions {
 
 export interface RunningScheduler extends Running {
   readonly isLeader: boolean;
+  /** All pods of the cluster, as far as scheduling reads them. A standby knows them too. */
+  pods(): readonly Pod[];
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` for a configuration that can't be carried out */
@@ -65,7 +67,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     configuration.profiles.map((profile) => planProfile(profile, configuration.directory)),
   );
   const informers = createInformerFactory(client, { clock, randomness, logger });
-  informers.informer(pods, { transform: leanPod });
+  const podCache = informers.informer(pods, { transform: leanPod });
   for (const kind of schedulingKinds) informers.informer(kind);
   const surroundings = { plans, configuration, metrics: options.metrics, informers, clock, randomness, logger };
   // Some faults of a profile show only in its plugins. A standby must not find them at the moment when it is needed.
@@ -73,12 +75,13 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
 
   const group = createTaskGroup();
   informers.start(group);
+  const running = { pods: () => podCache.list(), stopped: group.stopped, close: () => group.close() };
   const { election } = configuration;
   if (election === undefined) {
     // A term listens to its signal in many places.
     setMaxListeners(0, group.signal);
     group.run('scheduling', (signal) => lead({ client, fence: undefined, electedRevision: 0, signal }, surroundings));
-    return { isLeader: true, stopped: group.stopped, close: () => group.close() };
+    return { ...running, isLeader: true };
   }
   const elector = createLeaderElector({
     client,
@@ -97,11 +100,10 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   });
 
   return {
+    ...running,
     get isLeader() {
       return elector.isLeader;
     },
-    stopped: group.stopped,
-    close: () => group.close(),
   };
 }
 

@@ -38,10 +38,11 @@ t.test('an allowed pod passes every extension point once', async (t) => {
 });
 
 t.test('a denied pod gives its reservation back and says why', async (t) => {
-  const { recording, place, told } = await asking(t, 'deny');
+  const { recording, place, told, metrics } = await asking(t, 'deny');
   t.same(recording.calls, ['reserve', 'permit', 'unreserve']);
   t.equal(await place('asking'), '');
   t.same(await told(), ['not today']);
+  t.match(await metrics(), /^scheduler_schedule_attempts_total\{result="unschedulable".* 1$/m);
 });
 
 t.test('a pod that waits for its permit is bound once the plugin allows it', async (t) => {

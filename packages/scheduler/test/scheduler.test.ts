@@ -107,6 +107,7 @@ t.test('a pod of higher priority takes the place where it does the least harm', 
   t.equal(victim.status?.conditions?.find(({ type }) => type === 'DisruptionTarget')?.reason, 'PreemptionByScheduler');
   t.equal((await get('urgent')).status?.nominatedNodeName, 'c');
   t.match(await metrics(), /^scheduler_preemption_victims_sum 1$/m);
+  t.match(await metrics(), /_count\{extension_point="PostFilter",status="Success"/);
   t.match(await place('modest'), /not eligible due to preemptionPolicy=Never/);
   const ending = (await client.resource(pods).list()).items.filter(({ metadata }) => metadata.deletionTimestamp);
   t.same(

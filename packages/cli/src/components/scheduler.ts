@@ -1,6 +1,6 @@
 import { type OptionTable, parseOptions } from '@flotilla/base';
 import type { HealthServer } from '@flotilla/base/metrics';
-import { readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
+import { type RunningScheduler, readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
 import type { SchedulerMetrics } from '@flotilla/scheduler/metrics';
 import { clientOptionTable, logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
@@ -32,18 +32,31 @@ export const schedulerComponent: Component = {
         leaseTtlSeconds: flags['leader-elect-lease-duration'],
         logger: log,
       });
-      return served ? withHealth(scheduler, served.serve, log) : scheduler;
+      return served ? withHealth(scheduler, () => served.serve(scheduler), log) : scheduler;
     });
   },
   whenReady: runServerFast,
 };
 
+interface Served {
+  readonly metrics: SchedulerMetrics;
+  serve(scheduler: RunningScheduler): Promise<HealthServer>;
+}
+
 /** Most schedulers serve no metrics, and need not load the library. */
-async function metricsOf(address: string): Promise<{ metrics: SchedulerMetrics; serve: () => Promise<HealthServer> }> {
+async function metricsOf(address: string): Promise<Served> {
   const { Registry, startHealthServer } = await import('@flotilla/base/metrics');
-  const { schedulerMetrics } = await import('@flotilla/scheduler/metrics');
+  const { podResourceMetrics, schedulerMetrics } = await import('@flotilla/scheduler/metrics');
   const registry = new Registry();
-  // A standby is ready too: it could lead at once.
-  const serve = (): Promise<HealthServer> => startHealthServer({ address, metrics: registry, problems: () => [] });
-  return { metrics: schedulerMetrics(registry), serve };
+  return {
+    metrics: schedulerMetrics(registry),
+    serve: (scheduler) =>
+      startHealthServer({
+        address,
+        metrics: registry,
+        resourceMetrics: () => podResourceMetrics(scheduler.pods()),
+        // A standby is ready too: it could lead at once.
+        problems: () => [],
+      }),
+  };
 }

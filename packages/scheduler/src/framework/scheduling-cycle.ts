@@ -16,6 +16,7 @@ import type { Profile, WeightedPlugin } from './profile.ts';
 import type { Ranking } from './ranking.ts';
 import type { Diagnosis, Refusal } from './rejection.ts';
 import { prepareScorers, writeScores } from './scorers.ts';
+import type { Stopwatch } from './stopwatch.ts';
 
 export type CycleResult =
   | { readonly outcome: 'fits'; readonly node: string }
@@ -37,6 +38,7 @@ interface Question {
   /** The kept answers of the plugins that judge a node by itself; undefined when `prepared` holds those too. */
   readonly answers: NodeAnswers | undefined;
   readonly prepared: PreparedFilters;
+  readonly stopwatch: Stopwatch | undefined;
 }
 
 /** Signatures whose answers are kept. */
@@ -64,9 +66,15 @@ export class SchedulingCycles {
     this.#otherFilters = pluginsOf(this.#others).filter(({ preFilter, filter }) => preFilter ?? filter);
   }
 
-  run(pod: Pod): CycleResult {
+  run(pod: Pod, stopwatch?: Stopwatch): CycleResult {
+    const result = this.#answer(this.#questionOf(pod, stopwatch));
+    stopwatch?.turnTo(undefined);
+    return result;
+  }
+
+  #answer(question: Question): CycleResult {
     const { nodes, nominations } = this.#input;
-    const question = this.#questionOf(pod);
+    const { pod, answers, prepared, stopwatch } = question;
     /** Nodes that would fit if others had not been promised the place. */
     const promised = new Map<number, Refusal>();
     const isFree = (row: number): boolean => {
@@ -78,7 +86,7 @@ export class SchedulingCycles {
     const own = nodes.rowOf(nominations.nodeOf(keyOf(pod)) ?? '');
     const row = own !== undefined && fits(question, nodes, own) && isFree(own) ? own : this.#best(question, isFree);
     if (row !== undefined) return { outcome: 'fits', node: nodes.nameOf(row) };
-    const { answers, prepared } = question;
+    if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
     const diagnosis =
       prepared.outcome === 'refused'
         ? diagnosisOfAll(nodes, prepared.refusal)
@@ -112,11 +120,13 @@ export class SchedulingCycles {
     };
   }
 
-  #questionOf(pod: Pod): Question {
-    const { nodes } = this.#input;
+  #questionOf(pod: Pod, stopwatch: Stopwatch | undefined): Question {
+    stopwatch?.turnTo('PreFilter');
     const answers = this.#answersFor(pod);
+    const prepared = prepareFilters(pod, this.#input.nodes, answers ? this.#otherFilters : this.#plugins);
+    if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
     answers?.refresh();
-    return { pod, answers, prepared: prepareFilters(pod, nodes, answers ? this.#otherFilters : this.#plugins) };
+    return { pod, answers, prepared, stopwatch };
   }
 
   #answersFor(pod: Pod): NodeAnswers | undefined {
@@ -140,12 +150,14 @@ export class SchedulingCycles {
   /** A node with the highest total score among those that fit and are free. */
   #best(question: Question, isFree: (row: number) => boolean): number | undefined {
     const { nodes, profile, randomness } = this.#input;
-    const { pod, answers, prepared } = question;
+    const { pod, answers, prepared, stopwatch } = question;
     if (prepared.outcome === 'refused') return undefined;
     const contest = this.#contest;
     let fitting: Int32Array | undefined;
     const rows = (): Int32Array => (fitting ??= this.#enterFitting(question, prepared));
+    stopwatch?.turnTo('PreScore');
     const scorers = prepareScorers(pod, nodes, answers ? this.#others : profile.plugins, rows);
+    stopwatch?.turnTo('Score');
     const raw = answers?.raw ?? [];
     // A leader of the kept ranking is a best node, if it passes the other filters and no other score prefers another node.
     if (answers && raw.length === 0 && scorers.every(({ plugin }) => plugin.isUnbeaten)) {
@@ -178,7 +190,8 @@ export class SchedulingCycles {
   }
 
   /** Begins the contest with the nodes that fit, and their kept scores. @returns their rows */
-  #enterFitting({ pod, answers }: Question, { filters, rows }: AskedFilters): Int32Array {
+  #enterFitting({ pod, answers, stopwatch }: Question, { filters, rows }: AskedFilters): Int32Array {
+    const interrupted = stopwatch?.turnTo('Filter');
     const { nodes } = this.#input;
     const contest = this.#contest;
     const kept = answers?.ranking.scores;
@@ -190,6 +203,7 @@ export class SchedulingCycles {
       const total = kept ? (kept[row] ?? -Infinity) : nodes.isCandidate(row) ? 0 : -Infinity;
       if (total > -Infinity && (filters.length === 0 || passes(filters, pod, nodes, row))) contest.enter(row, total);
     }
+    stopwatch?.turnTo(interrupted);
     return contest.rows;
   }
 }
