@@ -25,9 +25,14 @@ function imageName(name: string): string {
   return name.lastIndexOf(':') <= name.lastIndexOf('/') ? `${name}:latest` : name;
 }
 
-const imagesOf = oncePerSpec(({ initContainers = [], containers }): readonly string[] =>
-  [...initContainers, ...containers].map(({ image = '' }) => imageName(image)),
+const imagesOf = oncePerSpec(({ initContainers = [], containers, volumes = [] }): readonly string[] =>
+  [
+    ...[...initContainers, ...containers].map(({ image = '' }) => image),
+    ...volumes.flatMap(({ image }) => image?.reference ?? []),
+  ].map(imageName),
 );
+
+const containerCount = ({ spec }: Pod): number => spec.containers.length + (spec.initContainers?.length ?? 0);
 
 function presentImages(pod: Pod, nodes: NodeTable): readonly PresentImage[] {
   return imagesOf(pod).flatMap((name) => {
@@ -40,7 +45,8 @@ export const imageLocality: Plugin<undefined, readonly PresentImage[]> = {
   name: 'ImageLocality',
   signature(pod, nodes) {
     if (presentImages(pod, nodes).length === 0) return '';
-    return JSON.stringify([nodes.nodeCount, imagesOf(pod).map((name) => [name, nodes.images.nodesWith(name)?.size])]);
+    const spreads = imagesOf(pod).map((name) => [name, nodes.images.nodesWith(name)?.size]);
+    return JSON.stringify([nodes.nodeCount, containerCount(pod), spreads]);
   },
   preScore(pod, nodes) {
     const state = presentImages(pod, nodes);
@@ -50,7 +56,7 @@ export const imageLocality: Plugin<undefined, readonly PresentImage[]> = {
     // The state outlives changes of the nodes, so the sizes come from the table.
     const sizeOf = ({ name }: PresentImage): number => nodes.images.nodesWith(name)?.get(row) ?? 0;
     const bytes = images.reduce((sum, image) => sum + Math.trunc(sizeOf(image) * image.spread), 0);
-    const most = mostPerContainer * imagesOf(pod).length;
+    const most = mostPerContainer * containerCount(pod);
     return Math.trunc((maxNodeScore * (Math.min(Math.max(bytes, least), most) - least)) / (most - least));
   },
 };

@@ -15,7 +15,9 @@ const diskTaken: Rejection = {
   remedy: 'the pod that has the same disk there would have to end',
 };
 const claimTaken: Rejection = {
-  reasons: ['node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode'],
+  reasons: [
+    'node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod',
+  ],
   resolvable: true,
   remedy: 'the pod that has the ReadWriteOncePod claim would have to end',
 };

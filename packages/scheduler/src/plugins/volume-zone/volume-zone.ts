@@ -12,10 +12,10 @@ const rejection: Rejection = {
   remedy: "it would have to be in the zone of the pod's volumes",
 };
 
-/** Label of volumes → the labels under which nodes may carry it, the present one first. */
+/** Label of volumes → the labels under which nodes may carry it. The first one that a node has counts. */
 const topologyLabels: Readonly<Record<string, readonly string[]>> = {
-  'topology.kubernetes.io/zone': ['topology.kubernetes.io/zone', 'failure-domain.beta.kubernetes.io/zone'],
-  'topology.kubernetes.io/region': ['topology.kubernetes.io/region', 'failure-domain.beta.kubernetes.io/region'],
+  'topology.kubernetes.io/zone': ['topology.kubernetes.io/zone'],
+  'topology.kubernetes.io/region': ['topology.kubernetes.io/region'],
   'failure-domain.beta.kubernetes.io/zone': ['failure-domain.beta.kubernetes.io/zone', 'topology.kubernetes.io/zone'],
   'failure-domain.beta.kubernetes.io/region': [
     'failure-domain.beta.kubernetes.io/region',
@@ -54,8 +54,10 @@ export function volumeZone({ cache }: Pick<PluginContext, 'cache'>): Plugin<read
       const { labels = {} } = nodes.node(row).metadata;
       // A node without any such label is in a cluster without zones.
       if (!Object.keys(topologyLabels).some((label) => label in labels)) return undefined;
-      const isInside = ({ labels: names, values }: Zones): boolean =>
-        names.some((name) => labels[name] !== undefined && values.has(labels[name]));
+      const isInside = ({ labels: names, values }: Zones): boolean => {
+        const value = names.map((name) => labels[name]).find((one) => one !== undefined);
+        return value !== undefined && values.has(value);
+      };
       return zones.every(isInside) ? undefined : rejection;
     },
   };

@@ -1,0 +1,131 @@
+/** The advice for a pod that fits nowhere, and the answers of the nodes. */
+import type { KubeObject, Pod } from '@flotilla/api';
+import { seededRandomness } from '@flotilla/base';
+import { explainPod, nearestMiss, nominationsOf, snapshotOf, tableOf } from '@flotilla/scheduler';
+import t from 'tap';
+import { cyclesOver, standardProfile } from './support/cycles.ts';
+import {
+  claimed,
+  db,
+  inSouth,
+  onPort,
+  oneAttached,
+  requiring,
+  spreading,
+  storage,
+  twoNodes,
+  zone,
+} from './support/examples.ts';
+import { node, pod } from './support/objects.ts';
+
+const quarter = pod('new', { cpu: '1', memory: '2Gi' });
+
+t.test('an explanation counts the pods that were promised a node', (t) => {
+  const urgent = { ...pod('urgent', { cpu: '4', priority: 10 }), status: { nominatedNodeName: 'a' } };
+  const snapshot = snapshotOf([node('a'), urgent]);
+  const explain = (one: Pod) => explainPod(one, tableOf(snapshot), standardProfile([]), nominationsOf(snapshot));
+  t.match(explain(quarter), [{ outcome: 'refuses', refusal: { plugin: 'NodeResourcesFit' } }]);
+  t.match(explain(urgent), [{ outcome: 'fits' }]);
+  t.end();
+});
+
+const ssd = { nodeSelector: { disk: 'ssd' } };
+const nodeTerms = [
+  {
+    matchExpressions: [
+      { key: 'gpu', operator: 'Exists' },
+      { key: 'rack', operator: 'Exists' },
+    ],
+  },
+  { matchExpressions: [{ key: zone, operator: 'In', values: ['east', 'west'] }] },
+];
+const noSchedule = [{ key: 'own', effect: 'NoSchedule' }];
+const [north = node('a')] = twoNodes;
+
+const misses: readonly (readonly [cluster: readonly KubeObject[], pod: Pod, advice: string | undefined])[] = [
+  [[node('a', { unschedulable: true })], pod('new'), '"kubectl uncordon a" would open a node.'],
+  [[node('a', { taints: noSchedule })], pod('new'), 'Node a would be open to a pod that tolerates own:NoSchedule.'],
+  [
+    [node('tainted', { taints: noSchedule }), node('cordoned', { unschedulable: true }), ...twoNodes],
+    pod('new', { nodeSelector: { disk: 'ssd', [zone]: 'south' } }),
+    'Node b comes closest: its labels would have to match disk=ssd.',
+  ],
+  [
+    [north],
+    pod('new', {
+      ...ssd,
+      affinity: { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: nodeTerms } } },
+    }),
+    `Node a comes closest: its labels would have to match disk=ssd and ${zone} In (east, west).`,
+  ],
+  [
+    [node('tainted', { taints: noSchedule }), north, onPort(pod('there', { nodeName: 'a' }))],
+    onPort(pod('new')),
+    'Node a comes closest: pod there has its port 8080/TCP.',
+  ],
+  [
+    [north, onPort(pod('secret', { nodeName: 'a', namespace: 'other' }))],
+    onPort(pod('new')),
+    'Node a comes closest: a pod of another namespace has its port 8080/TCP.',
+  ],
+  [
+    [node('a', { pods: '2' }), pod('one', { nodeName: 'a' }), pod('two', { nodeName: 'a' })],
+    pod('new'),
+    'Node a comes closest: it has the resources, but has reached its limit of 2 pods.',
+  ],
+  [[node('a')], pod('new', spreading()), `Node a comes closest: it needs the label ${zone}.`],
+  [
+    [north, pod('db', { nodeName: 'a', labels: db })],
+    pod('new', { labels: db, ...spreading({ minDomains: 2 }) }),
+    'Node a comes closest: the pod needs a larger maxSkew, or room in a domain that has fewer pods of its group.',
+  ],
+  [
+    [north],
+    pod('new', requiring('podAffinity')),
+    "Node a comes closest: it needs a pod nearby that the pod's affinity selects.",
+  ],
+  [
+    [north, pod('db', { nodeName: 'a', labels: db })],
+    pod('new', requiring('podAntiAffinity')),
+    "Node a comes closest: the pods nearby that the pod's anti-affinity selects would have to leave.",
+  ],
+  [
+    [north, ...storage('data', { spec: { nodeAffinity: inSouth } })],
+    pod('new', { volumes: [claimed('data')] }),
+    "Node a comes closest: it needs the labels that the node affinity of the pod's volumes names.",
+  ],
+  [
+    [north, ...storage('data', { labels: { [zone]: 'south' } })],
+    pod('new', { volumes: [claimed('data')] }),
+    "Node a comes closest: it would have to be in the zone of the pod's volumes.",
+  ],
+  [
+    oneAttached.filter(({ metadata }) => metadata.name !== 'b'),
+    pod('new', { volumes: [claimed('new')] }),
+    'Node a comes closest: another pod would have to give up a volume there.',
+  ],
+  [
+    [north],
+    pod('new', {
+      topologySpreadConstraints: [{ topologyKey: 'constructor', maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }],
+    }),
+    'Node a comes closest: it needs the label constructor.',
+  ],
+  // No node is closer than another to a claim that does not exist.
+  [[north], pod('new', { volumes: [claimed('missing')] }), undefined],
+];
+
+t.test('the nearest miss names a node, and the change with which that node would do', (t) => {
+  for (const [cluster, coming, advice] of misses) {
+    const nodes = tableOf(snapshotOf(cluster));
+    const result = cyclesOver(nodes, { profile: standardProfile(cluster), randomness: seededRandomness(1) }).run(
+      coming,
+    );
+    t.equal(
+      result.outcome === 'fits' ? result : nearestMiss(coming, nodes, result.diagnosis),
+      advice,
+      advice ?? 'no advice',
+    );
+  }
+  t.end();
+});

@@ -1,0 +1,136 @@
+/** NodeResourcesFit and NodeResourcesBalancedAllocation. Scores are worked out by Kubernetes' formulas. */
+import type { Node, Pod } from '@flotilla/api';
+import { snapshotOf, tableOf } from '@flotilla/scheduler';
+import t from 'tap';
+import { standardProfile } from './support/cycles.ts';
+import { twoNodes, withContainer, withStatus } from './support/examples.ts';
+import { node, pod } from './support/objects.ts';
+import { testRows } from './support/plugin-rows.ts';
+
+const halfTaken = [...twoNodes, pod('there', { nodeName: 'a', cpu: '2', memory: '4Gi' })];
+const quarter = pod('new', { cpu: '1', memory: '2Gi' });
+const firstContainer = { name: 'first', image: 'node', resources: { requests: { cpu: '2' } } };
+const shape = [
+  { utilization: 0, score: 0 },
+  { utilization: 50, score: 10 },
+  { utilization: 100, score: 6 },
+];
+
+const withGpus = (one: Pod, count: string): Pod =>
+  withContainer(one, { resources: { requests: { 'example.com/gpu': count } } });
+const twoGpus = (name: string): Node =>
+  withStatus(node(name), { allocatable: { cpu: '4', pods: '110', 'example.com/gpu': '2' } });
+const oneGpuTaken = [twoGpus('a'), twoGpus('b'), node('none'), withGpus(pod('there', { nodeName: 'a' }), '1')];
+
+testRows([
+  {
+    rule: 'LeastAllocated likes empty nodes',
+    plugin: 'NodeResourcesFit',
+    cluster: halfTaken,
+    pod: quarter,
+    answers: { a: 25, b: 75 },
+  },
+  {
+    rule: 'extended resources are counted',
+    plugin: 'NodeResourcesFit',
+    cluster: oneGpuTaken,
+    pod: withGpus(pod('new'), '2'),
+    answers: { a: false, b: true, none: false },
+  },
+  ...[{ ignoredResources: ['example.com/gpu'] }, { ignoredResourceGroups: ['example.com'] }].map((args) => ({
+    rule: `${Object.keys(args).join()} are not`,
+    plugin: 'NodeResourcesFit',
+    args,
+    cluster: oneGpuTaken,
+    pod: withGpus(pod('new'), '2'),
+    answers: { a: true, b: true, none: true },
+  })),
+  {
+    rule: 'MostAllocated likes full nodes',
+    plugin: 'NodeResourcesFit',
+    args: { scoringStrategy: { type: 'MostAllocated' } },
+    cluster: halfTaken,
+    pod: quarter,
+    answers: { a: 75, b: 25 },
+  },
+  {
+    rule: 'RequestedToCapacityRatio follows its shape',
+    plugin: 'NodeResourcesFit',
+    args: { scoringStrategy: { type: 'RequestedToCapacityRatio', requestedToCapacityRatio: { shape } } },
+    cluster: halfTaken,
+    pod: quarter,
+    answers: { a: 80, b: 50 },
+  },
+  {
+    rule: 'only extended resources can be ignored',
+    plugin: 'NodeResourcesFit',
+    args: { ignoredResources: ['cpu'] },
+    cluster: halfTaken,
+    pod: pod('new', { cpu: '3' }),
+    answers: { a: false, b: true },
+  },
+  {
+    rule: 'ephemeral storage counts for a pod that asks for none',
+    plugin: 'NodeResourcesFit',
+    args: { scoringStrategy: { resources: [{ name: 'ephemeral-storage' }] } },
+    cluster: [withStatus(node('a'), { allocatable: { pods: '1', 'ephemeral-storage': '1Gi' } })],
+    pod: pod('new'),
+    answers: { a: 100 },
+  },
+  {
+    rule: 'overhead comes on top',
+    plugin: 'NodeResourcesFit',
+    cluster: halfTaken,
+    pod: pod('new', { cpu: '2', overhead: { cpu: '1m' } }),
+    answers: { a: false, b: true },
+  },
+  {
+    rule: 'an init container does not',
+    plugin: 'NodeResourcesFit',
+    cluster: halfTaken,
+    pod: pod('new', { cpu: '2', initContainers: [firstContainer] }),
+    answers: { a: true, b: true },
+  },
+  {
+    rule: 'a sidecar does',
+    plugin: 'NodeResourcesFit',
+    cluster: halfTaken,
+    pod: pod('new', { cpu: '2', initContainers: [{ ...firstContainer, restartPolicy: 'Always' }] }),
+    answers: { a: false, b: true },
+  },
+  {
+    rule: 'a pod that leaves the balance as it is scores 75, however uneven the node is',
+    plugin: 'NodeResourcesBalancedAllocation',
+    cluster: [...twoNodes, pod('there', { nodeName: 'a', cpu: '2' })],
+    pod: quarter,
+    answers: { a: 75, b: 75 },
+  },
+  {
+    rule: 'a pod that evens a node out scores best there',
+    plugin: 'NodeResourcesBalancedAllocation',
+    cluster: [...twoNodes, pod('there', { nodeName: 'a', cpu: '2' })],
+    pod: pod('new', { memory: '4Gi' }),
+    answers: { a: 87, b: 62 },
+  },
+  {
+    rule: 'a device that the pod does not ask for has no part in the balance',
+    plugin: 'NodeResourcesBalancedAllocation',
+    args: { resources: [{ name: 'cpu' }, { name: 'example.com/gpu' }] },
+    cluster: [twoGpus('a')],
+    pod: pod('new', { cpu: '2' }),
+    answers: { a: 75 },
+  },
+]);
+
+t.test('NodeResourcesFit: the end of a victim wakes no pod for room that was promised to another', (t) => {
+  const table = tableOf(snapshotOf([node('a', { cpu: '4' })]));
+  const fit = standardProfile([]).plugins.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
+  const preemptor = pod('preemptor', { cpu: '3', priority: 10 });
+  const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', promised: [preemptor] } as const;
+  const wakes = (waiting: Pod): boolean | undefined => fit?.events?.podRemoved?.(waiting, event, table);
+  t.equal(wakes(preemptor), true);
+  t.equal(wakes(pod('equal', { cpu: '3', priority: 10 })), false);
+  t.equal(wakes(pod('small', { cpu: '1', priority: 10 })), true);
+  t.equal(wakes(pod('higher', { cpu: '3', priority: 11 })), true);
+  t.end();
+});

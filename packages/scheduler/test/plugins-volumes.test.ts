@@ -1,0 +1,135 @@
+/** VolumeBinding, VolumeZone, VolumeRestrictions and NodeVolumeLimits. */
+import type { Volume } from '@flotilla/api';
+import { seededRandomness } from '@flotilla/base';
+import {
+  composeProfile,
+  contextOf,
+  defaultProfileConfiguration,
+  explainPod,
+  planProfile,
+  snapshotOf,
+  tableOf,
+} from '@flotilla/scheduler';
+import t from 'tap';
+import { cyclesOver, standardProfile } from './support/cycles.ts';
+import { claimed, inSouth, oneAttached, storage, takesOneVolume, twoNodes, zone } from './support/examples.ts';
+import { node, pod } from './support/objects.ts';
+import { testRows } from './support/plugin-rows.ts';
+
+const disk = (readOnly: boolean): Volume => ({ name: 'disk', gcePersistentDisk: { pdName: 'one', readOnly } });
+const oldZone = 'failure-domain.beta.kubernetes.io/zone';
+const relabelled = [
+  node('new', { labels: { [zone]: 'north' } }),
+  node('old', { labels: { [oldZone]: 'north' } }),
+  node('moved', { labels: { [zone]: 'north', [oldZone]: 'south' } }),
+];
+
+testRows([
+  {
+    rule: 'a volume keeps its pod in its zone',
+    plugin: 'VolumeZone',
+    cluster: [...twoNodes, node('nowhere'), ...storage('data', { labels: { [zone]: 'north__west' } })],
+    pod: pod('new', { volumes: [claimed('data')] }),
+    answers: { a: true, b: false, nowhere: true },
+  },
+  {
+    rule: 'a volume with the old label goes by the new label of a node only where the old one is missing',
+    plugin: 'VolumeZone',
+    cluster: [...relabelled, ...storage('data', { labels: { [oldZone]: 'north' } })],
+    pod: pod('new', { volumes: [claimed('data')] }),
+    answers: { new: true, old: true, moved: false },
+  },
+  {
+    rule: 'a volume with the new label never goes by the old label of a node',
+    plugin: 'VolumeZone',
+    cluster: [...relabelled, ...storage('data', { labels: { [zone]: 'north' } })],
+    pod: pod('new', { volumes: [claimed('data')] }),
+    answers: { new: true, old: false, moved: true },
+  },
+  {
+    rule: 'the node affinity of a bound volume holds',
+    plugin: 'VolumeBinding',
+    cluster: [...twoNodes, ...storage('data', { spec: { nodeAffinity: inSouth } })],
+    pod: pod('new', { volumes: [claimed('data')] }),
+    answers: { a: false, b: true },
+  },
+  ...[true, false].map((readOnly) => ({
+    rule: readOnly ? 'readers share a disk' : 'a writer shares no disk',
+    plugin: 'VolumeRestrictions',
+    cluster: [...twoNodes, pod('there', { nodeName: 'a', volumes: [disk(true)] })],
+    pod: pod('new', { volumes: [disk(readOnly)] }),
+    answers: { a: readOnly, b: true },
+  })),
+  {
+    rule: 'a claim for one pod is taken on every node',
+    plugin: 'VolumeRestrictions',
+    cluster: [
+      ...twoNodes,
+      ...storage('data', { accessModes: ['ReadWriteOncePod'] }),
+      pod('there', { nodeName: 'a', volumes: [claimed('data')] }),
+    ],
+    pod: pod('new', { volumes: [claimed('data')] }),
+    answers: { a: false, b: false },
+  },
+  {
+    rule: 'a node takes no more volumes than its driver says',
+    plugin: 'NodeVolumeLimits',
+    cluster: oneAttached,
+    pod: pod('new', { volumes: [claimed('new')] }),
+    answers: { a: false, b: true },
+  },
+  {
+    rule: 'a shared volume counts once',
+    plugin: 'NodeVolumeLimits',
+    cluster: oneAttached,
+    pod: pod('new', { volumes: [claimed('old')] }),
+    answers: { a: true, b: true },
+  },
+]);
+
+const waitingClaim = [
+  {
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: 'late' },
+    provisioner: 'other-disks',
+    volumeBindingMode: 'WaitForFirstConsumer',
+  },
+  {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name: 'new', namespace: 'default' },
+    spec: { storageClassName: 'late', accessModes: ['ReadWriteOnce'] },
+  },
+];
+
+for (const [state, objects] of Object.entries({ bound: storage('new'), waiting: waitingClaim })) {
+  t.test(`a ${state} claim is not read once for each node, when no node is near its limit of volumes`, async (t) => {
+    const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
+    const snapshot = snapshotOf([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...objects]);
+    const context = contextOf(snapshot);
+    let readings = 0;
+    const cache: typeof context.cache = (kind) => {
+      if (kind.plural.startsWith('persistentvolume')) readings++;
+      return context.cache(kind);
+    };
+    const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
+    const explained = explainPod(pod('new', { volumes: [claimed('new')] }), tableOf(snapshot), profile);
+    t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
+    t.ok(readings < 20, `${readings} readings`);
+  });
+}
+
+t.test('VolumeRestrictions: a ReadWriteOncePod claim is free once its pod has left, and no pod is scanned', (t) => {
+  const holder = pod('holder', { nodeName: 'a', volumes: [claimed('data')] });
+  const cluster = [node('a'), ...storage('data', { accessModes: ['ReadWriteOncePod'] }), holder];
+  const table = tableOf(snapshotOf(cluster));
+  const scans = t.capture(table, 'placed', () => []);
+  const cycles = cyclesOver(table, { profile: standardProfile(cluster), randomness: seededRandomness(1) });
+  const coming = pod('new', { volumes: [claimed('data')] });
+  t.match(cycles.run(coming), { diagnosis: { message: /ReadWriteOncePod access mode already in-use by another pod/ } });
+  table.removePod('default/holder');
+  t.equal(cycles.run(coming).outcome, 'fits');
+  t.same(scans(), []);
+  t.end();
+});
