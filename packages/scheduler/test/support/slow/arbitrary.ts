@@ -2,6 +2,7 @@
 import type { Node, Pod, PodSpec } from '@flotilla/api';
 import fc from 'fast-check';
 import { node, pod } from '../objects.ts';
+import { oldZoneLabel, podVolumes, zoneLabel } from './storage.ts';
 
 const hostname = 'kubernetes.io/hostname';
 const apps = fc.constantFrom('a', 'b');
@@ -10,6 +11,16 @@ const effects = fc.constantFrom('NoSchedule', 'PreferNoSchedule', 'NoExecute');
 const taint = fc.record({ key: fc.constantFrom('k1', 'k2'), value: fc.constantFrom('v', 'w'), effect: effects });
 const cpu = fc.constantFrom('100m', '300m', '1', undefined);
 const memory = fc.constantFrom('100Mi', '500Mi', undefined);
+const small = { names: ['small:latest'], sizeBytes: 80 * 2 ** 20 };
+const large = { names: ['large@sha256:0', 'large:1'], sizeBytes: 1500 * 2 ** 20 };
+/** The labels by which volumes know a zone. */
+const volumeZones = fc.constantFrom(
+  {},
+  { [zoneLabel]: 'z1' },
+  { [zoneLabel]: 'z2' },
+  { [oldZoneLabel]: 'z1' },
+  { [zoneLabel]: 'z2', [oldZoneLabel]: 'z1' },
+);
 
 export const nodeOf = (name: string): fc.Arbitrary<Node> =>
   fc
@@ -18,6 +29,8 @@ export const nodeOf = (name: string): fc.Arbitrary<Node> =>
       memory: fc.constantFrom('1024Mi', '3072Mi'),
       pods: fc.constantFrom('2', '5'),
       zone: zones,
+      volumeZone: volumeZones,
+      images: fc.constantFrom([], [small], [large], [small, large]),
       disk: fc.constantFrom('ssd', 'hdd', undefined),
       taints: fc.oneof(
         { weight: 3, arbitrary: fc.constant([]) },
@@ -28,9 +41,10 @@ export const nodeOf = (name: string): fc.Arbitrary<Node> =>
         { weight: 1, arbitrary: fc.constant(true) },
       ),
     })
-    .map(({ zone, disk, ...draft }) => {
+    .map(({ zone, disk, volumeZone, images, ...draft }) => {
       const labels = { ...(zone !== undefined && { zone }), ...(disk !== undefined && { disk }) };
-      return node(name, { ...draft, labels });
+      const made = node(name, { ...draft, labels: { ...labels, ...volumeZone } });
+      return { ...made, status: { ...made.status, images } };
     });
 
 const labelSelector = fc.oneof(
@@ -106,6 +120,8 @@ export const podDraft = fc.record({
   namespace: fc.constantFrom('default', 'default', 'other'),
   cpu,
   memory,
+  image: fc.constantFrom('rare', 'rare', 'small', 'large:1'),
+  volumes: seldom(fc.subarray([...podVolumes], { minLength: 1, maxLength: 2 })),
   hostPort: seldom(fc.constantFrom(80, 81)),
   nodeSelector: seldom(fc.constant({ disk: 'ssd' })),
   nodeAffinity: seldom(nodeAffinity),
@@ -127,6 +143,7 @@ export function podFrom(name: string, draft: RandomPod): Pod {
   };
   const spec = {
     ...given('nodeSelector', rest.nodeSelector),
+    ...given('volumes', rest.volumes),
     ...given('tolerations', rest.tolerations),
     ...given('topologySpreadConstraints', spreads),
     affinity,
@@ -138,7 +155,9 @@ export function podFrom(name: string, draft: RandomPod): Pod {
     ...given('memory', rest.memory),
     ...(spec as object),
   });
-  const [container] = made.spec.containers;
-  if (hostPort === undefined || !container) return made;
-  return { ...made, spec: { ...made.spec, containers: [{ ...container, ports: [{ containerPort: 80, hostPort }] }] } };
+  const own = { image: rest.image, ...(hostPort !== undefined && { ports: [{ containerPort: 80, hostPort }] }) };
+  return {
+    ...made,
+    spec: { ...made.spec, containers: made.spec.containers.map((container) => ({ ...container, ...own })) },
+  };
 }

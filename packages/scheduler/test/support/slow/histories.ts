@@ -7,11 +7,20 @@ import fc from 'fast-check';
 import { cyclesOver, standardProfile } from '../cycles.ts';
 import { nodeOf, podDraft, podFrom } from './arbitrary.ts';
 import { type Placed, SlowModel } from './model.ts';
+import { storage } from './storage.ts';
 
 const nodeNames = ['n0', 'n1', 'n2', 'n3', 'n4'];
 const namespace = (name: string, labels: Readonly<Record<string, string>>): Namespace =>
   ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } }) as Namespace;
 const namespaces = [namespace('default', {}), namespace('other', { team: 'x' })];
+/** The plugins keep nothing from one history for the next. */
+const profile = standardProfile([
+  ...namespaces,
+  ...storage.claims,
+  ...storage.volumes,
+  ...storage.classes,
+  ...storage.csiNodes,
+]);
 
 const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ op: fc.constant('schedule' as const), draft: podDraft }) },
@@ -44,7 +53,6 @@ export function replay({ seed, nodes: first, steps }: History): number {
     table.putNode(node);
   };
   first.forEach(putNode);
-  const profile = standardProfile(namespaces);
   const cycles = cyclesOver(table, { profile, randomness: seededRandomness(seed) });
   let draft: typeof podDraft extends fc.Arbitrary<infer T> ? T | undefined : never;
 

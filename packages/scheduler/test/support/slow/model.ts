@@ -12,6 +12,7 @@ import type {
   Taint,
   TopologySpreadConstraint,
 } from '@flotilla/api';
+import { volumesFit } from './volume-model.ts';
 
 export interface Placed {
   readonly pod: Pod;
@@ -92,6 +93,7 @@ export class SlowModel {
       this.#isOpen(pod, node) &&
       this.#matchesNode(pod, node) &&
       this.#hasRoom(pod, node) &&
+      this.#reachesVolumes(pod, node) &&
       this.#isSpread(pod, node) &&
       this.#hasRightNeighbours(pod, node)
     );
@@ -106,6 +108,7 @@ export class SlowModel {
       { weight: 2, scores: this.#spreadScores(pod, fitting) },
       { weight: 2, scores: this.#podAffinityScores(pod, fitting) },
       { weight: 1, scores: fitting.map((node) => this.#balance(pod, node)) },
+      { weight: 1, scores: fitting.map((node) => this.#imageScore(pod, node)) },
     ];
     return fitting.map((_node, i) => sum(parts.map(({ weight, scores }) => weight * (scores[i] ?? 0))));
   }
@@ -139,6 +142,11 @@ export class SlowModel {
       (own.memory === 0 || used('memory') + own.memory <= mebibytes(memory)) &&
       (portOf(pod) === 0 || !others.some((other) => portOf(other) === portOf(pod)))
     );
+  }
+
+  #reachesVolumes(pod: Pod, node: Node): boolean {
+    if (!pod.spec.volumes) return true;
+    return volumesFit(pod, node, { onNode: this.#podsOn(node), inCluster: this.#cluster.placed.map((one) => one.pod) });
   }
 
   #counted(pod: Pod, { labelSelector }: TopologySpreadConstraint, node: Node): number {
@@ -264,6 +272,16 @@ export class SlowModel {
     });
     const [first = 0, second = first] = fractions;
     return Math.floor((1 - Math.abs(first - second) / 2) * 100);
+  }
+
+  #imageScore({ spec }: Pod, node: Node): number {
+    const { image = '' } = spec.containers[0] ?? {};
+    const name = image.includes(':') ? image : `${image}:latest`;
+    const bytesOn = ({ status }: Node): number =>
+      status?.images?.find(({ names }) => names?.includes(name))?.sizeBytes ?? 0;
+    const { nodes } = this.#cluster;
+    const mebibytesThere = (bytesOn(node) * (nodes.filter((one) => bytesOn(one) > 0).length / nodes.length)) / 2 ** 20;
+    return Math.floor((100 * (Math.min(1000, Math.max(23, mebibytesThere)) - 23)) / (1000 - 23));
   }
 
   #spreadScores(pod: Pod, nodes: readonly Node[]): readonly number[] {
