@@ -17,7 +17,16 @@ import {
 import { createMemoryServer } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
 import { Registry } from '@flotilla/base/metrics';
-import { defaultConfiguration, planProfile, readConfiguration, startScheduler } from '@flotilla/scheduler';
+import {
+  composeProfile,
+  contextOf,
+  defaultConfiguration,
+  defaultProfileConfiguration,
+  planProfile,
+  readConfiguration,
+  snapshotOf,
+  startScheduler,
+} from '@flotilla/scheduler';
 import { schedulerMetrics } from '@flotilla/scheduler/metrics';
 import t from 'tap';
 import { cluster, configured } from './support/cluster.ts';
@@ -209,6 +218,18 @@ t.test('a plugin of one’s own is a module that the configuration names', async
   t.same(racks.sort(), ['r1', 'r2']);
   t.match(await place('p3'), /3 node\(s\) were in a rack that is taken/);
   t.equal(new Set(await Promise.all(['q1', 'q2', 'q3'].map(place))).size, 1, 'the second profile packs');
+});
+
+t.test('a plugin that is enabled only as a filter brings its preFilter, and scores nothing', async (t) => {
+  const plugins = {
+    multiPoint: { disabled: [{ name: 'NodeResourcesFit' }] },
+    filter: { enabled: [{ name: 'NodeResourcesFit' }] },
+  };
+  const { profiles, directory } = await configured(t, { profiles: [{ plugins }] });
+  const plan = await planProfile(profiles[0] ?? defaultProfileConfiguration, directory);
+  const [{ plugin } = {}] = composeProfile(plan, contextOf(snapshotOf([]))).plugins.slice(-1);
+  t.match(plugin, { name: 'NodeResourcesFit', preFilter: Function, filter: Function });
+  t.equal(plugin?.score, undefined);
 });
 
 t.test('a configuration that can’t be carried out names every problem', async (t) => {

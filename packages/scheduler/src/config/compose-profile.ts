@@ -46,7 +46,10 @@ export async function planProfile(profile: ProfileConfiguration, directory: stri
     const ofAllPoints = everywhere.some((one) => one.name === name);
     const isOff = (point: ExtensionPoint): boolean => {
       if (sets[point].enabled.some((one) => one.name === name)) return false;
-      return !ofAllPoints || isDisabled(sets[point], name);
+      if (isDisabled(sets[point], name)) return true;
+      // A plugin that is named only as a filter or for its score needs the state of the point before.
+      const prepared = preparedBy[point];
+      return !ofAllPoints && (prepared === undefined || isOff(prepared));
     };
     const without = extensionPoints.filter(isOff);
     for (const [first, then] of Object.entries(preparedBy)) {
