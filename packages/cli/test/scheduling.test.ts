@@ -178,3 +178,21 @@ t.test('a pod for another scheduler is not judged by the profile of the first po
   const other = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulerName: other, containers: [{name: c, image: c}]}}`;
   await t.rejects(simulated(t, `${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);
 });
+
+t.test(
+  'a simulated pod gets the default requests of its namespace and the overhead of its runtime class',
+  async (t) => {
+    const admitting = `
+- {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: vm}, handler: vm, overhead: {podFixed: {cpu: 250m}}}
+- apiVersion: v1
+  kind: LimitRange
+  metadata: {name: defaults, namespace: default}
+  spec: {limits: [{type: Container, defaultRequest: {cpu: 250m}}]}
+`;
+    const plain = manifest(1).replace(
+      /spec: \{containers.*/,
+      'spec: {runtimeClassName: vm, containers: [{name: c, image: web}]}',
+    );
+    t.match(await simulated(t, plain, admitting), /All 1 fit, and 3 more like the last one\.$/m);
+  },
+);

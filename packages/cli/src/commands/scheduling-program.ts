@@ -20,7 +20,10 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
   withKube(program.command('simulate'))
     .description('say where the pods of a manifest would go, and how many more like them fit')
     .requiredOption('-f, --filename <file>', 'manifest, or a directory of them; - is the standard input')
-    .option('--snapshot <file>', 'instead of a cluster: what `kubectl get nodes,pods,pv,pvc,sc -A -o yaml` printed')
+    .option(
+      '--snapshot <file>',
+      'instead of a cluster: what `kubectl get nodes,pods,pv,pvc,sc,limits,runtimeclasses -A -o yaml` printed',
+    )
     .option('--scheduler-config <file>', 'the KubeSchedulerConfiguration of the cluster’s scheduler')
     .action(async (flags: KubeFlags & { filename: string; snapshot?: string; schedulerConfig?: string }) => {
       const { simulateManifest } = await load();

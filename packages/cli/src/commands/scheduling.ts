@@ -12,6 +12,7 @@ import {
   pods,
 } from '@flotilla/api';
 import { type ApiClient, createApiClient, createMemoryServer, keyOf, loadKubeconfig } from '@flotilla/api-client';
+import { foreseeingKinds } from '@flotilla/apiserver';
 import { OperatingError, seededRandomness } from '@flotilla/base';
 import {
   type ClusterSnapshot,
@@ -135,7 +136,8 @@ export async function simulateManifest(asked: SimulationAsked): Promise<string> 
   const claims = coming.filter(({ kind }) => kind === persistentVolumeClaims.kind) as PersistentVolumeClaim[];
   const snapshot = snapshotWith(there, coming);
   const allNodes = (snapshot.caches.get(nodes.plural)?.list() ?? []) as readonly Node[];
-  const workloads = (await Promise.all(coming.map((object) => workloadPods(object, allNodes)))).flatMap(
+  const cluster = { nodes: allNodes, objects: [...there, ...coming] };
+  const workloads = (await Promise.all(coming.map((object) => workloadPods(object, cluster)))).flatMap(
     (one) => one ?? [],
   );
   if (workloads.length === 0) {
@@ -172,7 +174,8 @@ const objectsOf = (file: string): readonly KubeObject[] =>
 const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly KubeObject[]> =>
   withCluster(kubeconfig, async (client) => {
     const { caches } = await readSnapshot(client, signal);
-    return [...caches.values()].flatMap((cache) => cache.list());
+    const lists = await Promise.all(foreseeingKinds.map((kind) => client.resource(kind).list({ signal })));
+    return [...[...caches.values()].flatMap((cache) => cache.list()), ...lists.flatMap(({ items }) => items)];
   });
 
 /** The objects of a manifest as an API server would store them, with all defaults. @throws ApiError for invalid ones */

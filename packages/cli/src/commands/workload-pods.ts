@@ -13,6 +13,7 @@ import {
   pods,
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { foreseenPod } from '@flotilla/apiserver';
 import {
   daemonPod,
   eligibilityOf,
@@ -39,15 +40,23 @@ interface WorkloadSpec {
   readonly template?: PodTemplateSpec | undefined;
 }
 
+interface Cluster {
+  readonly nodes: readonly Node[];
+  /** All objects; admission reads some of them. */
+  readonly objects: readonly KubeObject[];
+}
+
 /** @returns undefined for an object that makes no pods. A CronJob counts as one of its Jobs. */
-export async function workloadPods(object: KubeObject, nodes: readonly Node[]): Promise<WorkloadPods | undefined> {
-  if (object.kind === pods.kind) return copiesOf(object as Pod);
+export async function workloadPods(object: KubeObject, { nodes, objects }: Cluster): Promise<WorkloadPods | undefined> {
+  if (object.kind === pods.kind) return copiesOf(await foreseenPod(object as Pod, objects));
   const { spec = {} }: { readonly spec?: WorkloadSpec } =
     object.kind === 'CronJob' ? (object as CronJob).spec.jobTemplate : (object as { readonly spec?: WorkloadSpec });
   if (!spec.template?.spec) return undefined;
-  const template = await withPodDefaults(spec.template);
+  const { name: owner, namespace } = object.metadata;
+  const made = { ...(await podWithDefaults(spec.template)), metadata: { name: owner, namespace } };
+  const template = { ...spec.template, spec: (await foreseenPod(made, objects)).spec };
   const hash = podTemplateHash(spec.template);
-  const prefix = `${object.metadata.name}-${hash.slice(0, 5)}`;
+  const prefix = `${owner}-${hash.slice(0, 5)}`;
   if (object.kind === 'DaemonSet') {
     const set = { ...object, spec: { ...spec, template } } as DaemonSet;
     // A snapshot that was written by hand may have nodes without a spec.
@@ -75,18 +84,14 @@ function copiesOf(pod: Pod): WorkloadPods {
 }
 
 /** A pod gets defaults that its template does not get, such as requests from limits. */
-async function withPodDefaults(template: PodTemplateSpec): Promise<PodTemplateSpec> {
+function podWithDefaults(template: PodTemplateSpec): Promise<Pod> {
   const metadata = { name: 'template', namespace: 'default', labels: template.metadata.labels };
   // A template may mount the volumes of a StatefulSet's claim templates, which are not in its own list.
   const unmounted = <T extends object>(containers: readonly T[] = []): T[] =>
     containers.map((container) => ({ ...container, volumeMounts: [], volumeDevices: [] }));
   const { containers, initContainers } = template.spec;
   const spec = { ...template.spec, containers: unmounted(containers), initContainers: unmounted(initContainers) };
-  const pod = await createMemoryServer()
-    .client()
-    .resource(pods)
-    .create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
-  return { ...template, spec: pod.spec };
+  return createMemoryServer().client().resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
 }
 
 /** The pod with a uid, and with the claims of its ephemeral volumes beside the given ones. */
