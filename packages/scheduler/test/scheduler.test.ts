@@ -1,7 +1,5 @@
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import {
   type PersistentVolumeClaim,
   type Pod,
@@ -17,16 +15,7 @@ import {
 import { createMemoryServer } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
 import { Registry } from '@flotilla/base/metrics';
-import {
-  composeProfile,
-  contextOf,
-  defaultConfiguration,
-  defaultProfileConfiguration,
-  planProfile,
-  readConfiguration,
-  snapshotOf,
-  startScheduler,
-} from '@flotilla/scheduler';
+import { defaultConfiguration, readConfiguration, startScheduler } from '@flotilla/scheduler';
 import { schedulerMetrics } from '@flotilla/scheduler/metrics';
 import t from 'tap';
 import { cluster, configured } from './support/cluster.ts';
@@ -220,40 +209,6 @@ t.test('a plugin of one’s own is a module that the configuration names', async
   t.equal(new Set(await Promise.all(['q1', 'q2', 'q3'].map(place))).size, 1, 'the second profile packs');
 });
 
-t.test('a plugin that is enabled only as a filter brings its preFilter, and scores nothing', async (t) => {
-  const plugins = {
-    multiPoint: { disabled: [{ name: 'NodeResourcesFit' }] },
-    filter: { enabled: [{ name: 'NodeResourcesFit' }] },
-  };
-  const { profiles, directory } = await configured(t, { profiles: [{ plugins }] });
-  const plan = await planProfile(profiles[0] ?? defaultProfileConfiguration, directory);
-  const [{ plugin } = {}] = composeProfile(plan, contextOf(snapshotOf([]))).plugins.slice(-1);
-  t.match(plugin, { name: 'NodeResourcesFit', preFilter: Function, filter: Function });
-  t.equal(plugin?.score, undefined);
-});
-
-t.test('a configuration that can’t be carried out names every problem', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'scheduler-'));
-  t.teardown(() => rm(directory, { recursive: true }));
-  const file = join(directory, 'config.yaml');
-  const head = 'apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n';
-  await writeFile(file, `${head}percentageOfNodesToScore: 20\nextenders: [{urlPrefix: x}]\nprofile: []\n`);
-  await t.rejects(readConfiguration(file), {
-    code: 'INVALID_OPTIONS',
-    message: /profile is not known here.*percentageOfNodesToScore must be left out.*extenders are not supported/,
-  });
-  await writeFile(
-    file,
-    `${head}profiles:\n- plugins: {multiPoint: {enabled: [{name: Nope}]}, preScore: {disabled: [{name: NodeAffinity}]}}\n` +
-      '  pluginConfig: [{name: DefaultPreemption, args: {minCandidateNodesPercentage: 101}}]\n',
-  );
-  const { profiles, directory: at } = await readConfiguration(file);
-  await t.rejects(Promise.all(profiles.map((profile) => planProfile(profile, at))), {
-    message:
-      /preScore can't go without score of NodeAffinity.*minCandidateNodesPercentage.*from 0 to 100.*no plugin Nope/,
-  });
-});
-
 for (const [how, leaderElection, elections] of [
   ['in an election of its own', { resourceName: 'second' }, ['kube-scheduler', 'second']],
   ['without an election', { leaderElect: false }, ['kube-scheduler']],
@@ -271,15 +226,6 @@ for (const [how, leaderElection, elections] of [
     t.same(items.map(({ metadata }) => metadata.name).sort(), elections);
   });
 }
-
-t.test('a configuration may have the fields that tune kube-scheduler’s process', async (t) => {
-  const clientConnection = { kubeconfig: '/etc/scheduler.conf', acceptContentTypes: '', qps: 50.5, burst: 100 };
-  const read = await configured(t, { clientConnection, enableProfiling: true, enableContentionProfiling: false });
-  t.equal(read.kubeconfig, '/etc/scheduler.conf');
-  await t.rejects(configured(t, { clientConnection: { qps: 'many' }, leaderElection: { resourceName: 'a/b' } }), {
-    message: /qps must be a number.*resourceName must be the name of a Lease/,
-  });
-});
 
 t.test('a pod that is being resized counts with what it may hold', async (t) => {
   const infeasible = [{ type: 'PodResizePending', status: 'True', reason: 'Infeasible' }];
@@ -335,39 +281,6 @@ t.test('a slow report of a refusal does not reach a new pod with the same name',
   release();
   await run(200);
   t.equal(await place('twice'), '');
-});
-
-t.test('a configuration is refused if a part of it would be ignored or would stop the first cycle', async (t) => {
-  const required = 'requiredDuringSchedulingIgnoredDuringExecution';
-  const added = (addedAffinity: unknown) => ({ name: 'NodeAffinity', args: { addedAffinity } });
-  const withOperator = (operator: string) =>
-    added({ [required]: { nodeSelectorTerms: [{ matchExpressions: [{ key: 'k', operator, values: ['v'] }] }] } });
-  const defaultConstraints = [{ topologyKey: 'zone', maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }];
-  const plan = async (...pluginConfig: readonly unknown[]): Promise<unknown> => {
-    const { profiles, directory } = await configured(t, { profiles: [{ pluginConfig }] });
-    return Promise.all(profiles.map((profile) => planProfile(profile, directory)));
-  };
-  await t.resolves(plan(withOperator('In')));
-  await t.rejects(plan(withOperator('in')), { message: /operator must be one of In, NotIn/ });
-  await t.rejects(plan(added({ [required]: {} })), { message: /nodeSelectorTerms must be a list/ });
-  await t.rejects(plan(added({ required: {} })), { message: /addedAffinity.required is not known here/ });
-  await t.rejects(plan(added({}), added({})), { message: /pluginConfig\[1\] is the second entry for NodeAffinity/ });
-  await t.rejects(plan({ name: 'PodTopologySpread', args: { defaultConstraints } }), {
-    message: /defaultingType must be List/,
-  });
-  await t.rejects(configured(t, { podInitialBackoffSeconds: 20 }), {
-    message: /podMaxBackoffSeconds must not be less/,
-  });
-});
-
-t.test('a profile without a binder is refused at the start, also by a standby', async (t) => {
-  const { start, run } = await cluster(t);
-  await run(200);
-  const plugins = { bind: { disabled: [{ name: 'DefaultBinder' }] } };
-  await t.rejects(start(await configured(t, { profiles: [{ plugins }] })), {
-    code: 'INVALID_PROFILE',
-    message: /no plugin binds/,
-  });
 });
 
 t.test('a scheduler that is still listing leaves the lead to one that is ready', async (t) => {

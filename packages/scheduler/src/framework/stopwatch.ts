@@ -6,7 +6,7 @@ import type { Clock } from '@flotilla/base';
 import type { AnyPlugin, PostFilterResult, UnschedulablePod } from './plugin.ts';
 
 /** The names are the values of kube-scheduler's label `extension_point`. */
-export type TimedPoint =
+type TimedPoint =
   | 'PreFilter'
   | 'Filter'
   | 'PostFilter'
