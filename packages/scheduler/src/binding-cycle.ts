@@ -5,6 +5,7 @@
 import { type Clock, sleep } from '@flotilla/base';
 import type { AnyPlugin, PermitAnswer, Placement } from './framework/plugin.ts';
 import type { Profile } from './framework/profile.ts';
+import type { Stopwatch } from './framework/stopwatch.ts';
 
 export type BindingResult = { readonly outcome: 'bound' } | { readonly outcome: 'denied'; readonly reason: string };
 
@@ -37,37 +38,51 @@ export class BindingCycles {
   }
 
   /** Claims the placement with every reserve plugin; on a rejection gives all claims back. @returns the reason, if refused. */
-  reserve(placement: Placement): string | undefined {
+  reserve(placement: Placement, stopwatch: Stopwatch | undefined): string | undefined {
     for (const plugin of this.#plugins.reserve) {
+      stopwatch?.turnTo('Reserve');
       const rejection = plugin.reserve?.(placement);
       if (!rejection) continue;
-      this.unreserve(placement);
+      this.unreserve(placement, stopwatch);
       return rejection.reasons.join(', ');
     }
+    stopwatch?.turnTo(undefined);
     return undefined;
   }
 
-  unreserve(placement: Placement): void {
-    for (const plugin of this.#plugins.unreserve) plugin.unreserve?.(placement);
+  unreserve(placement: Placement, stopwatch: Stopwatch | undefined): void {
+    for (const plugin of this.#plugins.unreserve) {
+      stopwatch?.turnTo('Unreserve');
+      plugin.unreserve?.(placement);
+    }
   }
 
   /** Permit, preBind, bind, postBind. Throws what the binding itself throws. */
-  async run(placement: Placement): Promise<BindingResult> {
+  async run(placement: Placement, stopwatch: Stopwatch | undefined): Promise<BindingResult> {
     const { signal, onWrite } = this.#input;
     for (const plugin of this.#plugins.permit) {
+      stopwatch?.turnTo('Permit');
       const permit = plugin.permit?.(placement);
+      stopwatch?.turnTo(undefined);
       const answer =
         permit?.outcome === 'wait' ? await answerWithin(permit.answer, permit.timeoutMs, this.#input) : permit;
       if (answer?.outcome === 'deny') return { outcome: 'denied', reason: answer.reason };
     }
-    for (const plugin of this.#plugins.preBind) await plugin.preBind?.(placement, signal);
+    for (const plugin of this.#plugins.preBind) {
+      stopwatch?.turnTo('PreBind');
+      await plugin.preBind?.(placement, signal);
+    }
+    stopwatch?.turnTo('Bind');
     onWrite(1);
     try {
       await this.#plugins.bind[0]?.bind?.(placement, signal);
     } finally {
       onWrite(-1);
     }
-    for (const plugin of this.#plugins.postBind) plugin.postBind?.(placement);
+    for (const plugin of this.#plugins.postBind) {
+      stopwatch?.turnTo('PostBind');
+      plugin.postBind?.(placement);
+    }
     return { outcome: 'bound' };
   }
 }

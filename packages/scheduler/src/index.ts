@@ -36,6 +36,7 @@ export {
 export { type Profile, type WeightedPlugin, createProfile } from './framework/profile.ts';
 export type { Diagnosis, Refusal, Rejection } from './framework/rejection.ts';
 export { type CycleResult, type CyclesInput, SchedulingCycles } from './framework/scheduling-cycle.ts';
+export { leanPod } from './nodes/lean-pod.ts';
 export { NodeTable } from './nodes/node-table.ts';
 export type { ResourceColumn } from './nodes/resource-columns.ts';
 export { schedulerOptionTable } from './options.ts';

@@ -1,7 +1,6 @@
 /** The scheduler's metrics, under kube-scheduler's names. */
 import { type Pod, isFinished, parseQuantity, podResources } from '@flotilla/api';
 import { Counter, Gauge, Histogram, Registry } from '@flotilla/base/metrics';
-import type { Profile } from './framework/profile.ts';
 import type { Stopwatch } from './framework/stopwatch.ts';
 import type { MoveCause, QueueSizes } from './queue/scheduling-queue.ts';
 
@@ -16,7 +15,7 @@ export interface SchedulerMetrics {
   decided(seconds: number): void;
   /** Whether the attempt that begins at this monotonic time is to be timed by extension point. */
   takesSample(nowMs: number): boolean;
-  attempted(result: AttemptResult, profile: Profile, seconds: number): void;
+  attempted(result: AttemptResult, profile: string, seconds: number, stopwatch: Stopwatch | undefined): void;
   /** A pod has its node: tries since it was queued, and the time that this took. */
   placed(attempts: number, seconds: number): void;
   preempted(victims: number): void;
@@ -149,7 +148,7 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
       sampledMs = nowMs;
       return true;
     },
-    attempted(result, { schedulerName: profile, stopwatch }, seconds) {
+    attempted(result, profile, seconds, stopwatch) {
       attempts.inc({ result, profile });
       attemptSeconds.observe({ result, profile }, seconds);
       if (!stopwatch) return;

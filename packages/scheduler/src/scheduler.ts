@@ -9,10 +9,11 @@ import { BindingCycles } from './binding-cycle.ts';
 import { type ClusterView, createClusterView } from './cluster-view.ts';
 import { nearestMiss } from './explain/nearest-miss.ts';
 import { Nominations } from './framework/nominations.ts';
-import type { Placement, PostFilterResult, QueuedPod } from './framework/plugin.ts';
-import { type Profile, timedProfile } from './framework/profile.ts';
+import type { Placement, PostFilterResult, QueuedPod, UnschedulablePod } from './framework/plugin.ts';
+import type { Profile } from './framework/profile.ts';
 import type { Diagnosis } from './framework/rejection.ts';
 import { SchedulingCycles } from './framework/scheduling-cycle.ts';
+import { Stopwatch } from './framework/stopwatch.ts';
 import type { AttemptResult, SchedulerMetrics } from './metrics.ts';
 import { NodeTable } from './nodes/node-table.ts';
 import type { PodReports } from './pod-reports.ts';
@@ -47,6 +48,15 @@ interface Scheduled {
   readonly binding: BindingCycles;
 }
 
+/** One try to give a pod a node. */
+interface Attempt {
+  readonly queued: QueuedPod;
+  readonly scheduled: Scheduled;
+  readonly startedMs: number;
+  /** Only a sample of the attempts has one. */
+  readonly stopwatch: Stopwatch | undefined;
+}
+
 /** Schedules until the signal is aborted. Rejects when a write is fenced (the term is over) and with bugs. */
 export async function runScheduler(options: SchedulerOptions, signal: AbortSignal): Promise<void> {
   const term = new Term(options, signal);
@@ -66,6 +76,8 @@ class Term {
   readonly #view: ClusterView;
   readonly #signal: AbortSignal;
   readonly #background = new Set<Promise<void>>();
+  /** The number of bindings that wait to be written. */
+  #writes = 0;
   #wake: () => void = () => undefined;
   #failure: { readonly error: unknown } | undefined;
 
@@ -146,35 +158,32 @@ class Term {
     const scheduled = this.#profiles.get(pod.spec.schedulerName ?? '');
     assert(scheduled !== undefined, 'the queue holds only pods of its own profiles');
     const { clock, metrics } = this.#options;
-    const { cycles } = scheduled;
     const startedMs = clock.monotonicMs();
-    const profile = metrics?.takesSample(startedMs) ? timedProfile(scheduled.profile, clock) : scheduled.profile;
-    const result = cycles.run(pod, profile.stopwatch);
+    const stopwatch = metrics?.takesSample(startedMs) ? new Stopwatch(clock) : undefined;
+    const attempt: Attempt = { queued, scheduled, startedMs, stopwatch };
+    const result = scheduled.cycles.run(pod, stopwatch);
     metrics?.decided((clock.monotonicMs() - startedMs) / 1000);
     if (result.outcome === 'unschedulable') {
-      this.#tryPostFilter(queued, { profile, cycles }, result.diagnosis);
-      this.#attempted('unschedulable', profile, startedMs);
+      this.#tryPostFilter(attempt, result.diagnosis);
+      this.#attempted('unschedulable', attempt);
       return;
     }
     const placement: Placement = { pod, node: result.node };
     this.#view.assume(pod, result.node);
-    const refused = reserve(placement, profile);
-    if (refused === undefined) return this.#inBackground(this.#bind(queued, placement, profile, startedMs));
-    this.#attempted('unschedulable', profile, startedMs);
+    const refused = scheduled.binding.reserve(placement, stopwatch);
+    if (refused === undefined) return this.#inBackground(this.#bind(attempt, placement));
+    this.#attempted('unschedulable', attempt);
     this.#giveUp(queued, placement, refused);
   }
 
   /** Lets the plugins make room for a pod that fits nowhere, and sends it back to the queue. */
-  #tryPostFilter(queued: QueuedPod, { profile, cycles }: Scheduled, diagnosis: Diagnosis): void {
+  #tryPostFilter(attempt: Attempt, diagnosis: Diagnosis): void {
+    const { queued, scheduled } = attempt;
     const { pod } = queued;
     const key = keyOf(pod);
     const promisedNode = this.#nominations.nodeOf(key);
-    const input = { pod, nodes: this.#nodes, diagnosis, promisedNode, check: cycles.checkFor(pod) };
-    let result: PostFilterResult | undefined;
-    for (const { plugin } of profile.plugins) {
-      result = plugin.postFilter?.(input) ?? result;
-      if (result?.outcome === 'nominate') break;
-    }
+    const check = scheduled.cycles.checkFor(pod);
+    const result = runPostFilters(attempt, { pod, nodes: this.#nodes, diagnosis, promisedNode, check });
     if (result?.outcome === 'nominate') {
       this.#view.nominate(pod, result.node);
       this.#options.metrics?.preempted(result.victims);
@@ -208,25 +217,26 @@ class Term {
     }
   }
 
-  async #bind(queued: QueuedPod, placement: Placement, scheduled: Scheduled, startedMs: number): Promise<void> {
-    const { profile, binding } = scheduled;
+  async #bind(attempt: Attempt, placement: Placement): Promise<void> {
+    const { queued, stopwatch } = attempt;
+    const { binding } = attempt.scheduled;
     const { clock, reports, logger, metrics } = this.#options;
     const { pod, node } = placement;
     try {
       const reporting = reports.withdraw(pod);
       if (reporting) await reporting;
-      const result = await binding.run(placement);
+      const result = await binding.run(placement, stopwatch);
       if (result.outcome === 'denied') {
-        unreserve(placement, profile);
-        this.#attempted('unschedulable', profile, startedMs);
+        binding.unreserve(placement, stopwatch);
+        this.#attempted('unschedulable', attempt);
         return this.#giveUp(queued, placement, result.reason);
       }
       reports.scheduled(pod, node);
-      this.#attempted('scheduled', profile, startedMs);
+      this.#attempted('scheduled', attempt);
       metrics?.placed(queued.attempts, (clock.monotonicMs() - queued.queuedMs) / 1000);
     } catch (error) {
-      binding.unreserve(placement);
-      this.#attempted('error', profile, startedMs);
+      binding.unreserve(placement, stopwatch);
+      this.#attempted('error', attempt);
       if (isLeaderFenced(error) || error instanceof AssertionFailure) throw error;
       if (!this.#signal.aborted && !isNotFound(error) && !isConflict(error)) {
         logger.warn('binding failed', { pod: keyOf(pod), node, err: error });
@@ -235,9 +245,9 @@ class Term {
     }
   }
 
-  #attempted(result: AttemptResult, profile: Profile, startedMs: number): void {
+  #attempted(result: AttemptResult, { scheduled, startedMs, stopwatch }: Attempt): void {
     const { metrics, clock } = this.#options;
-    metrics?.attempted(result, profile, (clock.monotonicMs() - startedMs) / 1000);
+    metrics?.attempted(result, scheduled.profile.schedulerName, (clock.monotonicMs() - startedMs) / 1000, stopwatch);
   }
 
   /** A pod that did not get its node waits out a back-off, unless it is gone or was placed by somebody else. */
@@ -259,4 +269,18 @@ class Term {
     this.#background.add(watched);
     void watched.finally(() => this.#background.delete(watched));
   }
+}
+
+/** Asks the plugins in turn, until one nominates a node. @returns the last answer */
+function runPostFilters({ scheduled, stopwatch }: Attempt, input: UnschedulablePod): PostFilterResult | undefined {
+  let result: PostFilterResult | undefined;
+  for (const { plugin } of scheduled.profile.plugins) {
+    if (!plugin.postFilter) continue;
+    stopwatch?.turnTo('PostFilter');
+    result = plugin.postFilter(input);
+    if (result.outcome === 'nominate') break;
+  }
+  stopwatch?.turnTo(undefined);
+  if (stopwatch) stopwatch.hasNominated = result?.outcome === 'nominate';
+  return result;
 }

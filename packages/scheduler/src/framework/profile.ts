@@ -1,7 +1,6 @@
 /** A profile: the plugins that schedule the pods of one `schedulerName`, in order, and the weights of their scores. */
-import { type Clock, OperatingError } from '@flotilla/base';
+import { OperatingError } from '@flotilla/base';
 import type { AnyPlugin } from './plugin.ts';
-import { Stopwatch } from './stopwatch.ts';
 
 export interface WeightedPlugin {
   readonly plugin: AnyPlugin;
@@ -12,8 +11,6 @@ export interface WeightedPlugin {
 export interface Profile {
   readonly schedulerName: string;
   readonly plugins: readonly Required<WeightedPlugin>[];
-  /** Only the profile of a timed attempt has one. */
-  readonly stopwatch?: Stopwatch;
 }
 
 /** @throws OperatingError code `INVALID_PROFILE` */
@@ -32,14 +29,4 @@ export function createProfile(schedulerName: string, plugins: readonly WeightedP
     throw new OperatingError('INVALID_PROFILE', `profile ${schedulerName}: ${problems.join('; ')}`);
   }
   return { schedulerName, plugins: plugins.map(({ plugin, weight = 1 }) => ({ plugin, weight })) };
-}
-
-/** The profile for one timed attempt, from postFilter on. */
-export function timedProfile({ schedulerName, plugins }: Profile, clock: Clock): Profile {
-  const stopwatch = new Stopwatch(clock);
-  return {
-    schedulerName,
-    stopwatch,
-    plugins: plugins.map(({ plugin, weight }) => ({ plugin: stopwatch.timed(plugin), weight })),
-  };
 }

@@ -17,16 +17,22 @@ const leanContainer = ({ name, image, resources, ports, restartPolicy }: Contain
   ...(restartPolicy !== undefined && { restartPolicy }),
 });
 
-/** Volumes that tie a pod to a node. The names of others differ from pod to pod. */
-const matters = ({
-  persistentVolumeClaim,
-  ephemeral,
-  csi,
-  gcePersistentDisk,
-  awsElasticBlockStore,
-  iscsi,
-  rbd,
-}: Volume) => persistentVolumeClaim ?? ephemeral ?? csi ?? gcePersistentDisk ?? awsElasticBlockStore ?? iscsi ?? rbd;
+/** The kinds of volumes that plugins read. The names of other volumes differ from pod to pod. */
+const volumeKinds = [
+  'persistentVolumeClaim',
+  'ephemeral',
+  'csi',
+  'image',
+  'awsElasticBlockStore',
+  'azureDisk',
+  'cinder',
+  'gcePersistentDisk',
+  'iscsi',
+  'rbd',
+  'vsphereVolume',
+] as const;
+
+const matters = (volume: Volume): boolean => volumeKinds.some((kind) => volume[kind]);
 
 function leanSpec(spec: PodSpec): PodSpec {
   const { containers, initContainers, volumes, nodeSelector, affinity, tolerations, topologySpreadConstraints } = spec;

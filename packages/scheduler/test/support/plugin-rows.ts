@@ -5,6 +5,7 @@ import {
   contextOf,
   defaultProfileConfiguration,
   explainPod,
+  leanPod,
   planProfile,
   snapshotOf,
   tableOf,
@@ -24,16 +25,19 @@ interface Row {
 export function testRows(rows: readonly Row[]): void {
   for (const { rule, plugin, args, cluster, pod: coming, answers } of rows) {
     t.test(`${plugin}: ${rule}`, async (t) => {
-      const snapshot = snapshotOf(cluster);
       const plan = await planProfile(
         { ...defaultProfileConfiguration, pluginConfig: args ? [{ name: plugin, args }] : [] },
         '.',
       );
-      const given = explainPod(coming, tableOf(snapshot), composeProfile(plan, contextOf(snapshot))).map((one) => {
-        if (one.outcome === 'refuses') return [one.node, one.refusal.plugin === plugin ? false : one.refusal];
-        return [one.node, answers[one.node] === true || one.scores.find((score) => score.plugin === plugin)?.score];
-      });
-      t.strictSame(Object.fromEntries(given), answers);
+      const given = (kept: (whole: Pod) => Pod) => {
+        const snapshot = snapshotOf(cluster.map((object) => (object.kind === 'Pod' ? kept(object as Pod) : object)));
+        return explainPod(kept(coming), tableOf(snapshot), composeProfile(plan, contextOf(snapshot))).map((one) => {
+          if (one.outcome === 'refuses') return [one.node, one.refusal.plugin === plugin ? false : one.refusal];
+          return [one.node, answers[one.node] === true || one.scores.find((score) => score.plugin === plugin)?.score];
+        });
+      };
+      t.strictSame(Object.fromEntries(given((whole) => whole)), answers);
+      t.strictSame(Object.fromEntries(given(leanPod)), answers, 'with only the fields that a scheduler keeps of pods');
     });
   }
 }
