@@ -1,6 +1,6 @@
 /**
- * Changes of the membership, and their encoding as the data of a `confChange` entry. The encoding is on disk and stays:
- * little endian, canonical, and bounded, so that a reader need not believe a length.
+ * Changes of the membership, and their encoding as the data of a `confChange` entry. The encoding is stored on disk and
+ * must not change. It is little endian, canonical, and bounded, so that a reader can check every length.
  *
  *     0 u8   format, 1
  *     1 u8   kind: 0 leave; a change by its transition: 1 auto, 2 implicit, 3 explicit
@@ -13,7 +13,8 @@ import { noNode } from './entry.ts';
 
 /**
  * A change to one member. `voter` adds it or promotes a learner, `learner` adds it or demotes a voter, `update` changes
- * nothing here: it gives what the driver knows of a member, its addresses for one, a place in the order of changes.
+ * nothing here: it only puts a change of the driver's own data, such as a member's addresses, in order with the other
+ * changes.
  */
 export interface MemberChange {
   readonly type: 'voter' | 'learner' | 'remove' | 'update';
@@ -21,9 +22,9 @@ export interface MemberChange {
 }
 
 /**
- * How several voters change together (thesis 4.3): through a joint configuration, in which both halves must agree. `auto`
- * takes that way only where it is needed and leaves it by itself; `implicit` takes it always and leaves it by itself;
- * `explicit` takes it always and stays until a `leave` is proposed.
+ * How several voters change together (thesis 4.3): through a joint configuration, in which both halves must agree.
+ * `auto` uses one only where needed, and leaves it automatically. `implicit` always uses one, and leaves it
+ * automatically. `explicit` always uses one, and stays in it until a `leave` is proposed.
  */
 export type Transition = 'auto' | 'implicit' | 'explicit';
 
@@ -43,7 +44,10 @@ export const maxChangedMembers = 128;
 /** The most bytes of a context. */
 export const maxContextBytes = 64 * 1024;
 
-/** Thrown for a conf change that does not decode, or does not fit the format. A member that finds one in its log must stop. */
+/**
+ * Thrown for a conf change that does not decode, or does not fit the format. A member that finds such a change in its
+ * log must stop.
+ */
 export class ConfChangeFormatError extends Error {
   override readonly name = 'ConfChangeFormatError';
   readonly code = 'CONF_CHANGE_FORMAT';

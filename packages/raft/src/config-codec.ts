@@ -37,7 +37,7 @@ export function encodeConfig(config: Config): Uint8Array {
   return bytes;
 }
 
-/** @throws ConfigFormatError for anything that `encodeConfig` does not make of a configuration that makes sense. */
+/** @throws ConfigFormatError unless the bytes are what `encodeConfig` makes of a valid configuration. */
 export function decodeConfig(bytes: Uint8Array): Config {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {

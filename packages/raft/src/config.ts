@@ -1,6 +1,7 @@
 /**
- * Configurations, as values: which follows from which change, and which make sense. Thesis chapter 4; the rules of etcd's
- * `confchange`. A change yields a new configuration with its lists in rising order, so equal ones read equally.
+ * Configurations as values: how a change leads to the next one, and which ones are valid. Thesis chapter 4; the rules
+ * of etcd's `confchange`. A change yields a new configuration with its lists in rising order, so equal configurations
+ * have equal lists.
  *
  * Worked example of a joint change, one way in and the other out again:
  *
@@ -14,13 +15,13 @@ import type { ConfChange, MemberChange } from './conf-change.ts';
 import type { Config, NodeId } from './entry.ts';
 import { noNode } from './entry.ts';
 
-/** The most members that a change leads to; bounds every list of a configuration. */
+/** The most members that a configuration may have after a change. This limits each of its lists. */
 export const maxMembers = 1024;
 
 /** The configuration after a change, or why there is none. */
 export type NextConfig = { readonly config: Config } | { readonly refused: string };
 
-/** The five lists while they are changed. */
+/** A mutable copy of the configuration, used while a change is applied. */
 interface Draft {
   readonly voters: Set<NodeId>;
   readonly votersOutgoing: ReadonlySet<NodeId>;
@@ -39,12 +40,15 @@ export function nextConfig(config: Config, change: ConfChange): NextConfig {
   return joint ? enter(config, change) : simple(config, change.members);
 }
 
-/** Two halves have to agree. */
+/** Whether the configuration is joint: both the old and the new voters must agree. */
 export function isJoint(config: Config): boolean {
   return config.votersOutgoing.length > 0;
 }
 
-/** Why `config` makes no sense; `undefined` when it does. Without any member it is that of a newcomer who knows nobody yet. */
+/**
+ * Says why `config` is invalid; `undefined` when it is valid. An empty configuration is valid: a joining member starts
+ * with it.
+ */
 export function configProblem(config: Config): string | undefined {
   const { voters, votersOutgoing, learners, learnersNext = [] } = config;
   for (const list of [voters, votersOutgoing, learners, learnersNext]) {

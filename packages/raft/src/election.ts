@@ -14,8 +14,8 @@ import { isVoter, members, voteResult } from './quorum.ts';
 import { appendNoop } from './replication.ts';
 
 /**
- * Only a voter campaigns, and only under the newest configuration that it knows to be committed: under an older one its
- * quorum might not meet those of a leader that is two changes ahead.
+ * Only a voter campaigns, and only under the newest configuration that it knows to be committed: a quorum of an older
+ * configuration might share no member with a quorum of a leader that is two changes ahead.
  */
 export function mayCampaign(member: Member): boolean {
   const { role, config, id, log } = member;
@@ -24,10 +24,11 @@ export function mayCampaign(member: Member): boolean {
   return next === undefined || next > log.committed;
 }
 
-/** Campaigns, asking beforehand where pre-vote is on. */
+/** Starts a campaign, with a pre-vote first if `preVote` is on. */
 export function campaign(member: Member): void {
   if (!mayCampaign(member)) return;
-  // Its requests have not even left: starting over would only lose the votes that are about to come.
+  // The candidate's vote requests have not been sent yet. A new campaign would only lose the votes that they will
+  // bring.
   if (member.role === 'candidate' && !member.votes.has(member.id)) return;
   if (member.limits.preVote) startPreVote(member);
   else startElection(member, { transfer: false });
@@ -47,7 +48,9 @@ export function ownVoteSynced(member: Member): void {
   recordVote(member, { from: member.id, granted: true });
 }
 
-/** The promise that keeps a working leader in office: a member that hears a leader neither votes nor pre-votes. */
+/**
+ * Whether this member has recently heard from a leader. It then refuses votes and pre-votes, so a working leader stays.
+ */
 export function hearsLeader(member: Member): boolean {
   const { checkQuorum, electionTimeoutTicks } = member.limits;
   return checkQuorum && member.leader !== noNode && member.electionElapsed < electionTimeoutTicks;
@@ -60,7 +63,7 @@ export function handleVoteRequest(member: Member, message: VoteMessage): void {
   const granted = complete && mayVoteFor(member, message);
   const answer = { from: member.id, to: from, granted, ...lastCommitted(member) };
   if (message.type === 'preVote') {
-    // A grant carries the term asked about, a refusal ours, so that a candidate left behind catches up.
+    // A grant carries the requested term. A refusal carries our term, so that a candidate that is behind catches up.
     member.messages.push({ ...answer, type: 'preVoteResponse', term: granted ? message.term : member.term });
     return;
   }
@@ -91,17 +94,18 @@ function lastCommitted({ log }: Member): Pick<VoteResponse, 'committed'> {
 }
 
 /**
- * Without this, a change of the members could leave nobody to elect. Member 2 leads 1 and 2, removes itself, applies that,
- * and crashes before 1 knows that it is committed. Member 1 goes on asking 2 for its vote, 2 refuses because its log is
- * longer, and does not campaign because it is no voter any more. What 1 learns from the refusal makes it the only voter.
+ * Takes the commit index from a vote message. Without this, a membership change could leave nobody to elect. Member 2
+ * leads 1 and 2, removes itself, applies that, and crashes before 1 knows that it is committed. Member 1 goes on asking
+ * 2 for its vote, 2 refuses because its log is longer, and does not campaign because it is no voter any more. What 1
+ * learns from the refusal makes it the only voter.
  *
- * A grant says it too. Members 1, 2 and 3 have begun, and voters 4 and 5 have not; 1 leads, removes itself and is gone when
- * 3 has applied that, and 2 has it in its log. Neither finds three votes, and 4 and 5 can't begin as long as 2 and 3
- * tell them of different members. What 2 learns from the vote of 3 is all that was missing.
+ * A granted vote carries the index too. Members 1, 2 and 3 have begun, and voters 4 and 5 have not; 1 leads, removes
+ * itself and is gone when 3 has applied that, and 2 has it in its log. Neither finds three votes, and 4 and 5 can't
+ * begin as long as 2 and 3 tell them of different members. What 2 learns from the vote of 3 is all that was missing.
  *
- * And so does a request. Member 1 leads alone, promotes 2, applies that, and then loses power with entries that 2 has already.
- * Member 2 loses no more than its knowledge of the commit: its log is the longer one, so it refuses 1, and does not campaign as long as
- * it knows itself as a learner.
+ * A vote request carries it as well. Member 1 leads alone, promotes 2, applies that, and then loses power with entries
+ * that 2 has already. Member 2 loses no more than its knowledge of the commit: its log is the longer one, so it refuses
+ * 1, and does not campaign as long as it knows itself as a learner.
  */
 function learnCommitted(member: Member, { index, term }: EntryId): void {
   const { log, role } = member;

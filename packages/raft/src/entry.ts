@@ -55,7 +55,7 @@ export interface SnapshotMeta {
   readonly config: Config;
 }
 
-/** Bytes an entry counts against limits: its data and the order of magnitude of its header. */
+/** The size of an entry as limits count it: its data, plus a rough size of its header. */
 export function entryBytes(entry: Entry): number {
   return entry.data.length + 16;
 }

@@ -7,7 +7,7 @@ import type { AppendMessage, HeartbeatMessage, SnapshotMessage } from './message
 export function handleAppend(member: Member, message: AppendMessage): void {
   const { log } = member;
   const { prevIndex, prevTerm, entries } = message;
-  // Late or repeated. What is committed is the leader's log anyway, so say that it matches.
+  // The append is late or repeated. Committed entries always match the leader's log, so acknowledge them.
   if (prevIndex < log.committed) {
     acknowledge(member, log.committed);
     return;
@@ -18,7 +18,7 @@ export function handleAppend(member: Member, message: AppendMessage): void {
   }
   log.merge(prevIndex, entries);
   const lastIndex = prevIndex + entries.length;
-  // Only up to what this message vouches for: our log may go on with entries that the leader does not have.
+  // Commit only up to this message's last entry: our log may continue with entries that the leader does not have.
   log.commitTo(Math.min(message.commit, lastIndex));
   invariant(log.committed >= log.provenCommit, 'a leader appended a conf change before the one before was committed');
   acknowledge(member, lastIndex);
@@ -30,7 +30,7 @@ export function handleHeartbeat(member: Member, { commit, round }: HeartbeatMess
   member.messages.push({ type: 'heartbeatResponse', from, to, term, round });
 }
 
-/** Takes the place of the log, unless the log holds all of it already. */
+/** Replaces the log with the snapshot, unless the log already holds everything that the snapshot covers. */
 export function handleSnapshot(member: Member, { snapshot }: SnapshotMessage): void {
   const { log } = member;
   if (log.termAt(snapshot.index) === snapshot.term) log.commitTo(snapshot.index);
@@ -42,7 +42,10 @@ export function handleSnapshot(member: Member, { snapshot }: SnapshotMessage): v
   acknowledge(member, log.committed);
 }
 
-/** Leaves only once the log up to `index` is durable. One that still waits is overtaken: the higher index says it all. */
+/**
+ * Queues an acknowledgement, which is sent once the log is durable up to `index`. It replaces an older one that still
+ * waits.
+ */
 function acknowledge(member: Member, index: number): void {
   const { id: from, leader: to, term, held } = member;
   const waiting = held.at(-1);

@@ -1,7 +1,7 @@
 /** Heartbeats: what a leader sends when it has nothing to append. */
 import type { Member } from './member.ts';
 
-/** Heartbeats to all, under the newest read round. */
+/** Sends a heartbeat to every other member, with the number of the newest read round. */
 export function broadcastHeartbeat(member: Member): void {
   const { id: from, term, round, log } = member;
   for (const [to, peer] of member.progress) {

@@ -19,7 +19,7 @@ export class Inflights {
     return this.#count;
   }
 
-  /** No further append may leave. One message may overstep the bytes, so that an entry of any size travels. */
+  /** Whether the window is full. One message may exceed the byte limit, so that an entry of any size can be sent. */
   get full(): boolean {
     return this.#count === this.#lastIndexes.length || this.#bytes >= this.#maxBytes;
   }
@@ -33,7 +33,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Everything up to `index` arrived. */
+  /** Frees the appends up to `index`, which the follower has acknowledged. */
   freeTo(index: number): void {
     while (this.#count > 0 && (this.#lastIndexes[this.#start] as number) <= index) {
       this.#bytes -= this.#sizes[this.#start] as number;

@@ -1,9 +1,9 @@
 /**
- * Assertions, on in production. Raft has its own because it takes nothing but types from other packages. A failed one
- * means a bug, or a disk that lost what it had confirmed: the member must stop, so nobody catches it on the way up.
+ * Assertions, on in production. Raft has its own because it imports only types from other packages. A failed assertion
+ * means a bug, or a disk that lost confirmed data. The member must stop, so do not catch the error.
  */
 
-/** Thrown when a member's own reasoning is broken. */
+/** Thrown when an invariant of the algorithm does not hold. */
 export class InvariantFailure extends Error {
   override readonly name = 'InvariantFailure';
 }

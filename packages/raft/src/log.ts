@@ -15,7 +15,7 @@ const nothing: readonly Entry[] = [];
 export class RaftLog {
   /** The entries after `compacted`: entry i has index `compacted.index + 1 + i`. */
   #entries: Entry[];
-  /** The last slice handed out: followers at the same place share one array, and so one encoding. */
+  /** The last slice that was returned. Followers at the same index share this array, so it is encoded only once. */
   #shared: { from: number; to: number; entries: readonly Entry[] } | undefined;
   #compacted: EntryId;
   #committed: number;
@@ -95,8 +95,8 @@ export class RaftLog {
   }
 
   /**
-   * A leader appends a conf change only when it has applied the one before: so all but the last one are committed, even
-   * where nothing else says so any more.
+   * The commit index that the log itself proves. A leader appends a conf change only after it has applied the previous
+   * one, so all conf changes but the last are committed, even if a crash lost the commit index.
    */
   get provenCommit(): number {
     return this.#confChanges.at(-2) ?? 0;
@@ -108,8 +108,8 @@ export class RaftLog {
   }
 
   /**
-   * The highest index, `index` at most, whose term is at most `term`: above it a log whose entries there have at most
-   * `term` cannot agree with ours. Stops at the compaction point.
+   * Returns the highest index, up to `index`, whose term is at most `term`. Above that index our log cannot match a log
+   * whose terms are at most `term`. The search stops at the compaction point.
    */
   lastIndexWithin({ index, term }: EntryId): number {
     let candidate = Math.min(index, this.lastIndex);
@@ -187,8 +187,8 @@ export class RaftLog {
   }
 
   /**
-   * The one outstanding write is durable. What was truncated meanwhile has left `#writing` already, so a late
-   * confirmation of old entries never counts for those that took their place.
+   * Records that the outstanding write is durable. A truncation in the meantime has already lowered `#writing`, so a
+   * late confirmation of old entries never counts for the entries that replaced them.
    */
   writtenSynced(): void {
     this.#synced = this.#writing;
@@ -218,8 +218,8 @@ export class RaftLog {
   }
 
   /**
-   * A snapshot takes the place of the whole log. Until the write that installs it is confirmed, what is durable is still
-   * the old log, as far as it was committed; an older write that is under way adds nothing to that.
+   * Replaces the whole log with a snapshot. Until the snapshot's write is confirmed, only the committed part of the old
+   * log counts as durable. An older write that is still running does not add to that part.
    */
   restore(snapshot: EntryId): void {
     invariant(snapshot.index > this.#committed, 'a snapshot replaces only what is behind it');

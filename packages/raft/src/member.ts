@@ -1,5 +1,5 @@
 /**
- * The whole mutable state of one member. The algorithm is plain functions over it, a file a subject; only
+ * The whole mutable state of one member. The algorithm is plain functions over it, one file for each subject; only
  * `raft-member.ts` shows it to the outside, one input at a time.
  */
 import type { Config, NodeId, SnapshotMeta } from './entry.ts';
@@ -38,7 +38,7 @@ export interface ReadRound {
   readonly reads: readonly PendingRead[];
 }
 
-/** The configuration from the conf change at `index` on, or from where this member knows it. */
+/** A configuration, and the index from which it holds: that of its conf change, or the first one this member knows. */
 export interface ConfigSince {
   readonly index: number;
   readonly config: Config;
@@ -58,7 +58,7 @@ export interface Member {
   term: number;
   /** The member that got this member's vote in `term`. Invariant: set at most once a term. */
   vote: NodeId;
-  /** The leader of `term`, as far as known and not released. */
+  /** The leader of `term`; `noNode` if it is unknown or `releaseLeader` was called. */
   leader: NodeId;
   role: Role;
 
@@ -68,26 +68,26 @@ export interface Member {
   electionTimeout: number;
   heartbeatElapsed: number;
 
-  /** Answers to this member's campaign, its own included once that counts. */
+  /** The answers to this member's campaign. Its own vote is included once that vote counts. */
   readonly votes: Map<NodeId, boolean>;
   /** The leader's view of all members, itself included; empty on others. */
   readonly progress: Map<NodeId, Progress>;
-  /** Those of `progress` that have a vote, for counting. */
+  /** The entries of `progress` that belong to voters. Quorums are computed from them. */
   voterProgress: Halves<Progress>;
   /** Bytes of the leader's entries above the commit index. */
   uncommittedBytes: number;
   /** The member to which leadership is being handed over. */
   transferee: NodeId;
-  /** On a follower: its leader wants it to campaign, and it has a committed conf change to apply first. */
+  /** On a follower: the leader told it to campaign, but it must first apply a committed conf change. */
   campaignOwed: boolean;
 
   /** Reads that arrived since the last round opened. */
   waitingReads: PendingRead[];
   /** Rounds not confirmed yet, oldest first. */
   readRounds: ReadRound[];
-  /** Reads that wait, and those in rounds. */
+  /** The number of reads in `waitingReads` and `readRounds` together. */
   pendingReads: number;
-  /** The newest round of this leadership. */
+  /** The number of the newest read round since this member became leader. */
   round: number;
 
   /** A received snapshot whose installation is not durable yet. */
@@ -102,7 +102,7 @@ export interface Member {
 
 const noVoters: Halves<Progress> = { voters: [], votersOutgoing: [] };
 
-/** Back to a blank role: nothing campaigned for, nothing led. A new term forgets vote and messages of the old one. */
+/** Clears all state of a candidate or leader. A new term also clears the vote and the held messages of the old term. */
 export function resetRole(member: Member, { term }: { term: number }): void {
   if (term !== member.term) {
     member.term = term;
@@ -137,7 +137,7 @@ export function configIndex({ configs }: Pick<Member, 'configs'>): number {
   return (configs.at(-1) as ConfigSince).index;
 }
 
-/** A fresh view of a member that may hold everything before `next`, or nothing. */
+/** Returns a new `Progress` for a member whose log is unknown. The first append starts at `next`. */
 function newProgress(member: Member, { next }: { next: number }): Progress {
   const { maxInflightMessages, maxInflightBytes } = member.limits;
   return new Progress({
@@ -146,7 +146,7 @@ function newProgress(member: Member, { next }: { next: number }): Progress {
   });
 }
 
-/** On a leader: has a view of each member of the configuration, and of nobody else. */
+/** On a leader: makes `progress` hold exactly the members of the configuration. */
 export function trackMembers(member: Member, { recentActive }: { recentActive: boolean }): void {
   const { config, log, progress } = member;
   const ids = members(config);
@@ -162,7 +162,7 @@ export function trackMembers(member: Member, { recentActive }: { recentActive: b
   member.voterProgress = { voters: voters.map(progressOf), votersOutgoing: votersOutgoing.map(progressOf) };
 }
 
-/** On a leader: a quorum was heard since the last check. */
+/** On a leader: whether a quorum has answered since the last check. */
 export function quorumActive(member: Member): boolean {
   return voteResult(member.config, (id) => member.progress.get(id)?.recentActive ?? false) === 'won';
 }

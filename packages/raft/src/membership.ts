@@ -1,11 +1,13 @@
 /**
- * Changes of the membership (thesis chapter 4), in etcd's variant: a conf change takes effect when it is applied, not when it
- * is appended. What keeps that safe:
+ * Changes of the membership (thesis chapter 4), in etcd's variant: a conf change takes effect when it is applied, not
+ * when it is appended. What keeps that safe:
  *
- * - One at a time: a leader appends a conf change only when it has applied all others in its log. So who can still win an
- *   election is under the newest committed configuration or under the one before it, and the quorums of the two meet.
- * - It has committed an entry of its own term, too: the thesis's rule for changes that are in force once they are appended.
- *   Here nothing rests on it, and it costs nothing (proof in docs/track-record.md, model in test/change-rules.test.ts).
+ * - One at a time: a leader appends a conf change only when it has applied all others in its log. So any member that
+ *   can still win an election uses the newest committed configuration or the one before it, and the quorums of those
+ *   two overlap.
+ * - The leader must also have committed an entry of its own term. The thesis needs this rule for changes that take
+ *   effect when they are appended. Here safety does not depend on it, and it costs nothing (proof in
+ *   docs/track-record.md, model in test/change-rules.test.ts).
  * - Nobody campaigns while a conf change that it knows to be committed is not applied (`mayCampaign`).
  * - A log with two conf changes proves that the first is committed (`RaftLog.provenCommit`), whatever a crash forgot.
  */
@@ -35,7 +37,7 @@ export function proposeConfChange(member: Member, change: ConfChange): ConfChang
   return 'accepted';
 }
 
-/** A leader is to leave the joint configuration by itself. */
+/** Whether this leader should now propose to leave the joint configuration (`autoLeave`). */
 export function autoLeaveDue(member: Member): boolean {
   const { config, role, transferee } = member;
   return config.autoLeave === true && role === 'leader' && transferee === noNode && confChangeFits(member);
@@ -50,11 +52,11 @@ export function confChangePending(member: Member): boolean {
   return member.log.confChangeAfter(configIndex(member)) !== undefined;
 }
 
-/** The entry is applied: what it says takes effect, unless the state machine refused it. */
+/** Applies a conf change entry. The change takes effect unless the state machine refused it. */
 export function applyConfChange(member: Member, entry: Entry, { refused }: { refused: boolean }): void {
   const { log, config, configs } = member;
   invariant(entry.type === 'confChange', `entry ${entry.index} is no conf change`);
-  // A snapshot has overtaken it.
+  // A snapshot already includes this change.
   if (entry.index <= configIndex(member)) return;
   invariant(entry.index === log.confChangeAfter(configIndex(member)), 'conf changes are applied in order, each once');
   invariant(member.role === 'follower' || member.role === 'leader', 'nobody campaigns before it has applied these');
@@ -67,7 +69,7 @@ export function applyConfChange(member: Member, entry: Entry, { refused }: { ref
   if (member.campaignOwed && mayCampaign(member)) startElection(member, { transfer: true });
 }
 
-/** A snapshot replaces the log, and says who takes part from its index on. */
+/** Replaces the log with a snapshot, and takes the snapshot's configuration from its index on. */
 export function adoptSnapshot(member: Member, { index, config }: SnapshotMeta): void {
   const problem = configProblem(config);
   invariant(problem === undefined, `the configuration of snapshot ${index} makes no sense: ${problem}`);
@@ -101,7 +103,10 @@ interface StartConfigs {
   readonly current: Config | undefined;
 }
 
-/** Adopts a new configuration: members that left get no more messages, new ones do, and fewer voters may suffice now. */
+/**
+ * On a leader: adopts a new configuration. Removed members get no more messages, new members do, and the quorum may be
+ * smaller.
+ */
 function leadUnder(member: Member): void {
   // A new member counts as heard, so that the next check of the quorum gives it time to answer.
   trackMembers(member, { recentActive: true });

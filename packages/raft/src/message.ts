@@ -51,21 +51,21 @@ export interface VoteMessage extends Envelope {
   readonly lastTerm: number;
   /** The leader itself asked for this election: its followers need not wait for it to fall silent. */
   readonly transfer: boolean;
-  /** The last entry that the sender knows to be committed, if any. Leave it on the wire. */
+  /** The last entry that the sender knows to be committed, if any. The transport must not drop this field. */
   readonly committed?: EntryId;
 }
 
 export interface VoteResponse extends Envelope {
   readonly type: 'voteResponse' | 'preVoteResponse';
   readonly granted: boolean;
-  /** The last entry that the sender knows to be committed, if any. Leave it on the wire. */
+  /** The last entry that the sender knows to be committed, if any. The transport must not drop this field. */
   readonly committed?: EntryId;
 }
 
 /**
- * Leader to a follower whose next entry is compacted. The driver streams the state beside it and steps the message into
- * the receiver once the data is there. `snapshot` is the oldest state that helps; the driver may send a newer one in
- * its place (`Raft.snapshotMeta`).
+ * Leader to a follower whose next entry is compacted. The driver streams the state separately, and passes the message
+ * to the receiver's `step` once the data has arrived. `snapshot` is the oldest state that helps; the driver may send a
+ * newer one in its place (`Raft.snapshotMeta`).
  */
 export interface SnapshotMessage extends Envelope {
   readonly type: 'snapshot';
@@ -83,7 +83,7 @@ export interface ReadIndexMessage extends Envelope {
   readonly context: string;
 }
 
-/** Leader to follower: whoever has applied `index` may serve the reads of `context`. */
+/** Leader to follower: the follower may serve the reads of `context` once it has applied `index`. */
 export interface ReadIndexResponse extends Envelope {
   readonly type: 'readIndexResponse';
   readonly context: string;
@@ -91,8 +91,8 @@ export interface ReadIndexResponse extends Envelope {
 }
 
 /**
- * Follower to leader: forwarded proposals, in one message that is never sent again. A leader appends them as often as they
- * arrive: the driver tells them apart and steps each once.
+ * Follower to leader: forwarded proposals, in one message that is never sent again. A leader appends them as often as
+ * they arrive: the driver must detect duplicates and call `step` only once for each message.
  */
 export interface ProposeMessage extends Envelope {
   readonly type: 'propose';

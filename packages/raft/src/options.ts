@@ -30,9 +30,9 @@ export interface RaftOptions {
   readonly heartbeatTimeoutTicks?: number;
   /** Evenly distributed numbers in [0, 1); the only source of chance. */
   readonly random: () => number;
-  /** Appends on their way to one follower. Default 256. */
+  /** The most unacknowledged appends to one follower. Default: 256. */
   readonly maxInflightMessages?: number;
-  /** Bytes of entries on their way to one follower. Default 64 MiB. */
+  /** The most bytes of unacknowledged entries to one follower. Default: 64 MiB. */
   readonly maxInflightBytes?: number;
   /** Bytes of entries in one append; a single larger entry still travels. Default 1 MiB. */
   readonly maxMessageBytes?: number;
@@ -42,7 +42,7 @@ export interface RaftOptions {
   readonly maxUncommittedBytes?: number;
   /** Reads waiting for confirmation on a leader; more are dropped. Default 65,536. */
   readonly maxPendingReads?: number;
-  /** Ask before raising the term. Default true. */
+  /** Whether a pre-vote is held before the term is raised. Default: true. */
   readonly preVote?: boolean;
   /** A leader without a quorum steps down, and followers that hear a leader refuse votes. Default true. */
   readonly checkQuorum?: boolean;
@@ -51,7 +51,7 @@ export interface RaftOptions {
 
 const mebibyte = 1024 * 1024;
 
-/** A follower of nobody, as its last run left it. */
+/** Creates a member from its saved state. It starts as a follower that knows no leader. */
 export function newMember(options: RaftOptions): Member {
   const { hardState, snapshot, entries = [], applied = 0 } = options.initial ?? {};
   const compacted = { index: snapshot?.index ?? 0, term: snapshot?.term ?? 0 };

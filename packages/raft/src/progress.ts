@@ -20,18 +20,18 @@ export class Progress {
   paused = false;
   /** In `snapshot`: the index of the snapshot on its way. Otherwise 0. */
   pendingSnapshot = 0;
-  /** It was heard since the last check of the quorum. */
+  /** Whether the member has answered since the last check of the quorum. */
   recentActive = false;
-  /** Highest commit index sent, as far as its log then reached. */
+  /** The highest commit index sent to the member, limited to the entries that it had been sent by then. */
   sentCommit = 0;
-  /** Newest ReadIndex round that it has confirmed. */
+  /** The newest ReadIndex round that the member has confirmed. */
   confirmedRound = 0;
   readonly inflights: Inflights;
   /** An append response came since the last heartbeat tick. */
   #answered = false;
   /** A whole heartbeat interval passed without an append response: what was sent may be lost. */
   #silent = false;
-  /** In `replicate`: send an append, be it empty, so that a loss shows as a rejection. */
+  /** In `replicate`: send an append, even an empty one. If earlier appends were lost, the member rejects it. */
   #nudged = false;
 
   constructor({ next, inflights }: { next: number; inflights: Inflights }) {
@@ -59,14 +59,14 @@ export class Progress {
     this.next = index + 1;
   }
 
-  /** The snapshot under way arrived, or was lost. What follows waits for an answer to a heartbeat. */
+  /** Records that the snapshot arrived or was lost. Nothing more is sent until the member answers a heartbeat. */
   snapshotDone({ ok }: { ok: boolean }): void {
     if (!ok) this.pendingSnapshot = 0;
     this.becomeProbe();
     this.paused = true;
   }
 
-  /** An append left; it ends with `lastIndex` and carried `count` entries of `bytes` bytes. */
+  /** Records that an append was sent: `count` entries of `bytes` bytes in all, ending at `lastIndex`. */
   sent({ lastIndex, count, bytes }: { lastIndex: number; count: number; bytes: number }): void {
     invariant(this.state !== 'snapshot', 'an append left to a member that waits for a snapshot');
     this.#nudged = false;
@@ -78,7 +78,7 @@ export class Progress {
     }
   }
 
-  /** It holds everything up to `index`. Returns whether that is news. */
+  /** Records that the member holds everything up to `index`. Returns whether `match` rose. */
   accepted(index: number): boolean {
     this.#answered = true;
     const news = index > this.match;
@@ -89,8 +89,9 @@ export class Progress {
   }
 
   /**
-   * It refused an append after `index`; the logs can agree up to `hint` at most. Late answers are ignored, and so is the
-   * refusal of what it had confirmed: such a member lost its disk, and trying again at once would go on for ever.
+   * Records that the member rejected an append after `index`; the logs can match up to `hint` at most. Late answers are
+   * ignored. So is a rejection of entries that the member had confirmed: it lost its disk, and immediate retries would
+   * never end.
    */
   refused({ index, hint }: { index: number; hint: number }): void {
     this.#answered = true;
@@ -110,8 +111,9 @@ export class Progress {
   }
 
   /**
-   * It answered a heartbeat, so it lives. If it said nothing to our appends for a whole interval, they were lost: try
-   * again, once an interval, however many heartbeats read rounds send. `behind`: it lacks entries.
+   * Records that the member answered a heartbeat. If it has answered no append for a whole interval, the appends were
+   * lost and are sent again. That happens once an interval, even if read rounds send more heartbeats. `behind`: the
+   * member lacks entries.
    */
   heartbeatAnswered({ behind }: { behind: boolean }): void {
     this.recentActive = true;

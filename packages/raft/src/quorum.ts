@@ -1,6 +1,6 @@
 /**
  * Quorum arithmetic: what a majority of the voters agrees on, and in a joint configuration a majority of each half.
- * Learners never count. An empty half has no say: it lets every index and every vote pass.
+ * Learners never count. An empty half agrees to every index and every vote.
  *
  * A leader computes the quorum index at every acknowledgement: nothing is allocated for it.
  */
@@ -8,14 +8,17 @@ import type { Config, NodeId } from './entry.ts';
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** The voters of a configuration, by id or as what a leader knows of each. */
+/** The two halves of a configuration's voters. A `Voter` is an id, or the leader's `Progress` of that member. */
 export interface Halves<Voter> {
   readonly voters: readonly Voter[];
   /** Empty outside a joint configuration. */
   readonly votersOutgoing: readonly Voter[];
 }
 
-/** The highest index that a quorum has reached, given how far each voter has come. `indexOf` computes no quorum itself. */
+/**
+ * Returns the highest index that a quorum has reached. `indexOf` gives one voter's index, and must not call this
+ * function.
+ */
 export function quorumIndex<Voter>(halves: Halves<Voter>, indexOf: (voter: Voter) => number): number {
   const incoming = majorityIndex(halves.voters, indexOf);
   if (halves.votersOutgoing.length === 0) return incoming;

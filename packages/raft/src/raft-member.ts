@@ -1,6 +1,6 @@
 /**
- * The member behind the contract: takes one input at a time to the algorithm, and gathers a Ready from what it left. Here
- * is decided what may be written and what may leave when; everything else is in the files of its subject.
+ * Implements the `Raft` interface: passes each input to the algorithm, and collects the results in a Ready. This file
+ * decides what is written, and when each message may be sent. The algorithm itself is in the other files.
  */
 import type { ConfChange } from './conf-change.ts';
 import { campaign, ownVoteSynced } from './election.ts';
@@ -29,7 +29,7 @@ import { proposeAsLeader, step } from './step.ts';
 import { tick } from './tick.ts';
 import { startTransfer } from './transfer.ts';
 
-/** Starts a member as a follower from what it remembers. Throws when that does not fit together. */
+/** Starts a member as a follower, from its saved state. Throws when that state is inconsistent. */
 export function createRaft(options: RaftOptions): Raft {
   return new RaftMember(newMember(options));
 }
@@ -43,7 +43,7 @@ class RaftMember implements Raft {
   readonly #member: Member;
   /** The Ready whose write is not confirmed yet. Invariant: one at most, so confirmations cannot be confused. */
   #outstanding: Ready | undefined;
-  /** As last handed out. */
+  /** The hard state of the last Ready that had one. */
   #hardState: HardState;
   #softState: SoftState;
 
@@ -258,7 +258,7 @@ class RaftMember implements Raft {
       messagesAfterSync: mustSync ? member.held : nothing,
     };
     if (this.#outstanding !== undefined) return write;
-    // Without a write, all that they vouch for is durable already.
+    // Nothing needs a sync, so everything that the held messages confirm is already durable.
     if (!mustSync) for (const message of member.held) member.messages.push(message);
     member.held = [];
     return write;
@@ -282,7 +282,7 @@ class RaftMember implements Raft {
     return this.#softState;
   }
 
-  /** Entries behind a snapshot are handed out only when the snapshot is in place. */
+  /** Entries that follow a snapshot are handed out only after the snapshot is installed. */
   #committedDue(): boolean {
     const { log, installing } = this.#member;
     return log.applying < log.committed && installing === undefined;

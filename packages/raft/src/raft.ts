@@ -4,7 +4,7 @@ import type { Config, Entry, NodeId, SnapshotMeta } from './entry.ts';
 import type { Message } from './message.ts';
 import type { Ready, Role } from './ready.ts';
 
-/** The outcome of a proposal or a read. `accepted` is no promise: it may still be lost with its leader. */
+/** The outcome of a proposal or a read. An `accepted` one can still be lost if the leader fails. */
 export type Acceptance = 'accepted' | 'noLeader' | 'dropped';
 
 /**
@@ -52,7 +52,9 @@ export interface Raft {
   readonly role: Role;
   readonly commit: number;
   readonly lastIndex: number;
-  /** The end of the unbroken durable log. A leader that cuts off what is behind it, or a snapshot, lowers it. */
+  /**
+   * The end of the unbroken durable log. It goes down when a leader overwrites entries, or a snapshot replaces the log.
+   */
   readonly syncedIndex: number;
   /** As of the last applied conf change. */
   readonly config: Config;
@@ -60,20 +62,26 @@ export interface Raft {
   tick(): void;
   /** A message for this member arrived. */
   step(message: Message): void;
-  /** One append for all of `data`, each of at least one byte; on a follower, one forwarded message. */
+  /** Proposes one entry for each item of `data`; none may be empty. A follower forwards them all in one message. */
   propose(data: readonly Uint8Array[]): Acceptance;
   /**
-   * Appends a conf change to the leader's log; it is never forwarded. It takes effect at each member as that applies the
-   * entry. @throws ConfChangeFormatError when it does not fit the format.
+   * Appends a conf change to the leader's log; it is never forwarded. It takes effect on each member when that member
+   * applies the entry. @throws ConfChangeFormatError when it does not fit the format.
    */
   proposeConfChange(change: ConfChange): ConfChangeAcceptance;
-  /** Asks from which index on a read is linearizable; answered by a `ReadState` with the same context, or never. Contexts must be unique across members and runs. */
+  /**
+   * Asks which index must be applied before a read is linearizable. The answer is a `ReadState` with the same context,
+   * and may never come. Contexts must be unique across members and restarts.
+   */
   readIndex(context: string): Acceptance;
   /** Hands leadership to a voter; gives up after an election timeout. Meanwhile proposals are dropped. */
   transferLeadership(to: NodeId): 'accepted' | 'notLeader' | 'notVoter';
   /** Campaign now, with a pre-vote where that is on. Without effect on a leader, a non-voter, and a candidate whose own vote is not durable yet. */
   campaign(): void;
-  /** The process of `leader` is seen to be dead: releases this member's own promise to it, and nothing else. */
+  /**
+   * Tells raft that the process of `leader` is dead. This member may then vote without waiting for the election
+   * timeout.
+   */
   releaseLeader(leader: NodeId): void;
   /** Forgets the log up to `index`, which is applied and durable in the state machine. */
   compact(index: number): void;
@@ -95,7 +103,9 @@ export interface Raft {
    * belongs to the state at this index. @throws ConfChangeFormatError for an entry of a newer version: the member must stop.
    */
   applyConfChange(entry: Entry): Config;
-  /** As `applyConfChange`, but the state machine refuses the change, as all members must: nothing changes. */
+  /**
+   * Like `applyConfChange`, for a change that the state machine refuses. Every member must refuse it. Nothing changes.
+   */
   refuseConfChange(entry: Entry): Config;
   status(): RaftStatus;
 }

@@ -1,8 +1,8 @@
 /**
  * Linearizable reads without a log entry (thesis 6.4). All reads that arrived since the last Ready join one round: a
  * broadcast of heartbeats under a new round number, which followers echo. A read joins only a round whose heartbeats
- * leave after it arrived, so an echo proves that nobody had overtaken this leader by then. An echo of a round confirms
- * all earlier ones too; a lost one is made up by the next heartbeat of any kind, which carries the newest round.
+ * leave after it arrived, so an echo proves that the follower had no newer leader by then. An echo of a round confirms
+ * all earlier ones too; a lost heartbeat is replaced by the next heartbeat of any kind, which carries the newest round.
  */
 import { broadcastHeartbeat } from './heartbeat.ts';
 import type { Member, PendingRead } from './member.ts';
@@ -17,7 +17,10 @@ export function enqueueRead(member: Member, read: PendingRead): boolean {
   return true;
 }
 
-/** Reads wait, and may begin: before an entry of the own term is committed, a leader does not know what is. */
+/**
+ * Whether waiting reads may start a round. A leader knows the commit index only after it has committed an entry of its
+ * own term.
+ */
 export function readRoundDue({ role, waitingReads, log, term }: Member): boolean {
   return role === 'leader' && waitingReads.length > 0 && log.termAt(log.committed) === term;
 }
@@ -33,7 +36,7 @@ export function openReadRound(member: Member): void {
   settleReads(member);
 }
 
-/** `peer` still followed us when a heartbeat of `round` reached it. */
+/** Records that `peer` still followed this leader when a heartbeat of `round` reached it. */
 export function confirmRound(member: Member, { peer, round }: { peer: Progress; round: number }): void {
   peer.confirmedRound = Math.max(peer.confirmedRound, round);
   settleReads(member);

@@ -1,6 +1,7 @@
 /**
- * The work that raft asks of its driver. A `Ready` is handed out once and does not come back; the driver owes raft two acknowledgements:
- * `synced(ready)` for each Ready with `mustSync`, and `applied(index)` as committed entries are applied.
+ * The work that raft asks of its driver. A `Ready` is handed out once and does not come back; the driver must give two
+ * acknowledgements: `synced(ready)` for each Ready with `mustSync`, and `applied(index)` as committed entries are
+ * applied.
  *
  * At most one write is outstanding: from a Ready with `mustSync` until its `synced`, further Readies bring messages,
  * committed entries and read states, but nothing to write. What arrives meanwhile forms the next batch.
@@ -10,13 +11,13 @@ import type { Message } from './message.ts';
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
-/** Volatile: who leads, and what this member is. `leader` is `noNode` when unknown. */
+/** The current leader and this member's role; not saved to disk. `leader` is `noNode` when unknown. */
 export interface SoftState {
   readonly leader: NodeId;
   readonly role: Role;
 }
 
-/** A read that may be served by whoever has applied `index`. */
+/** A read that this member may serve once it has applied `index`. */
 export interface ReadState {
   readonly context: string;
   readonly index: number;
@@ -25,7 +26,7 @@ export interface ReadState {
 export interface Ready {
   /** Install this state (its data was received with the snapshot message) and restart the log behind it, before `entries`. */
   readonly snapshot: SnapshotMeta | undefined;
-  /** Append these to the log; everything from `entries[0].index` on that stands there already is cut off first. */
+  /** Append these to the log. First remove any existing entries from `entries[0].index` on. */
   readonly entries: readonly Entry[];
   /** Write this with the entries. Comes alone without `mustSync` when only the commit index moved: it may then be written lazily, or not at all. */
   readonly hardState: HardState | undefined;
@@ -35,7 +36,7 @@ export interface Ready {
   readonly messages: readonly Message[];
   /** May leave only when the write of this Ready is durable: votes and acknowledgements. Empty without `mustSync`. */
   readonly messagesAfterSync: readonly Message[];
-  /** Apply these in order. They may be newer than what this member has synced: a quorum has. */
+  /** Apply these in order. A quorum has synced them, but this member may not have yet. */
   readonly committed: readonly Entry[];
   readonly readStates: readonly ReadState[];
   /** Set when leader or role changed. */

@@ -1,7 +1,7 @@
 /**
  * The leader's side of replication (paper section 5.3, thesis 10.2). Appends are derived from state when a Ready is
- * taken, not from events: whatever was proposed, committed and confirmed since the last one becomes one message a
- * follower, and the followers at the same place share its entries.
+ * taken, not from events: whatever was proposed, committed and confirmed since the last one becomes one message for
+ * each follower. Followers at the same index share the array of entries.
  */
 import type { Entry, NodeId, SnapshotMeta } from './entry.ts';
 import { invariant } from './invariant.ts';
@@ -16,7 +16,9 @@ import { finishTransferIfCaughtUp } from './transfer.ts';
 const noData = new Uint8Array(0);
 const noEntries: readonly Entry[] = [];
 
-/** Section 5.4.2 and 8: entries of earlier terms commit, and reads begin, once an entry of the own term has. */
+/**
+ * Sections 5.4.2 and 8: earlier entries commit, and reads begin, only after an entry of the leader's own term commits.
+ */
 export function appendNoop(member: Member): void {
   appendData(member, [noData]);
 }
@@ -24,29 +26,29 @@ export function appendNoop(member: Member): void {
 /** Appends one entry for each of `data`. Returns whether they fit under the uncommitted limit. */
 export function appendProposals(member: Member, data: readonly Uint8Array[]): boolean {
   const bytes = data.reduce((sum, one) => sum + one.length, 0);
-  // An idle leader takes a batch of any size, or one beyond the limit could never pass.
+  // A leader without uncommitted entries takes a batch of any size. Otherwise a batch above the limit could never pass.
   if (member.uncommittedBytes > 0 && member.uncommittedBytes + bytes > member.limits.maxUncommittedBytes) return false;
   appendData(member, data);
   return true;
 }
 
-/** Appends a conf change. It passes every limit: there is one at a time. */
+/** Appends a conf change. The size limit does not apply, because only one conf change is pending at a time. */
 export function appendConfChange(member: Member, data: Uint8Array): void {
   appendEntries(member, [{ term: member.term, index: member.log.lastIndex + 1, type: 'confChange', data }]);
 }
 
-/** Something is to be sent to `peer`. */
+/** Whether the leader has something to send to `peer` now. */
 export function appendDue(member: Member, peer: Progress): boolean {
   const { log } = member;
   if (peer.state === 'snapshot' || peer.paused) return false;
-  // A snapshot is too dear to be sent to someone who may be gone.
+  // A snapshot is expensive, so it is sent only to a member that has answered recently.
   if (needsSnapshot(member, peer)) return peer.recentActive;
   if (peer.state === 'probe' || peer.nudged) return true;
   if (peer.next <= log.lastIndex && !peer.inflights.full) return true;
   return peer.sentCommit < Math.min(log.committed, peer.next - 1);
 }
 
-/** Sends to every follower all that it is due. */
+/** Sends each follower the appends or the snapshot that it needs. */
 export function replicate(member: Member): void {
   for (const [id, peer] of member.progress) {
     if (id === member.id) continue;
@@ -54,7 +56,7 @@ export function replicate(member: Member): void {
   }
 }
 
-/** The leader's own log is durable up to `synced`: its own vote for commitment. */
+/** Counts the leader's own durable log, up to `synced`, towards the commit index. */
 export function ownLogSynced(member: Member): void {
   member.progress.get(member.id)?.accepted(member.log.synced);
   advanceCommit(member);
@@ -70,7 +72,7 @@ export function handleAppendResponse(member: Member, message: AppendResponse): v
   }
   invariant(message.index <= member.log.lastIndex, 'a member confirmed more than this log holds');
   const news = peer.accepted(message.index);
-  // A probe is answered even when it brought nothing new: now we know where the logs agree.
+  // An answer to a probe matters even if `match` did not rise: it tells where the logs agree.
   if (!news && !(peer.state === 'probe' && peer.match === message.index)) return;
   leaveWaitingState(member, peer);
   if (news) advanceCommit(member);
@@ -101,8 +103,9 @@ function appendEntries(member: Member, entries: readonly Entry[]): void {
 }
 
 /**
- * Its next entry is compacted; or it has nothing yet, and the log begins with entry 1 but holds applied conf changes. A
- * newcomer does not know which configuration those change, so it begins with a snapshot, which says it.
+ * Whether a follower needs a snapshot. It does if its next entry is compacted. It also does if its log is empty and
+ * ours holds applied conf changes: a new member does not know the configuration that those changes start from, and a
+ * snapshot tells it.
  */
 function needsSnapshot(member: Member, { next }: Progress): boolean {
   return next <= member.log.compacted.index || (next === 1 && configIndex(member) > 0);
@@ -125,7 +128,7 @@ function sendNext(member: Member, to: NodeId, peer: Progress): void {
 
 function sendSnapshot(member: Member, to: NodeId, peer: Progress): void {
   const { log, term, id: from, configs } = member;
-  // The oldest state that helps and whose configuration is known; for a newcomer, the one that knows of all conf changes.
+  // Choose the oldest useful state whose configuration is known. A new member needs one that includes all conf changes.
   const known = peer.next > log.compacted.index ? configIndex(member) : (configs[0] as ConfigSince).index;
   const snapshot = snapshotAt(member, Math.max(log.compacted.index, known));
   peer.becomeSnapshot(snapshot.index);
@@ -158,7 +161,7 @@ function agreementBound({ log }: Member, { hintIndex, hintTerm }: AppendResponse
 
 function leaveWaitingState({ log }: Member, peer: Progress): void {
   if (peer.state === 'probe') peer.becomeReplicate();
-  // Whichever snapshot it took, and whether or not its sender has reported: it can be served from the log again.
+  // The follower can be served from the log again, whichever snapshot it installed, and even before `reportSnapshot`.
   if (peer.state === 'snapshot' && peer.match >= log.compacted.index) peer.becomeReplicate();
 }
 

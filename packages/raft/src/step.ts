@@ -1,6 +1,6 @@
 /**
- * Handles a message, by its term first (paper section 5.1): a later term is joined, an earlier one is not listened
- * to, with the exceptions that pre-vote, check-quorum and forwarding need.
+ * Handles a message, by its term first (paper section 5.1): the member moves to a later term, and ignores a message of
+ * an earlier term, with the exceptions that pre-vote, check-quorum and forwarding need.
  */
 import { handleVoteRequest, handleVoteResponse, hearsLeader, mayCampaign, startElection } from './election.ts';
 import { noNode } from './entry.ts';
@@ -34,7 +34,7 @@ export function step(member: Member, message: Message): void {
   dispatch(member, message);
 }
 
-/** One append for all of `data`, or none. */
+/** Appends all of `data`, or none of it. */
 export function proposeAsLeader(member: Member, data: readonly Uint8Array[]): boolean {
   return member.transferee === noNode && appendProposals(member, data);
 }
@@ -86,14 +86,14 @@ function isFromLeader(message: Message): message is FromLeader {
   return message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot';
 }
 
-/** A follower may not have heard of the leader's re-election; that does not spoil what it asks for. */
+/** A follower may not know yet that the leader was elected again. Its forwarded requests are still valid. */
 function isForwarded(message: Message): boolean {
   return message.type === 'propose' || message.type === 'readIndex';
 }
 
 /**
- * Our term tells a stranded leader or pre-candidate to catch up. Without it, a member with a later term that may not
- * campaign (its pre-votes fail) would stay outside for ever, because it ignores the leader.
+ * Answers with our term, so that an outdated leader or pre-candidate catches up. Otherwise a member with a later term
+ * whose pre-votes fail would never rejoin, because it ignores the leader.
  */
 function answerEarlierTerm(member: Member, message: Message): void {
   const { preVote, checkQuorum } = member.limits;
@@ -114,7 +114,7 @@ function followLeader(member: Member, { from, term }: FromLeader): void {
 
 function handleTimeoutNow(member: Member): void {
   if (mayCampaign(member)) startElection(member, { transfer: true });
-  // The conf change that holds it back is committed, so the driver is about to apply it.
+  // The conf change that blocks the campaign is committed, so the driver will apply it soon.
   else if (member.role === 'follower') member.campaignOwed = true;
 }
 

@@ -16,7 +16,8 @@ export function tick(member: Member): void {
 
 function tickFollower(member: Member): void {
   member.electionElapsed++;
-  // A member that may not campaign still counts: silence ends its promise to the leader, and others may need its vote.
+  // A member that may not campaign still counts ticks: after the timeout it may vote again, and others may need its
+  // vote.
   if (member.electionElapsed < member.electionTimeout || !mayCampaign(member)) return;
   member.electionElapsed = 0;
   campaign(member);

@@ -1,6 +1,7 @@
 /**
- * Handing leadership over (thesis 3.10): proposals stop, the target catches up, and is told to campaign at once. Its
- * votes are marked, so that they pass although the voters still hear this leader. Given up after an election timeout.
+ * Handing leadership over (thesis 3.10): proposals stop, the target catches up, and is told to campaign at once. The
+ * target's vote requests are marked, so that voters grant them although they still hear this leader. The leader gives
+ * up after an election timeout.
  */
 import type { NodeId } from './entry.ts';
 import { noNode } from './entry.ts';
@@ -27,7 +28,7 @@ export function handOver(member: Member): void {
   );
 }
 
-/** Tells the target to campaign if it holds the whole log; again if it did not react to the last time. */
+/** Tells the target to campaign once it holds the whole log. Tells it again if it did not react. */
 export function finishTransferIfCaughtUp(member: Member, { id, match }: { id: NodeId; match: number }): void {
   if (id !== member.transferee || match !== member.log.lastIndex) return;
   member.messages.push({ type: 'timeoutNow', from: member.id, to: id, term: member.term });
