@@ -22,7 +22,7 @@ export interface AlarmChange extends Alarm {
 export class AlarmTable {
   readonly #active = new Map<string, Alarm>();
 
-  /** Those of a type, or all; by member within a type. */
+  /** Returns the alarms of one type, or all alarms. Alarms of the same type are sorted by member. */
   list(type: etcdserverpb.AlarmType = NONE): readonly Alarm[] {
     const found = [...this.#active.values()].filter((alarm) => type === NONE || alarm.type === type);
     return found.sort((a, b) => a.type - b.type || (a.memberId < b.memberId ? -1 : 1));
@@ -37,14 +37,14 @@ export class AlarmTable {
     return this.#active.size;
   }
 
-  /** Whether that was new. */
+  /** Raises an alarm. Returns whether it is new. */
   raise(alarm: Alarm): boolean {
     const isNew = !this.#active.has(nameOf(alarm));
     this.#active.set(nameOf(alarm), alarm);
     return isNew;
   }
 
-  /** Whether it was there. */
+  /** Disarms an alarm. Returns whether it was raised. */
   disarm(alarm: Alarm): boolean {
     return this.#active.delete(nameOf(alarm));
   }
@@ -70,13 +70,13 @@ function changesData(type: EntryType): boolean {
   return type !== 'alarm' && type !== 'memberAttributes' && type !== 'leaseCheckpoint';
 }
 
-/** Deletes, compactions and revocations make room. */
+/** Whether an entry needs disk space. Deletes, compactions and revocations do not: they free space. */
 function needsSpace(type: EntryType, body: Uint8Array): boolean {
   if (type === 'put' || type === 'leaseGrant') return true;
   return type === 'txn' && putBytes(etcdserverpb.TxnRequest.decode(body)) > 0;
 }
 
-/** Raises or disarms; the alarms that the response tells. */
+/** Raises or disarms an alarm. Returns the alarms for the response. */
 export function applyAlarm(
   alarms: AlarmTable,
   request: etcdserverpb.AlarmRequest,

@@ -1,6 +1,6 @@
 /**
- * The bytes of the answers to what was applied. Most say nothing but their header, or say the same of many puts: that is
- * put together from bytes. The others are encoded by the generated code, behind the header.
+ * Encodes the answers to applied entries. Most answers hold only a header, or the same empty response for many puts;
+ * those are joined from ready-made bytes. The generated code encodes all others, after the header.
  */
 import { etcdserverpb } from '@flotilla/wire';
 import { framedLength, writeFramed } from './framing.ts';
@@ -29,7 +29,7 @@ export function encodeAnswer(type: AnsweredType, response: EntryResponse, header
   }
 }
 
-/** A message that was encoded without its header, with it. */
+/** Puts the header in front of a message that was encoded without it. */
 export function withHeader(header: Uint8Array, rest: Uint8Array | undefined): Uint8Array {
   const bytes = Buffer.allocUnsafe(framedLength(header.length) + (rest?.length ?? 0));
   const at = writeFramed(bytes, 0, { tag: headerTag, content: header });

@@ -9,14 +9,19 @@
  *         30  u16  length of the user's name (0: none), then the name
  *         32       body
  *
- * Source and request id name the waiting call. A source is compared as bytes: no entry costs a number of 64 bits.
+ * Source and request id name the waiting call. A source is compared as bytes: no entry needs a 64-bit conversion.
  *
- * The body of put, deleteRange, txn and compact is the client's own protobuf request; of leaseGrant and
- * leaseRevoke the request as the handler completed it; of leaseCheckpoint what `leases/lease-checkpoint.ts` says; of alarm the client's AlarmRequest; of memberAttributes an
- * etcdserverpb.Member; of those about users and roles the client's request with a hash in place of the password; of
- * authenticate an InternalAuthenticateRequest; of memberAdd see `membership.ts`; of the others about members the client's
- * request. Those about members are carried by raft's conf changes and are never entries by themselves.
- * Data of length 0 is raft's no-op and not an entry of ours.
+ * The body depends on the type:
+ * - put, deleteRange, txn, compact, alarm: the client's own protobuf request
+ * - leaseGrant, leaseRevoke: the request as the handler completed it
+ * - leaseCheckpoint: see `leases/lease-checkpoint.ts`
+ * - memberAttributes: an etcdserverpb.Member
+ * - users and roles: the client's request, with a hash in place of the password
+ * - authenticate: an InternalAuthenticateRequest
+ * - memberAdd: see `membership.ts`; other changes of members: the client's request
+ *
+ * Changes of members are carried by raft's conf changes and are never entries by themselves. Data of length 0 is raft's
+ * no-op and not an entry of ours.
  */
 import { OperatingError, assert } from '@flotilla/base';
 import type { Caller } from './auth/auth-state.ts';
@@ -90,14 +95,14 @@ export type EntrySource = Uint8Array;
 export interface Entry {
   readonly type: EntryType;
   readonly source: EntrySource;
-  /** Names the waiting call of the source: a safe integer of at least 0. */
+  /** Identifies the call that waits for this entry at the source. A safe integer of at least 0. */
   readonly requestId: number;
-  /** The user who asked for it, as the member knew; undefined: an anonymous one. */
+  /** The user who made the request; undefined for an anonymous request. */
   readonly caller?: Caller | undefined;
   readonly body: Uint8Array;
 }
 
-/** @param run a number of 32 bits that no earlier run of the member has had, as good as surely. */
+/** @param run a 32-bit number that almost certainly differs from that of every earlier run of the member. */
 export function sourceOf({ memberId, run }: { readonly memberId: bigint; readonly run: number }): EntrySource {
   const source = Buffer.alloc(sourceBytes);
   source.writeBigUInt64BE(memberId);
@@ -136,7 +141,7 @@ export function isFrom(data: Uint8Array, source: EntrySource): boolean {
   return true;
 }
 
-/** Which proposal of which run data of an entry are; undefined for data that are too short to say so. */
+/** Returns the source and the request id of an entry; undefined if the data is too short to hold them. */
 export function proposalName(data: Uint8Array): { readonly source: string; readonly requestId: number } | undefined {
   if (data.length < headerBytes) return undefined;
   const source = Buffer.from(data.buffer, data.byteOffset + sourceAt, sourceBytes).toString('latin1');

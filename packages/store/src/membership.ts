@@ -1,9 +1,9 @@
 /**
- * The members of the cluster: added, changed and removed by the entries that conf changes carry, and described by
- * what members publish of themselves. An id that was removed never returns.
+ * The members of the cluster: added, changed and removed by the entries that conf changes carry, and described by what
+ * members publish of themselves. An id that was removed never returns.
  *
- * The configuration that raft makes of the changes is kept beside them, so that state and configuration are always as of the
- * same entry. It is opaque here.
+ * Raft's configuration is kept beside them, so that state and configuration are always as of the same entry. It is
+ * opaque here.
  */
 import { assert } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
@@ -62,7 +62,7 @@ export class MemberTable implements MembershipView {
     return this.#config;
   }
 
-  /** A state that knows no configuration takes the one that the cluster begins with. */
+  /** Sets the cluster's initial members, if the state has no configuration yet. */
   seed({ members, config }: InitialMembership): void {
     if (this.#config) return;
     for (const { id, peerUrls } of members) {
@@ -160,7 +160,7 @@ export interface MemberAdd {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** How many learners the member that proposes it allows: in the entry, so that all members judge alike. */
+  /** The proposing member's limit on learners. It is part of the entry, so that all members decide the same way. */
   readonly maxLearners: number;
 }
 

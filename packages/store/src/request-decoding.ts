@@ -1,8 +1,8 @@
 /**
- * Decoders of the requests that most entries are: puts, and txns of compares and puts. They know what clients send
- * (fields in the order of their numbers, each once at most) and take it apart several times faster than the generated
- * code. At anything else they give up and the generated decoder takes the whole request, so that what is applied
- * never depends on which of the two it was.
+ * Fast decoders for the most common requests: puts, and txns of compares and puts. They expect what clients send
+ * (fields in the order of their numbers, each at most once), and are several times faster than the generated code. At
+ * anything else they give up and the generated decoder takes the whole request, so that what is applied never depends
+ * on which decoder ran.
  *
  * Keys and values are views into the bytes.
  */
@@ -101,7 +101,7 @@ function readOp(reader: RequestReader, end: number): RequestOp {
   };
   const tag = reader.tag(0, end);
   const fieldEnd = reader.fieldEnd(end);
-  // An operation with two faces is decided by the generated decoder, and so is one without any.
+  // An operation with two requests, or with none, is left to the generated decoder.
   if (fieldEnd !== end) reader.isOdd = true;
   if (reader.isOdd) return op;
   if (tag === opTags.put) op.request_put = readPut(reader, end);

@@ -1,6 +1,7 @@
 /**
- * Reads the fields of a protobuf message as clients write them. Whatever is not so (a field out of order, a number beyond the
- * safe integers, a length beyond the end) makes it `isOdd`: then nothing that was read counts. It always comes to an end.
+ * Reads the fields of a protobuf message as clients write them. Anything else (a field out of order, a number beyond
+ * the safe integers, a length beyond the end) sets `isOdd`; then discard everything that was read. The reader never
+ * loops for ever.
  */
 export class RequestReader {
   isOdd = false;

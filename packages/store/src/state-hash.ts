@@ -1,6 +1,6 @@
 /**
- * A hash over the applied state that is equal on any two members that applied the same entries, however far each
- * has come with dropping what was compacted. Pages are added one by one, so that the caller decides how much it does in
+ * A hash over the applied state that is equal on any two members that applied the same entries, even if their
+ * compactions have not progressed equally. Pages are added one by one, so that the caller decides how much it does in
  * one turn.
  */
 import { crc32 } from 'node:zlib';

@@ -1,7 +1,6 @@
 /**
- * The store behind its interface: applies entries one after the other to keyspace, leases, members and users, and
- * tells whoever follows it (the watch hub, the files) once a call. What comes of an entry depends on the entry
- * and the state alone.
+ * Implements `Store`: applies entries in order to keyspace, leases, members and users. It notifies its listeners (the
+ * watch hub, the files) once for each call of `apply`. The result of an entry depends only on the entry and the state.
  */
 import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, fromId, fromUnsignedId, toId } from '@flotilla/wire';
@@ -29,7 +28,7 @@ import { maxLeaseTtlSeconds } from './request-checks.ts';
 import { decodePut, decodeTxn } from './request-decoding.ts';
 import type { Applied, CommittedEntry, EntryResponse, Store } from './store.ts';
 
-/** The changes of one call of `apply`, beside the keys. */
+/** The changes that one call of `apply` made to everything but keys. */
 export interface AppliedBatch {
   /** The state's revision before and after: the changes of the keys are the history between them. */
   readonly revisionBefore: number;
@@ -114,7 +113,7 @@ export class StateMachine implements Store {
     return this.#appliedTerm;
   }
 
-  /** Calls `listener` at the end of each `apply`; returns what stops it. */
+  /** Calls `listener` at the end of each `apply`; returns a function that removes the listener. */
   follow(listener: (batch: AppliedBatch) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -146,7 +145,7 @@ export class StateMachine implements Store {
     return { type: entry?.type ?? 'noop', requestId: entry?.requestId ?? 0, outcome };
   }
 
-  /** Tells what was applied since the last time. */
+  /** Passes the changes since the last call to the listeners. */
   #tellFollowers(revisionBefore: number): void {
     const { revision, compactRevision, appliedIndex: index, appliedTerm: term } = this;
     const leases = this.#changedLeases.length > 0 ? this.#changedLeases.splice(0) : none;
@@ -206,7 +205,7 @@ export class StateMachine implements Store {
     return { keyspace: this.keyspace, revision: this.revision, compactRevision: this.compactRevision };
   }
 
-  /** For a range by itself. */
+  /** The view for a range outside of a txn. */
   #readView(): ReadView {
     this.#countRange();
     return this.#view();
@@ -301,7 +300,7 @@ export class StateMachine implements Store {
     const from = this.compactRevision;
     this.#compactRevision = revision;
     if (this.#compactsAtOnce) startCompaction(this.keyspace, { from, to: revision }).step(() => true);
-    // etcd reads some key for the revision of the answer.
+    // etcd reads a key to get the answer's revision, so count one range.
     this.#countRange();
     return this.#answer({});
   }

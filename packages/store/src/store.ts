@@ -60,7 +60,7 @@ export interface Store {
   readonly counts: Readonly<OperationCounts>;
   /** The number of keys that exist now. */
   readonly keyCount: number;
-  /** Tells `observer` of compactions from now on; one at a time. */
+  /** Reports compactions to `observer` from now on. There is only one observer at a time. */
   observeCompactions(observer: CompactionObserver): void;
   /**
    * Applies committed entries in order; the first must follow the last applied one. Watch events of the whole
@@ -77,8 +77,8 @@ export interface Store {
    */
   applyConfChange(entry: CommittedEntry, settle: (isAccepted: boolean) => Uint8Array): Applied;
   /**
-   * Answers from local state: whoever calls this has done what linearizability asks for.
-   * @param caller who asks; while authentication is off it makes no difference
+   * Answers from local state. For a linearizable read, the caller must first wait for the read index.
+   * @param caller the user; ignored while authentication is off
    */
   range(request: etcdserverpb.RangeRequest.$Properties, caller?: Caller): Outcome<RangeResponse>;
   /**
@@ -91,10 +91,10 @@ export interface Store {
     caller?: Caller,
   ): Outcome<Uint8Array>;
   /**
-   * As {@link encodedRange}, a slice at a time: each step reads some of it, and entries may be applied between two steps. The
-   * answer is as of one revision, the newest of the first step unless the request names another; only a compaction beyond
-   * that makes it a later one.
-   * @param limits what a step reads at most. Default: some two milliseconds' worth
+   * As {@link encodedRange}, a slice at a time: each step reads some of it, and entries may be applied between two
+   * steps. The answer is as of one revision, the newest of the first step unless the request names another; only a
+   * compaction beyond that makes it a later one.
+   * @param limits what a step reads at most. Default: about two milliseconds of work
    */
   slicedRange(
     request: etcdserverpb.RangeRequest.$Properties,

@@ -1,9 +1,9 @@
 /**
- * The entries that change users, roles and whether authentication is on. Each rule returns the refusal, which changed nothing,
- * or undefined. Whether the caller may ask for it was checked before (`entry-access.ts`).
+ * The entries that change users, roles and whether authentication is on. Each rule returns the refusal, which changed
+ * nothing, or undefined. Whether the caller may ask for it was checked before (`entry-access.ts`).
  *
- * Source: etcd's auth store, with its silences: granting a role again, turning on what is on and off what is off succeed
- * without a new auth revision.
+ * Source: etcd's auth store. As there, granting a role again, enabling twice and disabling twice succeed without a new
+ * auth revision.
  */
 import { authpb, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../bytes.ts';
@@ -151,7 +151,10 @@ function deleteRole(auth: AuthState, { role }: etcdserverpb.AuthRoleDeleteReques
   return undefined;
 }
 
-/** A grant on the same keys takes the place of the first one that begins with the same key, as in etcd, and of no other. */
+/**
+ * As in etcd, a grant is compared only with the first permission that has the same start key. If the ranges are equal,
+ * it replaces that one.
+ */
 function grantPermission(auth: AuthState, { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest): Refused {
   if (!perm) return 'permissionNotGiven';
   const permission = fromMessage(perm);

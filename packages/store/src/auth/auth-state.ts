@@ -1,8 +1,9 @@
 /**
- * Users, roles, whether authentication is on, and the auth revision: replicated state, changed by entries alone (`apply-auth.ts`).
+ * Users, roles, whether authentication is on, and the auth revision: replicated state, changed by entries alone
+ * (`apply-auth.ts`).
  *
- * Invariants: while authentication is on there is a user root with the role root. The auth revision grows with every change but
- * that which turns authentication on. A user's roles are sorted; a role that is gone is no user's.
+ * Invariants: while authentication is on there is a user root with the role root. The auth revision grows with every
+ * change except the one that turns authentication on. A user's roles are sorted; no user holds a deleted role.
  */
 import { assert } from '@flotilla/base';
 import { authpb } from '@flotilla/wire';
@@ -11,14 +12,14 @@ import { intervalOf } from '../interval.ts';
 import { KeyRanges } from './key-ranges.ts';
 import type { Permission } from './permission.ts';
 
-/** User and role that may do everything. */
+/** The name of the user, and of the role, that may do everything. */
 export const root = 'root';
 
 export interface User {
   readonly name: string;
-  /** As bcrypt writes it; empty: no password fits. */
+  /** A bcrypt hash. If it is empty, no password matches. */
   readonly passwordHash: Uint8Array;
-  /** Is known by a certificate only. */
+  /** The user has no password, and can authenticate only with a certificate. */
   readonly noPassword: boolean;
   readonly roles: readonly string[];
 }
@@ -29,7 +30,7 @@ export interface Role {
   readonly permissions: readonly Permission[];
 }
 
-/** The user who makes a request, and the auth revision at which the member knew that. */
+/** The user who makes a request, and the auth revision at which the member identified that user. */
 export interface Caller {
   readonly name: string;
   readonly authRevision: number;
@@ -88,7 +89,7 @@ interface Granted {
 export class AuthState implements AuthView {
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
-  /** User → what its roles grant; made when it is asked for. */
+  /** User → the keys that its roles grant. Computed on first use. */
   readonly #granted = new Map<string, Granted>();
   readonly #observers = new Set<AuthObserver>();
   #enabled = false;

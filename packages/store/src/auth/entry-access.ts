@@ -1,6 +1,6 @@
 /**
- * Whether the caller of an entry may have it applied. What the service of a request decides by itself (grants of leases,
- * compactions, alarms), and what members propose for themselves, passes.
+ * Checks the caller's permission to apply an entry. Two groups always pass: entries that their service has already
+ * checked (lease grants, compactions, alarms), and entries that members propose for themselves.
  */
 import { etcdserverpb, toId } from '@flotilla/wire';
 import { type EntryType, isAuthEntry } from '../entry.ts';

@@ -24,7 +24,7 @@ export class KeyRanges {
     this.#ranges = merged;
   }
 
-  /** Whether every key of the interval is granted. Of one that ends before it starts, its start must be. */
+  /** Whether every key of the interval is granted. If it ends before it starts, only its start is checked. */
   covers({ start, end }: Bounds): boolean {
     const range = this.#lastAtOrBefore(start);
     if (!range) return false;

@@ -1,4 +1,4 @@
-/** A permission: what may be done with which keys; and as the wire and the rows carry it. */
+/** A permission says what may be done with which keys. This file also converts it from and to its protobuf message. */
 import { authpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../bytes.ts';
 
@@ -8,7 +8,7 @@ export interface Permission {
   readonly rangeEnd: Uint8Array;
 }
 
-/** The bytes are copied: a decoded message is a view into an entry or a row, which is not to be kept for it. */
+/** The bytes are copied. A decoded message is a view into an entry or a row, and would keep all of that in memory. */
 export function fromMessage({ permType, key, range_end }: authpb.Permission.$Properties): Permission {
   return {
     type: permType ?? authpb.Permission.Type.READ,

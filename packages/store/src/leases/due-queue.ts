@@ -1,6 +1,6 @@
 /**
- * Which lease is due next: a binary heap of (time, lease id). A lease has one time that counts; a later `set` leaves the
- * entry of the earlier one in the heap, which is passed over when it comes up.
+ * Which lease is due next: a binary heap of (time, lease id). Only a lease's latest `set` counts. Its older entries
+ * stay in the heap, and are skipped when they reach the top.
  */
 interface Due {
   readonly atMs: number;
@@ -9,7 +9,7 @@ interface Due {
 
 export class DueQueue {
   readonly #heap: Due[] = [];
-  /** The time of a lease's one entry that counts. */
+  /** Lease id → the time of its latest `set`. */
   readonly #timesMs = new Map<bigint, number>();
 
   set(id: bigint, atMs: number): void {

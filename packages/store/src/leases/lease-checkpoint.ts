@@ -1,9 +1,9 @@
 /**
- * The body of a lease checkpoint: what many leases have left, as their leader knew it, so that the next leader goes on from
- * there and not from the whole TTL.
+ * The body of a lease checkpoint: the remaining times of many leases, as the leader knew them. The next leader
+ * continues from these times and not from the whole TTL.
  *
  *   offset 0  u64   the term of the leader: in another term the entry does nothing, because the leader of that one may have
- *                   renewed what this one found fallen
+ *                   renewed these leases
  *          8  i64   lease id         } of each
  *         16  u64   time left, ms    } lease
  *
@@ -14,7 +14,7 @@ import { readUint64, writeUint64 } from '../bytes.ts';
 
 export interface LeaseRemainder {
   readonly id: bigint;
-  /** The time that the lease has left. The whole TTL takes an earlier checkpoint back. */
+  /** The time that the lease has left. A value of the whole TTL cancels an earlier checkpoint. */
   readonly remainingMs: number;
 }
 

@@ -16,7 +16,7 @@ export interface Lease {
   readonly remainingMs: number;
 }
 
-/** A lease with its whole time ahead. */
+/** Returns a lease whose remaining time is its whole TTL. */
 export function wholeLease({ id, ttlSeconds }: Pick<Lease, 'id' | 'ttlSeconds'>): Lease {
   return { id, ttlSeconds, remainingMs: ttlSeconds * 1000 };
 }
@@ -82,7 +82,7 @@ export class LeaseTable {
     for (const observer of this.#observers) observer.granted(lease);
   }
 
-  /** Says what a lease has left. */
+  /** Sets the remaining time of a lease. */
   checkpoint(lease: LeaseRecord, remainingMs: number): void {
     lease.remainingMs = Math.min(remainingMs, lease.ttlSeconds * 1000);
     for (const observer of this.#observers) observer.checkpointed(lease);
@@ -111,7 +111,7 @@ export class LeaseTable {
   }
 }
 
-/** A lease as it is now, to keep. */
+/** Returns a copy of a lease, which later changes do not affect. */
 export function plainLease({ id, ttlSeconds, remainingMs }: Lease): Lease {
   return { id, ttlSeconds, remainingMs };
 }

@@ -1,14 +1,15 @@
 /**
- * The keeper of the leases' time. Only the leader's lessor is primary; it alone says what has expired, and even then a
- * lease ends only by the revoke entry that its member proposes. Times are monotonic and of this member alone.
+ * Tracks when leases expire. Only the leader's lessor is primary, and only a primary decides that a lease has expired.
+ * Even then the lease ends only by a revoke entry, which the member proposes. Times come from this member's monotonic
+ * clock.
  *
- * So that a lease does not begin anew with each leader, its member has what is left of it written down whenever it has
- * fallen by a step. A renewal of such a lease waits until the whole TTL is written down again: otherwise the next leader
- * would let it end before the time that was promised.
+ * A lease must not get its whole TTL again from each new leader. So the member writes a checkpoint of the remaining
+ * time whenever that time has fallen by one step. This is called a _lowering_. The renewal of a lowered lease waits
+ * until the whole TTL is in the log again; otherwise the next leader would end the lease earlier than promised.
  *
- * Invariants: while primary, every lease has an expiry time; a lease past it is never renewed, so that it cannot
- * live on for one client while another was told that it ended. A lease without a lowering has its whole TTL in the log,
- * now and whatever this leader's proposals that are under way come to.
+ * Invariants: while primary, every lease has an expiry time. An expired lease is never renewed, so it cannot live on
+ * for one client after another client was told that it ended. A lease without a lowering has its whole TTL in the log,
+ * whether or not this leader's pending proposals commit.
  */
 import { type Clock, assert } from '@flotilla/base';
 import { StateMachine } from '../state-machine.ts';
@@ -29,7 +30,10 @@ export type Renewal = number | 'notFound' | 'expired' | 'lowered' | 'notPrimary'
 
 export interface Lessor {
   readonly isPrimary: boolean;
-  /** Starts every lease with what the log says is left of it plus `extendMs`, so that none expires for want of a leader. */
+  /**
+   * Makes this lessor primary. Each lease gets its remaining time from the log plus `extendMs`, so that none expires
+   * only because there was no leader.
+   */
   promote(options: { extendMs: number }): void;
   demote(): void;
   /**
@@ -45,15 +49,16 @@ export interface Lessor {
   /** Up to `limit` leases that are past their expiry; each is given out again only after 3 s. */
   expired(nowMs: number, limit: number): readonly bigint[];
   /**
-   * Up to `limit` leases that will have fallen by {@link checkpointStepMs} within `withinMs`, with what they have left now.
-   * They are to be written down; each is given out again only once it is and has fallen further, or after 3 s.
+   * Up to `limit` leases that will have fallen by {@link checkpointStepMs} within `withinMs`, with what they have left
+   * now. The caller writes a checkpoint for them. A lease is returned again only after that checkpoint and a further
+   * fall, or after 3 s.
    */
   fallen(nowMs: number, options: { readonly withinMs: number; readonly limit: number }): readonly LeaseRemainder[];
   /** All leases that have less left than the log says; as {@link fallen}. */
   allFallen(nowMs: number): readonly LeaseRemainder[];
-  /** Names the last time that a lease was given out to be written down; undefined: its whole TTL is in the log. */
+  /** Identifies the latest lowering of a lease; undefined if its whole TTL is in the log. */
   lowering(id: bigint): number | undefined;
-  /** The whole TTL, proposed after that lowering, is in the log. */
+  /** Reports that the whole TTL, proposed after that lowering, is in the log. */
   restored(id: bigint, lowering: number): void;
   /** Resolves when the lease is revoked, this lessor is demoted, or `signal` is aborted. */
   revoked(id: bigint, signal?: AbortSignal): Promise<void>;
@@ -77,7 +82,7 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
   assert(store instanceof StateMachine, 'a lessor needs a store of this package');
   const { leaseTable } = store;
   const expiriesMs = new Map<bigint, number>();
-  /** Renewals do not touch the queues: what comes up early goes back with the time that counts. */
+  /** Renewals do not update the queues. A lease that comes up too early is queued again with its current time. */
   const expiries = new DueQueue();
   const checkpoints = new DueQueue();
   const lowerings = new Map<bigint, number>();
@@ -91,7 +96,7 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
   };
   const checkpointAtMs = (lease: Lease): number =>
     (expiriesMs.get(lease.id) ?? 0) - lease.remainingMs + checkpointStepMs(lease);
-  /** From now on the log may say that this is left. */
+  /** Records a lowering: from now on the log may hold less than the whole TTL for this lease. */
   const lower = (id: bigint, nowMs: number): LeaseRemainder => {
     lowerings.set(id, ++lastLowering);
     checkpoints.set(id, nowMs + retryMs);
@@ -232,14 +237,14 @@ interface Due {
   readonly atMs: number;
 }
 
-/** Moves expiries that pile up: of more than `expiriesPerSecond` in a second the later ones wait for their turn. */
+/** Delays expiries so that at most `expiriesPerSecond` fall into one second. */
 function spread(expiries: readonly Due[]): Due[] {
   const sorted = [...expiries].sort((a, b) => a.atMs - b.atMs);
   const slotMs = 1000 / expiriesPerSecond;
   let windowMs = -Infinity;
   let inWindow = 0;
   return sorted.map(({ id, atMs }) => {
-    // A window lasts as long as the work that is due in it.
+    // A window lasts one second, or as long as its expiries need at that rate.
     if (atMs >= windowMs + Math.max(1000, inWindow * slotMs)) {
       windowMs = atMs;
       inWindow = 0;

@@ -15,7 +15,9 @@ import { type Revision, countSupersededUpTo, dropSuperseded, supersededAt } from
 
 /** A compaction under way. */
 export interface Compaction {
-  /** Does a slice, page after page for as long as `goesOn` says so of those that it did; true when all is done. */
+  /**
+   * Compacts page after page while `goesOn` returns true for the number of pages done. Returns true when all is done.
+   */
   step(goesOn: (pages: number) => boolean): boolean;
 }
 

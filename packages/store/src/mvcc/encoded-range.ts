@@ -1,6 +1,7 @@
 /**
- * Answers a Range with the bytes of its `RangeResponse`: versions are `mvccpb.KeyValue` bytes wherever they lie, and are
- * copied as they are. What is asked for in another order, by filters or without values takes the way over messages.
+ * Answers a Range with the bytes of its `RangeResponse`: versions are `mvccpb.KeyValue` bytes wherever they lie, and
+ * are copied as they are. A request with another sort order, with filters or without values is answered from decoded
+ * messages instead.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { withHeader } from '../answer-encoding.ts';
@@ -33,7 +34,7 @@ export function encodedRange(view: ReadView, request: RangeRequest, headerOf: En
   return { ok: true, response: encode({ header, versions, count }), revision: view.revision };
 }
 
-/** Whether versions are asked for as they are, in the order of keys. */
+/** Whether the request wants whole versions in key order, without filters. */
 function isPlain(request: RangeRequest): boolean {
   if (request.keys_only === true || request.count_only === true || hasFilters(request)) return false;
   return (request.sort_target ?? SortTarget.KEY) === SortTarget.KEY && request.sort_order !== SortOrder.DESCEND;
@@ -42,7 +43,7 @@ function isPlain(request: RangeRequest): boolean {
 interface Parts {
   readonly header: Uint8Array;
   readonly versions: readonly Uint8Array[];
-  /** Keys in the interval: more than there are versions when a limit cut them. */
+  /** The number of keys in the interval. With a limit it can exceed the number of versions returned. */
   readonly count: number;
 }
 

@@ -1,12 +1,13 @@
 /**
- * All changes that are not compacted away, in the order of revisions, in pages. The newest page is open and
- * takes appends; a closed page changes only when compaction takes dead records out of it. A page that an
- * archive (level) holds may be dropped from memory and is read back, without awaiting, when asked for; without
- * an archive all pages stay.
+ * All changes that are not compacted away, in the order of revisions, in pages. The newest page is open and takes
+ * appends; a closed page changes only when compaction takes dead records out of it. A page that an archive (level)
+ * holds may be dropped from memory and is read back, without awaiting, when asked for; without an archive all pages
+ * stay.
  *
- * Invariants: pages are ordered by their first revision and do not overlap; a page's name is the first revision
- * it ever held, also after that record is gone; a page that the archive does not hold as it is stays resident; a tombstone
- * is there for as long as a page holds an older version of its key, dead or not: a reader of the pages knows of no death.
+ * Invariants: pages are ordered by their first revision and do not overlap; a page's name is the first revision it ever
+ * held, also after that record is gone; a page stays in memory until the archive holds its current content; a tombstone
+ * stays as long as any page holds an older version of its key, even a dead one, because pages do not record which
+ * versions are dead.
  */
 import { AssertionFailure, assert } from '@flotilla/base';
 import { type KeyVersion, encodeInto, encodedLength } from './key-value.ts';
@@ -16,7 +17,9 @@ import type { Revision } from './superseded.ts';
 const pageRecordsMax = 64;
 const pageBytesMax = 16 * 1024;
 const defaultCacheBytes = 32 * 1024 * 1024;
-/** The weight of a page's deletion: a batch of many thousands would hold up the turn that makes it. */
+/**
+ * The bytes that deleting a page counts as. Without this, a batch of thousands of deletions would block the event loop.
+ */
 const deletionBytes = 4 * 1024;
 
 /** The archive from which pages are read back. */
@@ -52,7 +55,7 @@ export interface SparsePage {
   readonly takesTombstones: boolean;
 }
 
-/** A run of changes; only history changes it. */
+/** A run of changes. Only the history may modify a page. */
 export interface Page {
   readonly name: Revision;
   readonly lastMain: number;
@@ -63,7 +66,10 @@ class PageState implements Page {
   readonly name: Revision;
   lastMain: number;
   recordCount = 0;
-  /** Records that compaction has made unreachable, and how many of them are tombstones that were kept for older pages' sake. */
+  /**
+   * The number of records that compaction made unreachable, and how many of those are tombstones kept because of older
+   * pages.
+   */
   deadCount = 0;
   keptTombstones = 0;
   /** Absent: only the archive has it. */
@@ -88,7 +94,7 @@ export class History {
   /** Resident pages that the archive holds too, the longest unused first. */
   readonly #cached = new Set<PageState>();
   #cachedBytes = 0;
-  /** Pages the archive does not hold as they are, in order of their first change since. */
+  /** Pages whose current content the archive lacks, in the order in which they first changed. */
   readonly #dirty = new Set<PageState>();
   #deleted: Revision[] = [];
   #dirtyBytes = 0;
@@ -102,7 +108,7 @@ export class History {
     return this.#pages.length;
   }
 
-  /** Bytes appended, or left by a cleaning, since the archive last took changes, and something for each page that went. */
+  /** Bytes appended or rewritten since the last `takeChanges`, plus `deletionBytes` for each deleted page. */
   get dirtyBytes(): number {
     return this.#dirtyBytes;
   }
@@ -111,7 +117,7 @@ export class History {
     return this.#pages[index];
   }
 
-  /** Appends a change and returns its version as it lies in the page: until the next change. */
+  /** Appends a change. Returns the place of its version in the page, which is valid until the next change. */
   append({ main, sub }: Revision, version: KeyVersion): VersionPlace {
     const versionLength = encodedLength(version);
     const recordBytes = recordHeaderBytes + versionLength;
@@ -145,14 +151,14 @@ export class History {
     return low;
   }
 
-  /** The records of a page: a view that stays as it is. */
+  /** The records of a page, as a view whose bytes never change. */
   records(index: number): Uint8Array {
     const page = this.#pages[index];
     assert(page !== undefined, 'a page beyond the history is read');
     return this.#resident(page);
   }
 
-  /** The version of a change that is there. */
+  /** Returns the encoded version of a change, which must exist. */
   version(revision: Revision): Uint8Array {
     const index = this.#indexOf(revision);
     const cursor = new RecordCursor(this.records(index));
@@ -162,7 +168,7 @@ export class History {
     throw new AssertionFailure(`revision ${revision.main}.${revision.sub} is not in its page`);
   }
 
-  /** Takes over a page that the archive holds, after all that came before it. @param page what is in it. */
+  /** Adds a page that the archive already holds. Pages must be added in order. */
   adopt(name: Revision, { lastMain, recordCount, length }: PageContent): void {
     const page = new PageState(name, false);
     page.recordCount = recordCount;
@@ -172,7 +178,7 @@ export class History {
     this.#pages.push(page);
   }
 
-  /** A record that nothing can reach any more; returns whether its page is now worth cleaning. */
+  /** Marks a record as unreachable. Returns whether its page is now worth cleaning. */
   markDead(revision: Revision): boolean {
     const page = this.#pages[this.#indexOf(revision)] as PageState;
     page.deadCount++;
@@ -317,7 +323,7 @@ export class History {
   }
 }
 
-/** A page of few bytes gives back the room that it did not use. */
+/** Closes a page. A page with few bytes frees its unused memory. */
 function close(page: PageState): void {
   page.isOpen = false;
   const buffer = page.buffer as Uint8Array;

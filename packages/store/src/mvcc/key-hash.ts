@@ -28,14 +28,14 @@ export class KeyHash {
     return id === 0 ? undefined : id - 1;
   }
 
-  /** Adds a key that is not there. */
+  /** Adds a key. It must not be in the table yet. */
   add(key: Uint8Array, id: KeyId): void {
     if (++this.#count * 2 > this.#mask + 1) this.#grow();
     const hash = hashOf(key);
     this.#fill(this.#slotOf(key, hash), { id, hash });
   }
 
-  /** Removes a key that is there, while its row still is. */
+  /** Removes a key, which must be in the table. Call it before the key's row is removed. */
   remove(key: Uint8Array): void {
     this.#count--;
     const slots = this.#slots;
@@ -43,7 +43,7 @@ export class KeyHash {
     slots[hole * wordsPerSlot] = 0;
     for (let slot = (hole + 1) & this.#mask; slots[slot * wordsPerSlot] !== 0; slot = (slot + 1) & this.#mask) {
       const hash = slots[slot * wordsPerSlot + 1] as number;
-      // It may move back to the hole unless its home lies after the hole.
+      // The key may move back into the hole, unless its home slot lies after the hole.
       if (((slot - hash) & this.#mask) < ((slot - hole) & this.#mask)) continue;
       this.#fill(hole, { id: (slots[slot * wordsPerSlot] as number) - 1, hash });
       slots[slot * wordsPerSlot] = 0;
@@ -82,7 +82,7 @@ export class KeyHash {
   }
 }
 
-/** Four bytes a step, then the bits are spread, because the low ones choose the slot. */
+/** Hashes four bytes at a time. The bits are mixed at the end, because the low bits choose the slot. */
 function hashOf(key: Uint8Array): number {
   let hash = key.length;
   for (let at = 0; at < key.length; at += 4) {

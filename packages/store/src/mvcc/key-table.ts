@@ -1,10 +1,9 @@
 /**
- * A row a key, of numbers only: where its newest version lies and what is asked of it most. No object a key, and all
- * of a row lies in one or two cache lines. Rows are named by a number that is used again once the key is gone from
- * history too.
+ * One row of numbers for each key: where its newest version lies, and its most used fields. There is no object for a
+ * key, and a row fits in one or two cache lines. A row's number is reused once the key is gone from history too.
  *
- * `bytes` of a row are the newest version as `mvccpb.KeyValue`; a tombstone is a version too (version 0), and
- * keeps the row until it is compacted.
+ * `bytes` of a row are the newest version as `mvccpb.KeyValue`; a tombstone is a version too (version 0), and keeps the
+ * row until it is compacted.
  */
 import { assert } from '@flotilla/base';
 import { keyOffset } from './key-value.ts';
@@ -76,7 +75,7 @@ export class KeyTable {
     return this.#words[id * wordsPerRow + wordAt.leaseSlot] as number;
   }
 
-  /** For a key that was restored before its lease. */
+  /** Sets the lease of a key that was restored before its lease. */
   setLeaseSlot(id: KeyId, slot: number): void {
     this.#words[id * wordsPerRow + wordAt.leaseSlot] = slot;
   }
@@ -141,7 +140,7 @@ export class KeyTable {
     return this.slabs.bytesOf(handle).subarray(offset, offset + length);
   }
 
-  /** The memory that holds the newest version, key and all, beside others. */
+  /** The buffer that holds the newest version, including its key. The buffer holds other versions too. */
   memoryOf(id: KeyId): Uint8Array {
     return this.slabs.bytesOf(this.#handle(id));
   }

@@ -55,7 +55,7 @@ export function decodeKeyVersion(bytes: Uint8Array): KeyVersion {
   return { key, value, createRevision, modRevision, version, lease };
 }
 
-/** Takes versions apart one after the other, without a view of key or value. */
+/** Parses one version after another, without allocating views of key or value. */
 export class VersionHead {
   keyStart = 0;
   keyLength = 0;

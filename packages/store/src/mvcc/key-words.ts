@@ -1,9 +1,9 @@
 /**
- * Four bytes of each key of a sorted list, from where the keys differ on: a search looks at the keys themselves, which are
- * spread over memory, only where these bytes are equal.
+ * For each key of a sorted list, a _word_: the four bytes that follow the common prefix. The keys are spread over
+ * memory, so a search compares the words, and reads a key only where the words are equal.
  *
- * Invariant: all keys of the list begin with the same `prefixLength` bytes; a key that does not is told by
- * {@link accepts}, and then the words must be taken anew.
+ * Invariant: all keys of the list begin with the same `prefixLength` bytes; if {@link accepts} rejects a new key, the
+ * words must be computed again.
  *
  * Worked example. Of the keys /a/17, /a/21 and /a/21x the prefix is "/a/" and the words are "17\0\0", "21\0\0" and
  * "21x\0". A search for /a/20 finds its place by words alone; one for /a/21 also looks at the second key.
@@ -14,7 +14,7 @@ import { commonLength, noBytes } from '../bytes.ts';
 export interface KeyList {
   /** Order of the key at a position and another. */
   compareAt(position: number, key: Uint8Array): number;
-  /** The key at a position, for a moment. */
+  /** The key at a position, as a view that the caller must not keep. */
   keyAt(position: number): Uint8Array;
   /** Four bytes of the key at a position, as {@link wordOf} has them. */
   wordAt(position: number, from: number): number;
@@ -22,7 +22,7 @@ export interface KeyList {
 
 export class KeyWords {
   #words: Uint32Array;
-  /** Begins with the prefix. */
+  /** Bytes that begin with the common prefix. */
   #sample: Uint8Array = noBytes;
   #prefixLength = 0;
 
@@ -38,14 +38,14 @@ export class KeyWords {
     return true;
   }
 
-  /** Makes room for a key of the list that is accepted, at its position; `count` is how many there were before. */
+  /** Inserts the word of a new key, which `accepts` must allow. `count` is the number of keys before the insert. */
   insert(position: number, key: Uint8Array, count: number): void {
     if (count === this.#words.length) this.#grow();
     if (position < count) this.#words.copyWithin(position + 1, position, count);
     this.#words[position] = wordOf(key, this.#prefixLength, key.length);
   }
 
-  /** The key at a position became another, which is accepted. */
+  /** Replaces the word at a position with that of another key, which `accepts` must allow. */
   replace(position: number, key: Uint8Array): void {
     this.#words[position] = wordOf(key, this.#prefixLength, key.length);
   }
@@ -54,7 +54,7 @@ export class KeyWords {
     this.#words.copyWithin(position, position + 1, count);
   }
 
-  /** Takes the words of a list anew. */
+  /** Computes all words of a list again. */
   take(list: KeyList, count: number): void {
     this.#sample = list.keyAt(0).slice();
     this.#prefixLength = commonLength(this.#sample, list.keyAt(count - 1));
@@ -62,7 +62,7 @@ export class KeyWords {
     for (let i = 0; i < count; i++) this.#words[i] = list.wordAt(i, this.#prefixLength);
   }
 
-  /** Takes the words of another list's part from `first` on, and looks at the keys only when that tells them apart much better. */
+  /** Copies another list's words from `first` on. Computes them again only if the common prefix is now much longer. */
   takePart(from: KeyWords, first: number, list: KeyList, count: number): void {
     const sample = list.keyAt(0).slice();
     if (commonLength(sample, list.keyAt(count - 1)) >= from.#prefixLength + worthwhileBytes)
@@ -104,7 +104,10 @@ export class KeyWords {
 /** How much longer the prefix of a part must be before its words are taken anew. */
 const worthwhileBytes = 2;
 
-/** Four bytes in byte order, 0 from `end` on: of two keys that are equal before, the smaller one has not the larger word. */
+/**
+ * Returns four bytes as one number, padded with zeros from `end` on. If two keys are equal before `at`, the smaller key
+ * never has the larger word.
+ */
 export function wordOf(bytes: Uint8Array, at: number, end: number): number {
   if (at + 4 <= end) {
     const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);

@@ -63,7 +63,7 @@ export class Keyspace {
     return id;
   }
 
-  /** Makes a version the newest of a key that is there; the one before becomes a superseded one. */
+  /** Stores a new version of an existing key. The previous version becomes a superseded one. */
   #supersede(id: KeyId, key: Uint8Array, newest: NewVersion): void {
     const wasLive = this.table.isLive(id);
     pushSuperseded(this.table, id);
@@ -72,7 +72,9 @@ export class Keyspace {
     if (wasLive !== isLive) this.order.changeLiveness(key, isLive ? 1 : -1);
   }
 
-  /** While a state is restored: a change that follows all before it. The order of keys is made by {@link restored}. */
+  /**
+   * Adds a change while a state is restored. Changes must come in order. {@link restored} sorts the keys at the end.
+   */
   restore(key: Uint8Array, newest: NewVersion): KeyId {
     let id = this.#hash.find(key);
     if (id === undefined) {
@@ -85,7 +87,7 @@ export class Keyspace {
     return id;
   }
 
-  /** All changes are restored. */
+  /** Ends the restore: sorts the keys. */
   restored(): void {
     const ids = Uint32Array.from({ length: this.table.rowCount }, (_, id) => id);
     sortByKey(this.table, ids);
@@ -134,12 +136,12 @@ export class Keyspace {
     return Buffer.from(this.table.key(id));
   }
 
-  /** The newest version, in memory of its own. */
+  /** Returns a copy of the newest version. */
   newest(id: KeyId): KeyVersion {
     return decodeKeyVersion(Buffer.from(this.table.newestBytes(id)));
   }
 
-  /** The version of a key at a main revision, if it lived then, in memory of its own. */
+  /** Returns a copy of a key's version at a main revision, if the key existed then. */
   at(id: KeyId, revision: number): KeyVersion | undefined {
     const bytes = this.bytesAt(id, revision);
     return bytes && decodeKeyVersion(Buffer.from(bytes));

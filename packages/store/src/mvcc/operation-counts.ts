@@ -1,9 +1,9 @@
 /**
- * Counts the operations on a keyspace since it was opened, as etcd counts them. Counting is an addition; whoever wants to know reads the
- * fields.
+ * Counts the operations on a keyspace since it was opened, as etcd counts them. The counts are plain fields.
  *
- * Worked example: a put that asks for the previous version reads it first, which is a range and a put, and two operations at
- * once are a txn: `ranges`, `puts` and `txns` rise by one each. A txn chooses its path in a read of its own before it writes.
+ * Worked example: a put that asks for the previous version reads it first, which is a range and a put, and two
+ * operations at once are a txn: `ranges`, `puts` and `txns` rise by one each. A txn chooses its path in a read of its
+ * own before it writes.
  */
 export class OperationCounts {
   ranges = 0;

@@ -68,7 +68,10 @@ interface Query {
   readonly limit: number;
 }
 
-/** Reads the versions of the keys that lived at a revision, in key order. @param read what is wanted of a key that did. */
+/**
+ * Reads the versions of the keys that lived at a revision, in key order. @param read returns the result for one such
+ * key.
+ */
 export function findVersions<T>(view: ReadView, query: Query, read: (id: KeyId) => T | undefined): Found<T> {
   const { keyspace } = view;
   const { interval, revision, limit } = query;
@@ -94,7 +97,7 @@ function findNewest<T>(keyspace: Keyspace, query: Query, read: (id: KeyId) => T 
     return { versions: limit > 0 ? [read(id) as T] : [], count: 1 };
   }
   if (interval.end !== undefined && compareBytes(interval.start, interval.end) >= 0) return { versions, count: 0 };
-  // Keys beyond the limit are only counted, whole blocks at a time.
+  // Keys beyond the limit are only counted, a whole block at a time.
   let rest: { block: number; position: number } | undefined = order.place(interval.start);
   if (limit > 0) {
     rest = order.scan(interval.start, interval.end, (id) => {

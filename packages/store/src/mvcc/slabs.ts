@@ -1,18 +1,19 @@
 /**
- * Byte strings outside the JavaScript heap, found by a number. A million of them cost a few thousand chunks and
- * no object each, so the garbage collector has nothing to look at.
+ * Byte strings outside the JavaScript heap, found by a number. A million of them cost a few thousand chunks and no
+ * object each, so the garbage collector has nothing to look at.
  *
- * Lengths are rounded up to size classes (steps of 16 up to 1 KiB, then eight a doubling); a chunk holds slots
- * of one class, and longer strings than `maxSlotBytes` have a chunk of their own. A chunk without a used slot is given back.
+ * Lengths are rounded up to size classes (steps of 16 up to 1 KiB, then eight classes for each doubling); a chunk holds
+ * slots of one class, and longer strings than `maxSlotBytes` have a chunk of their own. A chunk without a used slot is
+ * given back.
  *
- * Invariant: a chunk is in its class's `open` list exactly while it has a free slot; the free slots of a chunk
- * form a list whose links are the first two bytes of each.
+ * Invariant: a chunk is in its class's `open` list exactly while it has a free slot; the free slots of a chunk form a
+ * list whose links are the first two bytes of each.
  */
 import { assert } from '@flotilla/base';
 
 const minChunkBytes = 64 * 1024;
 const maxChunkBytes = 1024 * 1024;
-/** Up to here a value that is put again takes a slot that was given back, not memory that is new to V8's collector. */
+/** Up to this size a new value reuses a freed slot, so V8's garbage collector sees no new memory. */
 const maxSlotBytes = maxChunkBytes;
 const slotsPerHandle = 65_536;
 const noSlot = 0xffff;
@@ -95,7 +96,7 @@ export class Slabs {
       chunk.openAt = open.length;
       open.push(index);
     }
-    // The last open chunk of a class is kept, or a class of one string would be allocated again and again.
+    // Keep the last open chunk of a class. Otherwise a class with one string would allocate a chunk again and again.
     if (chunk.usedSlots === 0 && open.length > 1) {
       const last = open.pop() as number;
       if (last !== index) {

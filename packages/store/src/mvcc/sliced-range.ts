@@ -1,13 +1,15 @@
 /**
- * A Range of one revision, answered a slice at a time, so that a large one does not hold up everything else. Between two
- * slices the state may go on: what was read at a revision stays readable from history until a compaction goes beyond it.
+ * A Range of one revision, answered a slice at a time, so that a large one does not hold up everything else. Between
+ * two slices the state may go on: what was read at a revision stays readable from history until a compaction goes
+ * beyond it.
  *
- * Worked example. At revision 9 a range over a million keys begins. After the first slice the keys k2 (already read) and
- * k7 (not yet) are put at 10: the next slice still finds k7 as of 9, now as a superseded version. After a compaction at 10 it
- * would not: a range of the newest revision then begins anew, one of a revision that was asked for is refused as compacted.
+ * Worked example. At revision 9 a range over a million keys begins. After the first slice the keys k2 (already read)
+ * and k7 (not yet) are put at 10: the next slice still finds k7 as of 9, now as a superseded version. After a
+ * compaction at 10 it would not: a range of the newest revision then begins anew, one of a revision that was asked for
+ * is refused as compacted.
  *
- * Sliced are ranges in the order of keys, with values or without, and counts. Another order, or filters, need all
- * versions at once, and are answered in one step.
+ * Counts and ranges in key order are sliced, with or without values. Another order, or filters, need all versions at
+ * once, and are answered in one step.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { noBytes } from '../bytes.ts';
@@ -31,18 +33,18 @@ export interface SliceLimits {
 /** A page may have to be read from the disk, and checked. */
 const pageReadKeys = 32;
 
-/** Some two milliseconds. */
+/** A slice of this size takes about two milliseconds. */
 export const usualSlice: SliceLimits = { keys: 4096, bytes: 1024 * 1024 };
 
 /** Bytes of the `RangeResponse`, in pieces to be sent one after the other. */
 export type SlicedRange = Generator<void, Outcome<readonly Uint8Array[]>>;
 
-/** With compactions coming this often, the range is answered in one step. */
+/** When compactions have interrupted this many attempts, the range is answered in one step. */
 const attemptsMax = 3;
 const tags = { header: 0x0a, kvs: 0x12, more: 0x18, count: 0x20 } as const;
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
-/** @param viewOf the state as it is by now; asked anew in each step */
+/** @param viewOf returns the current state; it is called again for each slice */
 export function* slicedRange(
   viewOf: () => ReadView,
   request: RangeRequest,
@@ -59,18 +61,18 @@ export function* slicedRange(
   return whole.ok ? { ...whole, response: [whole.response] } : whole;
 }
 
-/** Whether one look at each key in order is all that is needed, and there may be many. */
+/** Whether the range may cover many keys, and can be answered in one pass over them in key order. */
 function isSliceable(request: RangeRequest, { keys }: SliceLimits): boolean {
   if (intervalOf(request.key, request.range_end).isPoint || hasFilters(request)) return false;
   if ((request.sort_target ?? SortTarget.KEY) !== SortTarget.KEY || request.sort_order === SortOrder.DESCEND)
     return false;
   if (clampInteger(request.revision) > 0) return true;
-  // At the newest revision whole blocks of keys are counted at once: a count or a few versions are no long work.
+  // At the newest revision whole blocks of keys are counted at once, so a count or a small limit needs no slices.
   const limit = clampInteger(request.limit);
   return request.count_only !== true && (limit <= 0 || limit > keys);
 }
 
-/** Undefined when a compaction took what was not read yet. */
+/** Returns undefined when a compaction removed versions that were not read yet. */
 function* oneAttempt(
   viewOf: () => ReadView,
   request: RangeRequest,

@@ -5,7 +5,10 @@
 import type { KeyId, KeyTable } from './key-table.ts';
 
 const bytesPerRound = 3;
-/** More places than ids fit into memory. With 257 values a byte (0: the key has ended) numbers stay safe integers. */
+/**
+ * This is more than the number of ids that fit into memory. With 257 values for each byte (0: the key has ended)
+ * numbers stay safe integers.
+ */
 const placeCount = 2 ** 28;
 const fewIds = 12;
 

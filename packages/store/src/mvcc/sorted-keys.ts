@@ -10,7 +10,7 @@ import type { KeyId, KeyTable } from './key-table.ts';
 import { type KeyList, KeyWords, wordOf } from './key-words.ts';
 
 const blockCapacity = 512;
-/** How full a block is built: room for keys to come. */
+/** The number of keys in a newly built block. The rest is room for inserts. */
 const builtCount = 384;
 
 class Block implements KeyList {
@@ -49,7 +49,7 @@ class Block implements KeyList {
     ids[position] = id;
     this.count++;
     if (position === 0) this.firstKey = Uint8Array.from(key);
-    // A key between two others begins as they do; one at an end may not.
+    // A key between two others shares their prefix. A key at either end may not.
     const isBetween = position > 0 && position < count;
     if (isBetween || (count > 0 && words.accepts(key))) words.insert(position, key, count);
     else words.take(this, this.count);
@@ -73,7 +73,7 @@ class Block implements KeyList {
     return right;
   }
 
-  /** Makes it hold these keys; the words are still to be taken. */
+  /** Fills the block with these keys. The caller must then compute the words. */
   fill(ids: Uint32Array): void {
     this.ids.set(ids);
     this.count = ids.length;
@@ -108,7 +108,7 @@ export class SortedKeys implements KeyList {
     return this.#live;
   }
 
-  /** Takes over all keys at once, sorted; there were none before. */
+  /** Fills the empty list with all keys at once. `ids` must be sorted by key. */
   build(ids: Uint32Array): void {
     assert(this.#count === 0, 'an order is built over another');
     for (let first = 0; first < ids.length; first += builtCount) {
@@ -164,7 +164,7 @@ export class SortedKeys implements KeyList {
     }
   }
 
-  /** A key that is there was born again (1) or deleted (-1). */
+  /** Records that a key in the list was created again (1) or deleted (-1). */
   changeLiveness(key: Uint8Array, change: 1 | -1): void {
     this.#addLive(this.#blocks[this.#blockOf(key)] as Block, change);
   }

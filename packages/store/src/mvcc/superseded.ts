@@ -1,11 +1,10 @@
 /**
- * The superseded versions of a key: their revisions only, oldest first, 16 bytes each in the slabs. What the
- * versions held is read from history by revision.
+ * The superseded versions of a key: their revisions only, oldest first, 16 bytes each in the slabs. Their content is
+ * read from history by revision.
  *
- * Worked example. After put at 5, put at 7, delete at 9 and put at 12 a key's newest version is 12 and its
- * superseded ones are [5, 7, 9†]. Reading at 8 finds 7, at 10 finds the tombstone 9 (no key), at 4 nothing.
- * compact(7) leaves [7, 9†]; compact(10) leaves [] because a tombstone below the compacted revision goes too;
- * compact(9) leaves [9†].
+ * Worked example. After put at 5, put at 7, delete at 9 and put at 12 a key's newest version is 12 and its superseded
+ * ones are [5, 7, 9†]. Reading at 8 finds 7, at 10 finds the tombstone 9 (no key), at 4 nothing. compact(7) leaves [7,
+ * 9†]; compact(10) leaves [] because a tombstone below the compacted revision goes too; compact(9) leaves [9†].
  */
 import type { KeyId, KeyTable } from './key-table.ts';
 import type { Handle } from './slabs.ts';

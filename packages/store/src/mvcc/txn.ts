@@ -73,7 +73,9 @@ function chooseBranch(view: ReadView, request: TxnRequest): Branch {
   return { succeeded, ops, nested: nested?.map((branch) => branch ?? undefined) };
 }
 
-/** A compare on an interval must hold for every key in it; no key at all is one key whose numbers are 0. */
+/**
+ * A compare on an interval must hold for every key in it; an empty interval counts as one key whose numbers are all 0.
+ */
 function holds({ keyspace }: ReadView, compare: Compare): boolean {
   keyspace.counts.ranges++;
   if (!compare.range_end || compare.range_end.length === 0) {
@@ -91,7 +93,7 @@ function holds({ keyspace }: ReadView, compare: Compare): boolean {
   return found ? all : holdsFor(keyspace, compare, undefined);
 }
 
-/** @param id of a key that lives; undefined: there is none, and a comparison with its value fails. */
+/** @param id the live key; undefined if there is none, and then a comparison of the value fails. */
 function holdsFor(keyspace: Keyspace, compare: Compare, id: KeyId | undefined): boolean {
   if (id === undefined && compare.target === CompareTarget.VALUE) return false;
   const difference = differenceOf(keyspace, compare, id);
@@ -109,7 +111,7 @@ function holdsFor(keyspace: Keyspace, compare: Compare, id: KeyId | undefined): 
   }
 }
 
-/** Order of what the key has and what the compare names. An unknown target differs from nothing, as in etcd. */
+/** Compares the key's field with the value in the compare. An unknown target counts as equal, as in etcd. */
 function differenceOf(keyspace: Keyspace, compare: Compare, id: KeyId | undefined): number {
   const { table, leases } = keyspace;
   switch (compare.target ?? CompareTarget.VERSION) {
@@ -132,8 +134,8 @@ function differenceOf(keyspace: Keyspace, compare: Compare, id: KeyId | undefine
 }
 
 /**
- * Why the path is refused: the first fault of its operations in their order, those of a nested txn in its place. A put asks
- * for its lease before its key. Each is held against the state before the txn; a delete has nothing to be refused for.
+ * Returns the first refusal among the branch's operations, in order, including nested txns. For a put the lease is
+ * checked before the key. All checks use the state before the txn. A delete is never refused.
  */
 function refusedOperation(view: ReadView, branch: Branch): StoreErrorCode | undefined {
   for (let i = 0; i < branch.ops.length; i++) {
@@ -158,7 +160,7 @@ function refusedAlone(
   return request ? refusedRevision(view, request) : undefined;
 }
 
-/** A put that keeps the value or the lease needs a key to keep it of. */
+/** A put with `ignore_value` or `ignore_lease` needs an existing key. */
 function hasWhatItKeeps({ keyspace }: ReadView, put: PutRequest): boolean {
   return !keeps(put) || keyspace.findLive(put.key ?? noBytes) !== undefined;
 }
@@ -168,9 +170,9 @@ function keeps(put: PutRequest): boolean {
 }
 
 /**
- * A put that keeps something of a key which the txn itself has deleted before. etcd notices it only while it runs the
- * operations, so it comes after all other refusals.
- * @param deleted what the path deletes before the step at hand; grows
+ * Refuses a put with `ignore_value` or `ignore_lease` on a key that the txn itself has deleted before. etcd notices it
+ * only while it runs the operations, so it comes after all other refusals.
+ * @param deleted the intervals that earlier operations delete; this function adds to it
  */
 function refusedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCode | undefined {
   for (let i = 0; i < branch.ops.length; i++) {

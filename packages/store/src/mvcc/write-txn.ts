@@ -1,6 +1,6 @@
 /**
- * The changes of one entry: all share one main revision and are numbered in their order. Every function here
- * expects that what could be refused was refused before.
+ * The changes of one entry: all share one main revision and are numbered in their order. Every function here expects
+ * that the request has already passed all checks.
  */
 import { type etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
@@ -34,7 +34,7 @@ export class WriteTxn implements ReadView {
     this.#main = before.revision + 1;
   }
 
-  /** The revision made, or the one before as long as nothing changed. */
+  /** The new revision, or the previous one as long as nothing has changed. */
   get revision(): number {
     return this.#changes > 0 ? this.#main : this.#main - 1;
   }

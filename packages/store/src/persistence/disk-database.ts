@@ -1,13 +1,15 @@
 /**
- * The state database on disk: LevelDB, with large values in files beside it. LevelDB writes what it is given to its log, to a
- * table and again to other tables; a value in a file is written once.
+ * The state database on disk: LevelDB, with large values in files beside it. LevelDB writes what it is given to its
+ * log, to a table and again to other tables; a value in a file is written once.
  *
- * A batch with enough of large values appends these to a file, syncs it, and only then gives LevelDB the batch, with their
- * places instead. So what a place leads to is on disk before the place can be, and LevelDB's promises stay those of the whole.
+ * A batch with enough of large values appends these to a file, syncs it, and only then gives LevelDB the batch, with
+ * their places instead. So a value is on disk before any row points to it, and LevelDB's guarantees hold for the whole
+ * database.
  *
- * What is overwritten or deleted is dead. A file without a living value is removed once a synced batch has made its death
- * durable and no snapshot reads it; of a file that is mostly dead, what lives is moved by batches that are written anyhow.
- * Before the first synced batch nothing is removed: whoever opened the database may refuse it, and want it as it was.
+ * A value that was overwritten or deleted is dead. A file with only dead values is removed once a synced batch has made
+ * that durable and no snapshot reads it. The live values of a mostly dead file are moved as part of ordinary batches.
+ * Nothing is removed before the first synced batch: the caller may still refuse the database, and must then find it
+ * unchanged.
  */
 import { bytesToText } from '../bytes.ts';
 import { type LevelDatabase, type LevelSnapshot, openLevelDatabase } from './level-database.ts';
@@ -31,12 +33,14 @@ import { readValues, readWindow } from './value-reader.ts';
 
 /** Shorter values always stay in LevelDB. */
 const leastValueBytes = 2 * 1024;
-/** With less of large values, a batch is not worth a sync of its own: it stays in LevelDB whole. */
+/** A batch with fewer bytes of large values is not worth an extra sync: all of it goes to LevelDB. */
 const leastAppendBytes = 64 * 1024;
-/** Share of a file in use below which the rest of it is moved: while it runs, and when space is asked back. */
+/**
+ * A file's live values are moved when less than this share of it is in use: in normal operation, and when compacting.
+ */
 const mostInUse = 1 / 2;
 const mostInUseCompacted = 7 / 8;
-/** Deleted when a batch must be synced that has no changes: LevelDB leaves out an empty one. */
+/** A deletion with no effect. It is written when an empty batch must be synced, because LevelDB skips empty batches. */
 const nothing: RowChange = { key: placeRows.gte, value: undefined };
 
 export type OpenDiskDatabaseOptions = OpenDatabaseOptions & ValueFilesOptions;
@@ -94,7 +98,7 @@ class DiskDatabase {
   readonly #snapshots = new Set<LevelSnapshot>();
   /** Number of a file that is to be removed → the snapshots that may read it. */
   readonly #held = new Map<number, Set<LevelSnapshot>>();
-  /** Ends when the write under way does: one at a time. */
+  /** Resolves when the current write has ended. Only one write runs at a time. */
   #turn: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -171,7 +175,7 @@ class DiskDatabase {
     return encoded && this.#files.read(decodePlace(encoded));
   }
 
-  /** Values to be moved, read, but for those of rows that change. */
+  /** Reads the values that should move to another file, except those of rows that `changes` replaces. */
   async #take(share: number, changes: readonly RowChange[]): Promise<readonly LargeValue[]> {
     const part = this.#moves.take(share);
     if (part.length === 0) return [];
@@ -182,7 +186,10 @@ class DiskDatabase {
     );
   }
 
-  /** @param values of `changes`, `large` go to a file; so do `moved`, which are none of the changes. */
+  /**
+   * @param values `large` are the values of `changes` that go to a file. `moved` go there too, but are not in
+   * `changes`.
+   */
   async #write(
     changes: readonly RowChange[],
     values: { readonly large: readonly LargeValue[]; readonly moved: readonly LargeValue[]; readonly sync: boolean },
@@ -220,14 +227,14 @@ class DiskDatabase {
 /** A change with a value that goes to a file. */
 type LargeValue = RowChange & { readonly value: Uint8Array };
 
-/** The large values of a batch, if they are worth it. */
+/** Returns the large values of a batch, or none if together they are too small to be worth a sync. */
 function largeValues(changes: readonly RowChange[]): readonly LargeValue[] {
   const large = changes.filter((change): change is LargeValue => (change.value?.length ?? 0) >= leastValueBytes);
   const bytes = large.reduce((sum, { value }) => sum + value.length, 0);
   return bytes >= leastAppendBytes ? large : [];
 }
 
-/** Changes as LevelDB gets them: a row has its value there, or its place, and never both. */
+/** The changes as LevelDB gets them. A row holds either its value or the value's place in a file, never both. */
 class PlacedChanges {
   readonly ofLevel: RowChange[] = [];
   readonly #live: LiveValues;
@@ -252,7 +259,7 @@ class PlacedChanges {
     this.#places.set(name, place);
   }
 
-  /** LevelDB has them. */
+  /** Call this once LevelDB has written the changes. */
   settle(): void {
     for (const [name, place] of this.#places) this.#live.set(name, place);
   }

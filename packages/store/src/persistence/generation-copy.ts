@@ -1,10 +1,10 @@
 /**
- * A copy of a database's files that another LevelDB can have, beside the one that still has the files open. It takes next to no
- * room: tables, logs and value files are the same files under second names, for nobody changes what is in them any more. The
- * manifest is copied, because the LevelDB that is open appends to it as long as it compacts.
+ * Copies a database's files, so that a second LevelDB can open them while the first is still open. The copy needs
+ * almost no space: tables, logs and value files no longer change, so they are hard links. The manifest is copied,
+ * because the LevelDB that is open appends to it as long as it compacts.
  *
- * LevelDB can be opened on its files as they are at any one moment. So they must be the same before and after they got their
- * second names.
+ * LevelDB can open its files as they were at any single moment. So the files must be the same before and after the
+ * linking.
  */
 import { constants } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
@@ -21,7 +21,7 @@ const copied = /^(CURRENT|MANIFEST-\d+)$/;
 /** Error codes of a file system without hard links. */
 const noLinks = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV']);
 
-/** Durably. False when the files kept changing: try again later. */
+/** Makes a durable copy. Returns false when the files kept changing: try again later. */
 export async function copyAtRest(from: string, to: string): Promise<boolean> {
   for (let attempt = 0; attempt < attempts; attempt++) {
     await rm(to, { recursive: true, force: true });
@@ -46,7 +46,7 @@ async function copyUnlessChanged(from: string, to: string): Promise<boolean> {
     const after = await sizesOf(from);
     return before.size === after.size && [...before].every(([name, size]) => after.get(name) === size);
   } catch (error) {
-    // Something that was there has gone.
+    // A file was removed during the copy.
     if (codeOf(error) === 'ENOENT') return false;
     throw error;
   }

@@ -1,7 +1,8 @@
 /**
- * Which generation of the state counts. A generation is written whole before one synced record makes it current, so a
- * crash leaves the old one or the new one, and what is not current is a leftover. Of the very first one a crash leaves a database
- * without a record, which is refused: whoever knows that the folder was only begun removes it.
+ * Records which generation of the state is current. A generation is written completely before one synced record makes
+ * it current. So a crash leaves the old or the new one current, and any other is a leftover. A crash during the very
+ * first start leaves a database without a record. That is refused here; the caller removes it if it knows that the
+ * start never finished.
  */
 import { crc32 } from 'node:zlib';
 import { OperatingError } from '@flotilla/base';

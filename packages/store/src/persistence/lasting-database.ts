@@ -1,15 +1,15 @@
 /**
- * A state database that outlives a full disk. A batch that finds no room is tried again until there is. Where LevelDB itself was
- * caught, which takes nothing any more then, the state goes over to a copy of its files that is opened beside it, as a generation
- * of its own:
+ * A state database that outlives a full disk. A batch that finds no room is retried until there is room. If a write of
+ * LevelDB itself failed, LevelDB accepts no more writes (it is _spent_). The state then moves to a copy of the files,
+ * which is opened as a new generation:
  *
  *     generation 4 is spent → 5 is copied from it, opened, checked → the record says 5 → reads and batches go to 5
  *
- * Reads find the old one until the new one is there, and never none. The reader of a snapshot reads on in the old one, which goes
- * when the last of them has ended. A crash in between leaves one of the two as what counts, and both are whole.
+ * Reads use the old generation until the new one is ready, so they never stop. Open snapshots keep reading the old one,
+ * which is removed when the last of them ends. After a crash one of the two is current, and both are complete.
  *
- * Invariant: the copy holds all batches that were written, and perhaps the one that failed. Its rows must add up to its head, and
- * that is the one of the old database, or of the batch that failed. To write a batch again changes nothing.
+ * Invariant: the copy holds all batches that were written, and perhaps the one that failed. Its rows must add up to its
+ * head, and that is the one of the old database, or of the batch that failed. To write a batch again changes nothing.
  */
 import { join } from 'node:path';
 import { OperatingError, codeOf, endAll } from '@flotilla/base';
@@ -21,14 +21,14 @@ import type { StateDirectory } from './state-directory.ts';
 
 /** The rule for writes that find no room on the disk of the state. */
 export interface StateRoom {
-  /** Repeats `write`, which has failed, for as long as it fails for want of room. @throws what it fails with in the end */
+  /** Repeats the failed `write` for as long as the disk is full. @throws the last error of `write` */
   repeat<T>(failed: unknown, write: () => Promise<T>): Promise<T>;
 }
 
-/** A writer that does not wait for room. */
+/** The `StateRoom` that does not wait: the write fails at once. */
 export const impatience: StateRoom = { repeat: (failed) => Promise.reject(failed as Error) };
 
-/** Does `write`, again and again if it must wait for room. */
+/** Runs `write`, and repeats it for as long as `room` waits for disk space. */
 export async function patiently<T>(room: StateRoom, write: () => Promise<T>): Promise<T> {
   try {
     return await write();
@@ -56,14 +56,14 @@ export interface NumberedDatabase {
 
 export class LastingDatabase implements StateDatabase {
   readonly #options: LastingOptions;
-  /** Whether its generation is the one that counts; otherwise nobody has said yet what its rows must be. */
+  /** Whether this generation is the current one. If not, the expected rows are not known yet. */
   readonly #isCurrent: boolean;
   #now: NumberedDatabase;
   /** The row of the head in the last batch, which may be under way. */
   #nextHead: Uint8Array | undefined;
   #isSpent = false;
   #renewing: Promise<void> | undefined;
-  /** Opened and checked; only the record may not say yet that it counts. */
+  /** The copy, opened and checked. The record may not name it as current yet. */
   #successor: NumberedDatabase | undefined;
   #isSuperseded = false;
   #isClosed = false;
@@ -71,7 +71,7 @@ export class LastingDatabase implements StateDatabase {
   readonly #whenClosed: Promise<void>;
   #tellClosed: () => void = () => undefined;
   readonly #snapshots = new Map<NumberedDatabase, Set<StateSnapshot>>();
-  /** Databases that are being put away. */
+  /** Old databases that are being closed and removed. */
   readonly #leaving = new Set<Promise<void>>();
 
   constructor(now: NumberedDatabase, { isCurrent, ...options }: LastingOptions & { readonly isCurrent: boolean }) {
@@ -92,7 +92,7 @@ export class LastingDatabase implements StateDatabase {
 
   async batch(changes: readonly RowChange[], options: { readonly sync: boolean }): Promise<void> {
     const head = changes.findLast(({ key }) => Buffer.compare(key, headKey) === 0)?.value;
-    // Memory of a batch is its caller's again afterwards.
+    // Copy the head, because the caller reuses the batch's memory afterwards.
     this.#nextHead = head && Uint8Array.from(head);
     await patiently(this.#options.room, () => this.#try((database) => database.batch(changes, options)));
   }
@@ -116,7 +116,10 @@ export class LastingDatabase implements StateDatabase {
     return patiently(this.#options.room, () => this.#try((database) => database.compact()));
   }
 
-  /** Another generation is about to count: from now on none of this one takes its place. Resolves when none is on its way to. */
+  /**
+   * Call this before another generation becomes current. No copy of this database becomes current afterwards. Resolves
+   * when no such switch is running.
+   */
   async supersede(): Promise<void> {
     this.#isSuperseded = true;
     await this.#settled();
@@ -137,7 +140,7 @@ export class LastingDatabase implements StateDatabase {
     await endAll([() => this.#successor?.database.close(), () => this.#now.database.close()]);
   }
 
-  /** Removes its files. It is closed, and its generation does not count. */
+  /** Removes the database's files. It must be closed, and its generation must not be current. */
   async remove(): Promise<void> {
     for (const one of [this.#successor, this.#now]) {
       if (one) await this.#options.directory.removeGeneration(generationName(one.number));
@@ -149,7 +152,7 @@ export class LastingDatabase implements StateDatabase {
   }
 
   async #try(write: (database: StateDatabase) => Promise<void>): Promise<void> {
-    // Its batches are of no more use then, and may not fail either: the one who waits for them would take it for the end.
+    // The batch is no longer needed, but must not fail yet: the caller would treat that as a fatal error.
     if (this.#isSpent && this.#isSuperseded) await this.#whenClosed;
     if (this.#isClosed) throw givenUp();
     if (this.#isSpent) {
@@ -167,7 +170,7 @@ export class LastingDatabase implements StateDatabase {
   async #renew(): Promise<void> {
     const successor = (this.#successor ??= await this.#makeSuccessor());
     const { number } = successor;
-    // When this fails, the record may say either: both stay until it is known.
+    // If this fails, the record may name either generation, so both are kept until that is known.
     if (this.#isCurrent) await recordGeneration(this.#options.directory, number);
     const before = this.#now;
     this.#now = successor;
@@ -226,7 +229,7 @@ export class LastingDatabase implements StateDatabase {
     this.#leave(one);
   }
 
-  /** It is not read any more, and does not count. */
+  /** Closes and removes a generation that is no longer read and no longer current. */
   #leave(one: NumberedDatabase): void {
     this.#snapshots.delete(one);
     const { directory, onFailure } = this.#options;

@@ -13,17 +13,17 @@ import type {
   SyncOptions,
 } from './state-database.ts';
 
-/** Before and after every row's key. */
+/** Bounds that sort before and after the key of every row. */
 const firstKey = Buffer.of(0);
 const lastKey = Buffer.of(255);
 const encoding = { keyEncoding: 'view', valueEncoding: 'view' } as const;
-/** Rows are pages of some 16 KiB: a read brings up to this much. */
+/** Rows are pages of about 16 KiB. One read fetches up to `highWaterMarkBytes`. */
 const scan = { ...encoding, fillCache: false, highWaterMarkBytes: 1024 * 1024 } as const;
 const rowsPerRead = 1024;
 
 /**
- * Measured with a million keys, see docs/decisions/store-history-in-pages.md. Files are mapped into memory, so the number
- * that are open bounds that; pages are cached above, so that blocks need not be.
+ * Measured with a million keys, see docs/decisions/store-history-in-pages.md. Open files are mapped into memory, so
+ * `maxOpenFiles` limits that memory. The history caches pages, so LevelDB's block cache can be small.
  */
 const tuning = { writeBufferSize: 8 * 1024 * 1024, cacheSize: 1024 * 1024, maxOpenFiles: 74 } as const;
 
@@ -48,9 +48,9 @@ export interface LevelDatabase extends Omit<StateDatabase, 'snapshot'> {
  */
 export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptions): Promise<LevelDatabase> {
   const { directory, createIfMissing, syncs = true } = options;
-  // The copy of a database that a full disk caught is read too: its tables may be as old as the member.
+  // The copy made after a full disk is checked too: its tables may be as old as the member.
   await checkTables(directory);
-  // It opens by itself in the next turn.
+  // The database opens by itself in the next turn of the event loop.
   const level = new Level<Uint8Array, Uint8Array>(directory, { ...encoding, ...tuning, createIfMissing });
   try {
     await level.open();
@@ -68,7 +68,8 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
   return {
     get: (key) => readOrRefuse(directory, () => level.getSync(key)),
     async batch(changes, { sync }) {
-      // LevelDB drops what it writes behind half a record at the next start, and reports no error.
+      // Refuse writes after a failed one: at its next start LevelDB silently drops everything after a half-written
+      // record.
       if (failure !== undefined) throw failure as Error;
       try {
         await level.batch(changes.map(operationOf), { sync: sync && syncs });
@@ -82,7 +83,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
   };
 }
 
-/** LevelDB's own call for it, which the types of `level` leave out because browsers have none. */
+/** Calls LevelDB's `compactRange`. The types of `level` leave it out because browsers lack it. */
 async function compactRange(level: object): Promise<void> {
   assert('compactRange' in level && typeof level.compactRange === 'function', 'level runs on LevelDB');
   await level.compactRange(firstKey, lastKey, encoding);
@@ -132,7 +133,7 @@ function readOrRefuse<T>(directory: string, read: () => T): T {
   }
 }
 
-/** LevelDB notices some damage itself, but says so in words of its own. */
+/** Turns LevelDB's own messages about damage into our error. */
 function readFailure(directory: string, error: unknown): OperatingError {
   return stateDamaged(`${directory} cannot be read (${messageOf(error)})`, error);
 }

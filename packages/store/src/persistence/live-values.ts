@@ -27,9 +27,9 @@ export class LiveValues {
   }
 
   /**
-   * The file of which the least is in use, if that is little enough for what is in use to be moved elsewhere.
-   * @param most share of a file that may be in use
-   * @param least bytes: of a file that is smaller, the share is that of so many bytes, so that small files are put together.
+   * Returns the file with the smallest share in use, if that share is small enough for its values to be moved.
+   * @param most the largest share in use at which a file is chosen
+   * @param least a smaller file counts as having this many bytes, so that small files are merged
    */
   sparsest(
     files: readonly FinishedFile[],
@@ -46,7 +46,7 @@ export class LiveValues {
     return found;
   }
 
-  /** All that is in use of a file, in the order in which it lies there. */
+  /** Returns the rows whose values lie in a file, in the order of those values. */
   rowsIn(file: number): PlacedRow[] {
     const rows: PlacedRow[] = [];
     for (const [name, place] of this.#places) {

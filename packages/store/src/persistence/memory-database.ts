@@ -1,6 +1,6 @@
 /**
  * The state database's twin in memory. What it "has on disk" is the list of its batches, so a test or a simulator can
- * take from it whatever the seam's contract lets a database lose, and open it again.
+ * remove the batches that a real database may lose, and open it again.
  */
 import { OperatingError } from '@flotilla/base';
 import { bytesToText, compareBytes } from '../bytes.ts';

@@ -1,6 +1,7 @@
 /**
- * How a state database says that its disk has no room. Two ways, because LevelDB can't go on after a write that failed: its log
- * may end in half a record, behind which nothing would be found again, and a compaction that failed it remembers for good.
+ * The errors by which a state database reports a full disk. There are two, because LevelDB cannot continue after a
+ * failed write: its log may end in half a record, which hides all later records, and it remembers a failed compaction
+ * until it is closed.
  */
 import { OperatingError, codeOf } from '@flotilla/base';
 
@@ -14,19 +15,19 @@ export function tellsNoRoom(message: string): boolean {
   return text.test(message);
 }
 
-/** Nothing has changed, and the same can be tried again, on the same database. */
+/** The error for a write that changed nothing. It can be retried on the same database. */
 export function noRoom(where: string, cause: unknown): OperatingError {
   return new OperatingError('STATE_NO_ROOM', `no room on the disk for ${where}: make room, then start again`, {
     cause,
   });
 }
 
-/** The database takes no batch any more, and is to be opened anew; what it held can still be read. */
+/** The error for a database that accepts no more batches until it is opened again. Reads still work. */
 export function spent(where: string, cause: unknown): OperatingError {
   return new OperatingError('STATE_SPENT', `no room on the disk for ${where}: make room, then start again`, { cause });
 }
 
-/** Whether it was want of room that made a write of the state fail. */
+/** Whether a write of the state failed because the disk is full. */
 export function isNoRoom(error: unknown): boolean {
   return codes.has(codeOf(error) ?? '');
 }

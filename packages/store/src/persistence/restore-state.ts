@@ -19,8 +19,9 @@ export interface RestoreOptions extends Pick<
   'directory' | 'memberId' | 'clusterId' | 'initialMembership' | 'openDatabase' | 'openDirectory'
 > {
   /**
-   * Raises the revision by so much and compacts everything up to there, so that whoever knew a later revision than the
-   * snapshot's never sees one twice, and whoever watches from one learns that it must read anew. Default: 0.
+   * Raises the revision by this much, and compacts everything up to the new revision. Then a client that knew a later
+   * revision than the snapshot's never sees a revision twice, and a client that watches from one learns that it must
+   * list again. Default: 0.
    */
   readonly bumpRevisionBy?: number;
 }

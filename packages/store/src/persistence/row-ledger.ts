@@ -1,6 +1,6 @@
 /**
- * The expected content of the database: count, bytes and sum of checksums of its rows, kept current with every batch. A start
- * adds up what it reads and compares: whatever vanished, came back or was changed without a word is noticed.
+ * The expected content of the database: count, bytes and sum of checksums of its rows, kept current with every batch. A
+ * start adds up what it reads and compares: it notices any row that silently vanished, came back or changed.
  */
 import { bytesToText } from '../bytes.ts';
 import type { RowChange } from './state-database.ts';
@@ -36,14 +36,14 @@ export class RowLedger {
     this.#digest = (this.#digest + row.checksum) % 2 ** 52;
   }
 
-  /** The change that stores a row's content, entered. @param memory see {@link sealRow} */
+  /** Records a row in the ledger, and returns the change that stores it. @param memory see {@link sealRow} */
   put(key: Uint8Array, content: Uint8Array, memory?: RowMemory): RowChange {
     const { value, checksum } = sealRow(key, content, memory);
     this.enter(key, { checksum, bytes: key.length + value.length });
     return { key, value };
   }
 
-  /** The change that deletes a row, struck out. */
+  /** Removes a row from the ledger, and returns the change that deletes it. */
   delete(key: Uint8Array): RowChange {
     this.#strike(bytesToText(key));
     return { key, value: undefined };

@@ -12,12 +12,12 @@ export class RowMemory {
   #bytes = new Uint8Array(firstBytes);
   #used = 0;
 
-  /** A batch begins: what was taken before is void. */
+  /** Starts a batch. Buffers taken earlier must no longer be used. */
   begin(): void {
     this.#used = 0;
   }
 
-  /** So many bytes with anything in them. */
+  /** Returns a buffer of `length` bytes. It is not cleared. */
   take(length: number): Uint8Array {
     const start = this.#used;
     if (start + length > this.#bytes.length) return this.#takeMore(length);

@@ -1,4 +1,4 @@
-/** Puts two runs of rows together. */
+/** Merges two sorted runs of rows. */
 import { compareBytes } from '../bytes.ts';
 import { stateDamaged } from './rows.ts';
 import type { Row } from './state-database.ts';
@@ -22,7 +22,7 @@ export async function* mergeRows(one: Rows, other: Rows): AsyncGenerator<Row, vo
   }
 }
 
-/** Which comes first: negative, the one; positive, the other; 0: there is none. */
+/** Negative: `one` comes first. Positive: `other` comes first. 0: neither has a row left. */
 function orderOf(one: Row | undefined, other: Row | undefined): number {
   if (!one) return other ? 1 : 0;
   if (!other) return -1;
@@ -45,12 +45,12 @@ class Run {
     return this.#piece[this.#next];
   }
 
-  /** Goes on within what is there; false when that was all. */
+  /** Moves to the next buffered row. Returns false when the buffer is used up. */
   step(): boolean {
     return ++this.#next < this.#piece.length;
   }
 
-  /** Gets more, unless that was all. */
+  /** Fetches more rows, unless the run has ended. */
   async refill(): Promise<void> {
     const { value, done } = await this.#rows.next();
     this.#piece = done === true ? [] : value;

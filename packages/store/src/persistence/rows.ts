@@ -29,8 +29,8 @@ import type { Revision } from '../mvcc/superseded.ts';
 import type { RowMemory } from './row-memory.ts';
 
 /**
- * Format 2 may have values in files beside the database. One of format 1 has none, and is one of format 2 otherwise: it becomes
- * that once it is accepted, before the first such file.
+ * Format 2 may keep values in files beside the database; otherwise it equals format 1. A database of format 1 is marked
+ * as format 2 once it is accepted, before the first such file is written.
  */
 export const formatVersion = 2;
 const checksumBytes = 4;
@@ -162,7 +162,7 @@ export function stateLocked(directory: string, cause?: unknown): OperatingError 
   return new OperatingError('STATE_LOCKED', `${directory} is in use by another process: stop that one`, { cause });
 }
 
-/** Why a database was refused, with the place where it lies. */
+/** Adds the database's directory to the error that refused it. */
 export function refusedAt(directory: string, error: unknown): unknown {
   if (!(error instanceof OperatingError) || error.message.includes(directory)) return error;
   return new OperatingError(error.code, `${directory}: ${error.message}`, { cause: error });
@@ -197,7 +197,7 @@ export const headBytes = headFields.length * 8;
 
 export function encodeHead(head: Head): Uint8Array {
   const content = new Uint8Array(headBytes);
-  // One more than each number, because the compact revision may be -1.
+  // Each number is stored plus one, because the compact revision may be -1.
   headFields.forEach((field, i) => writeUint64(content, i * 8, head[field] + 1));
   return content;
 }

@@ -1,4 +1,4 @@
-/** How large the files of a generation are. Asking the disk costs, so it is asked now and then, in the background. */
+/** Measures the size of a generation's files. That is slow, so it is done only now and then, in the background. */
 import type { Clock } from '@flotilla/base';
 import { generationName } from './generations.ts';
 import type { StateDirectory } from './state-directory.ts';
@@ -20,7 +20,7 @@ export interface SizeMeter {
   settled(): Promise<void>;
 }
 
-/** @param number of the generation, by now. */
+/** @param number returns the number of the current generation. */
 export function createSizeMeter({ directory, clock, onFailure }: SizeMeterOptions, number: () => number): SizeMeter {
   let sizeBytes = 0;
   let measuredMs = -Infinity;

@@ -38,7 +38,8 @@ export async function* streamSnapshot(
   let parts: Uint8Array[] = [prelude];
   let size = prelude.length;
   for await (const { key, value } of snapshot.rows()) {
-    // The head and the format are single letters: the one was sent, the other is the receiver's own.
+    // Only the head and the format have one-letter keys. The head was already sent, and the receiver writes its own
+    // format row.
     if (key.length === 1) continue;
     const header = new Uint8Array(rowHeaderBytes);
     writeUint32(header, 0, key.length);
@@ -54,7 +55,7 @@ export async function* streamSnapshot(
 }
 
 export interface SnapshotReaderOptions {
-  /** The cluster that it must be of. Default: any. */
+  /** The cluster that the snapshot must come from. Default: any. */
   readonly clusterId?: bigint;
   /** Whether anything may follow the stream. */
   readonly isPadded?: boolean;

@@ -5,7 +5,7 @@
  */
 
 export interface Row {
-  /** Begins with a byte below 0xfe: a database has keys of its own from there on. */
+  /** Must begin with a byte below 0xfe. Higher keys are reserved for the database itself. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
@@ -29,13 +29,14 @@ export interface StateDatabase {
   /** Reads without awaiting. */
   get(key: Uint8Array): Uint8Array | undefined;
   /**
-   * Applies all changes or none; later batches are later. `sync`: durable, with all earlier ones, when it resolves. The memory of
-   * the changes is the caller's again then. @throws what `isNoRoom` knows when the disk has none: then the same may be tried again;
-   * but once it was `STATE_SPENT`, every batch fails, and only reads go on, until the database is opened anew.
+   * Applies all changes or none; batches take effect in order. With `sync`, this batch and all earlier ones are durable
+   * when the promise resolves. The caller may then reuse the memory of the changes.
+   * @throws an error that `isNoRoom` recognises when the disk is full; the batch may be retried. After `STATE_SPENT`
+   * every batch fails, and only reads work, until the database is opened again.
    */
   batch(changes: readonly RowChange[], options: { sync: boolean }): Promise<void>;
   snapshot(): StateSnapshot;
-  /** Gives back what deleted and overwritten rows still take, while everything else goes on. */
+  /** Frees the disk space of deleted and overwritten rows. Reads and writes continue meanwhile. */
   compact(): Promise<void>;
   close(): Promise<void>;
 }
@@ -48,7 +49,9 @@ export interface OpenDatabaseOptions {
 
 /** Options for data on a disk. */
 export interface SyncOptions {
-  /** False: nothing is made durable, whatever is promised otherwise: what the machine loses when it stops is lost. Default: true. */
+  /**
+   * False: nothing is synced, whatever other comments promise, so a crash of the machine can lose data. Default: true.
+   */
   readonly syncs?: boolean;
 }
 

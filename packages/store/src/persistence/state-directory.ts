@@ -1,11 +1,11 @@
 /**
- * The folder of the applied state, as far as it is files of ours: the record that says which generation is current,
- * and the generations' directories (each a database).
+ * The folder of the applied state, as far as it is files of ours: the record that says which generation is current, and
+ * the generations' directories (each a database).
  *
  *   current             which generation counts
  *   generation-000001   a database
  *
- * What is short is done on the spot: it is asked at a start, when others of the process wait for the disk and hold the thread pool.
+ * Short operations are synchronous. They run at the start, when other parts of the process keep the thread pool busy.
  */
 import {
   type Dirent,
@@ -37,8 +37,8 @@ export interface StateDirectory {
   generations(): Promise<readonly string[]>;
   removeGeneration(name: string): Promise<void>;
   /**
-   * Gives a database that takes no more batches a second time, under a name that is free, while the first is still open. False when
-   * its files did not come to rest, and nothing was made.
+   * Copies a database that accepts no more batches to an unused name, while the original is still open. Returns false,
+   * and makes no copy, when the files kept changing.
    */
   copyGeneration(name: string, copy: string): Promise<boolean>;
   /** Bytes of a generation's files. */
@@ -122,7 +122,7 @@ async function write(path: string, bytes: Uint8Array, { syncs }: { readonly sync
   }
 }
 
-/** Whole databases are deleted too. */
+/** The directory may have been deleted, together with its database. */
 async function entriesIn(directory: string): Promise<readonly Dirent[]> {
   try {
     return await readdir(directory, { recursive: true, withFileTypes: true });
@@ -132,7 +132,7 @@ async function entriesIn(directory: string): Promise<readonly Dirent[]> {
   }
 }
 
-/** Files are deleted as it goes: one that is gone counts nothing. */
+/** Files may be deleted during the measurement. A missing file counts as 0 bytes. */
 async function sizeOfFile(path: string): Promise<number> {
   try {
     return (await stat(path)).size;

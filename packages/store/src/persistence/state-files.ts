@@ -34,7 +34,7 @@ import { StateWriter, defaultLagMs } from './state-writer.ts';
 import { type HashRange, type StoredHash, hashStored } from './stored-hash.ts';
 
 export interface OpenStateOptions {
-  /** The folder that is all ours. */
+  /** The directory of the state. Nothing else may use it. */
   readonly directory: string;
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -54,11 +54,11 @@ export interface OpenStateOptions {
   /** Default: the machine's own files. */
   readonly openDirectory?: (path: string) => StateDirectory;
   /**
-   * Runs the next slice of a compaction later: how much later is its pace. The one before took `tookMs`. `setImmediate` unless
-   * told.
+   * Schedules the next slice of a compaction, and so sets its pace. The previous slice took `tookMs`. Default:
+   * `setImmediate`.
    */
   readonly defer?: (slice: () => void, tookMs: number) => void;
-  /** Waits for room on the disk, and has what failed for want of it done again. By default that is a failure like any other. */
+  /** Waits for room on a full disk, and repeats the failed write. Default: a full disk is a failure like any other. */
   readonly room?: StateRoom;
 }
 
@@ -92,8 +92,9 @@ export interface IncomingSnapshot {
 /** The files under a store. One writer: batches are written in order, one at a time, off the path of requests. */
 export interface StateFiles {
   /**
-   * The member's own log is synced up to `index`: state up to there may be written. Before an entry is applied that took the place
-   * of a synced one, this says how much of the log is left: the new one may be committed and not be synced here.
+   * Reports that the member's own log is synced up to `index`, so state up to there may be written. If synced entries
+   * were overwritten, call this with the lower index before applying the new entries: they may be committed but not yet
+   * synced here.
    */
   logSyncedTo(index: number): void;
   /** The last entry whose state is surely on disk: the log may be truncated up to its index. */
@@ -220,7 +221,7 @@ async function openGeneration(surroundings: Surroundings, number: number, onLock
   return stateOf(surroundings, { number, database }, onLocked);
 }
 
-/** Makes the state of a database, and owns that database from then on. */
+/** Builds the state from a database. The state owns that database from then on. */
 async function stateOf(
   surroundings: Surroundings,
   opened: NumberedDatabase,
@@ -316,7 +317,7 @@ function filesOf(surroundings: Surroundings, open: OpenGeneration): StateFiles {
   return files;
 }
 
-/** A state that is being closed may lack room for its last writes: the log still has them. */
+/** Ignores a full disk while the state is closed: the log still holds the last writes. */
 function unlessNoRoom(error: unknown): void {
   if (!isNoRoom(error) && !(error instanceof Error && isNoRoom(error.cause))) throw error as Error;
 }
@@ -396,7 +397,7 @@ async function receiveSnapshot(
   };
 }
 
-/** An empty one, which does not count. */
+/** Creates an empty generation. It is not current yet. */
 async function beginGeneration(surroundings: Surroundings): Promise<LastingDatabase> {
   const { directory, nextNumber } = surroundings;
   const number = nextNumber();

@@ -1,11 +1,11 @@
 /**
- * Writes what was applied to the database, behind the requests: in batches, one at a time, never further than the
+ * Writes what was applied to the database, in the background: in batches, one at a time, never further than the
  * member's own log has synced. Most batches are not synced; one that is makes all before it durable.
  *
  * Each batch carries the head: the applied index it leads to, the one before it, and the sum over all rows.
  *
- * It also finishes compactions, in slices, once the batch that holds them is written: what a compaction dropped from
- * memory must not be missing from a state on disk that knows nothing of it.
+ * It also finishes compactions, in slices, once the batch that holds them is written: otherwise the state on disk could
+ * lack versions without recording the compaction that dropped them.
  */
 import { type Clock, OperatingError, type Timer, codeOf, messageOf } from '@flotilla/base';
 import { type Compaction, startCompaction } from '../mvcc/compaction.ts';
@@ -17,12 +17,15 @@ import { RowMemory } from './row-memory.ts';
 import { type Head, alarmKey, encodeHead, encodeLease, headKey, leaseKey, pageKey, sealRow } from './rows.ts';
 import type { RowChange, StateDatabase } from './state-database.ts';
 
-/** A batch is written once this much waits, or after `lagMs`: the more seldom, the less it is in the way of those that wait for the log. */
+/** A batch is written once this many bytes wait, or after `lagMs`. Rare batches disturb the log's writes less. */
 const writeBytes = 1024 * 1024;
 export const defaultLagMs = 1000;
 /** A batch is synced once the last synced one is this old, or when asked. */
 const syncIntervalMs = 1000;
-/** Well below a millisecond of work, unless the processor is slow or the code is still cold: then the time ends a slice. */
+/**
+ * A slice of this size normally takes well below a millisecond. On a slow processor, a time limit ends the slice
+ * earlier.
+ */
 const pagesPerSlice = 4;
 const sliceMs = 1;
 
@@ -34,7 +37,7 @@ export interface StateWriterOptions {
   readonly clock: Clock;
   /** How long a change waits at most, milliseconds, once the log has synced it. */
   readonly lagMs: number;
-  /** Runs the next slice of a compaction later: how much later is its pace. The one before took `tookMs`. */
+  /** Schedules the next slice of a compaction, and so sets its pace. The previous slice took `tookMs`. */
   readonly defer: (slice: () => void, tookMs: number) => void;
   readonly onFailure: (error: unknown) => void;
   /** Called after a batch was written. */
@@ -44,9 +47,9 @@ export interface StateWriterOptions {
 export class StateWriter {
   readonly #options: StateWriterOptions;
   readonly #unfollow: () => void;
-  /** Applied, and not yet synced by the log. */
+  /** Batches that are applied, but whose entries the log has not synced yet. */
   readonly #unsynced: AppliedBatch[] = [];
-  /** May be written. A batch that changes no row but pages says how far they go, which the next one says for both. */
+  /** Batches that may be written. A batch that changes only pages is replaced by the next one, which covers both. */
   #waiting: AppliedBatch[] = [];
   #logSyncedIndex: number;
   #head: Head;
@@ -56,13 +59,13 @@ export class StateWriter {
   #writing: Promise<void> | undefined;
   #compaction: Compaction | undefined;
   #compactedTo: number;
-  /** Those who wait for the next batch to be written. */
+  /** Callbacks that wait for the next batch to be written. */
   #awaitingWrite: (() => void)[] = [];
-  /** Those who wait for a compaction to end. */
+  /** Callbacks that wait for a compaction to end. */
   #awaitingCompaction: (() => void)[] = [];
   /** A compaction has cleaned pages that no batch has taken yet. */
   #hasCleanedPages = false;
-  /** For the pages of the batch under way. */
+  /** The memory for the pages of the batch that is being written. */
   readonly #memory = new RowMemory();
   #failure: OperatingError | undefined;
   #isClosed = false;
@@ -174,7 +177,7 @@ export class StateWriter {
     const isDue = now - this.#lastSyncMs >= syncIntervalMs;
     this.#writing = this.#write({ sync: sync || isDue })
       .catch((error: unknown) => {
-        // It waited for room, and was closed meanwhile: the log, or another state, has what the batch held.
+        // The state was closed while the batch waited for room. The log, or a newer state, holds the batch's changes.
         if (codeOf(error) !== 'STATE_CLOSED') this.#fail(error);
       })
       .finally(() => {
@@ -266,7 +269,7 @@ export class StateWriter {
       this.#compactedTo = to;
       this.#hasCleanedPages = true;
       this.#compactionEnded();
-      // The cleaned pages are written with the next batch; a state at rest gets one of its own.
+      // The cleaned pages go with the next batch. An idle state gets a batch just for them.
       this.#start({ sync: false });
     };
     defer(slice, 0);
@@ -294,7 +297,7 @@ export class StateWriter {
   }
 }
 
-/** Beside those of pages. */
+/** Whether a batch changes any rows other than pages. */
 function changesRows({ leases, alarms, membership, auth }: AppliedBatch): boolean {
   return leases.length > 0 || alarms.length > 0 || membership !== undefined || auth !== undefined;
 }

@@ -1,7 +1,8 @@
 /**
- * A hash over the stored rows, in a form that is equal on all members that hold the same revisions: record by record in the
- * order of changes, however they lie in pages, and without what the last compaction makes unreachable, whether or not a
- * member has dropped it already. It reads the disk, not memory, because it is there to find a disk that lies.
+ * A hash over the stored rows, in a form that is equal on all members that hold the same revisions: record by record in
+ * the order of changes, however they lie in pages, and without what the last compaction makes unreachable, whether or
+ * not a member has dropped it already. It reads the disk, not memory, because its purpose is to find damage on the
+ * disk.
  */
 import { crc32 } from 'node:zlib';
 import { RecordCursor } from '../mvcc/page.ts';
@@ -12,9 +13,9 @@ import { decodeHead, headKey, nameOf, openRow, stateDamaged } from './rows.ts';
 import type { StateDatabase, StateSnapshot } from './state-database.ts';
 
 export interface StoredHash {
-  /** Over the changes up to `revision`. */
+  /** The hash of the changes up to `revision`. */
   readonly revisions: number;
-  /** Over those and all other rows: leases, members, alarms. */
+  /** The hash of those changes and of all other rows: leases, members, alarms. */
   readonly everything: number;
   readonly revision: number;
   readonly compactRevision: number;
@@ -24,8 +25,8 @@ export interface HashRange {
   /** The last revision. */
   readonly upTo: number;
   /**
-   * Only what a compaction at the last revision would keep: then the hash stays the same whatever is compacted up to there. Unless told,
-   * all changes since the last compaction.
+   * Hash only the versions that a compaction at the last revision would keep, so that earlier compactions do not change
+   * the hash. Default: all changes since the last compaction.
    */
   readonly isCompacted?: boolean;
 }
@@ -33,11 +34,11 @@ export interface HashRange {
 interface HashOptions extends HashRange {
   readonly machine: StateMachine;
   readonly database: StateDatabase;
-  /** Resolves when the rows know of the machine's last compaction. */
+  /** Resolves when the state machine's last compaction is recorded in the rows. */
   readonly settled: () => Promise<void>;
 }
 
-/** A compaction that comes meanwhile changes what is to be skipped: then it begins anew. */
+/** Starts again if a compaction happens meanwhile, because that changes which versions are skipped. */
 export async function hashStored(options: HashOptions): Promise<Outcome<StoredHash>> {
   const { machine, database, settled, upTo } = options;
   for (;;) {
@@ -56,7 +57,7 @@ export async function hashStored(options: HashOptions): Promise<Outcome<StoredHa
   }
 }
 
-/** Undefined when the rows know of another compaction than the machine. */
+/** Returns undefined when the rows record a different compaction than the state machine. */
 async function hashSnapshot(
   snapshot: StateSnapshot,
   { machine, upTo, isCompacted = false }: HashOptions,

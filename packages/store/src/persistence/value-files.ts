@@ -1,10 +1,10 @@
 /**
- * Files of values, beside LevelDB's own in a folder `values`. Each value is written once, behind the one before; what is
- * overwritten or deleted stays where it is until its file goes as a whole.
+ * Files of values, beside LevelDB's own in a folder `values`. Each value is written once, behind the one before; what
+ * is overwritten or deleted stays where it is until its file goes as a whole.
  *
- * Invariants: what `append` returned is on disk, the name of its file too; a file is appended to only by the process that
- * began it, and never after a write of it has failed; one that then holds no value is removed, for a full disk is tried again
- * and again.
+ * Invariants: when `append` returns, the values and the file's name are on disk. Only the process that created a file
+ * appends to it, and never after a failed write. A file that is empty after a failed write is removed, because a full
+ * disk causes many retries.
  */
 import { closeSync, openSync, readSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm, stat } from 'node:fs/promises';
@@ -18,7 +18,7 @@ const defaultFileBytes = 64 * 1024 * 1024;
 /** Files that are kept open for single reads. */
 const openFilesMax = 16;
 
-/** A file under way: a seam, so that a test can let a write fail. */
+/** A file that is being written. It is an interface so that a test can make a write fail. */
 export interface ValueWriter {
   /** Resolves when the values lie behind all earlier ones, durably. */
   append(values: readonly Uint8Array[]): Promise<void>;
@@ -36,7 +36,7 @@ export interface ValueFilesOptions extends SyncOptions {
   /** The folder of the database. */
   readonly directory: string;
   readonly createFile?: CreateValueFile;
-  /** A file that is so long takes no further values. */
+  /** A file of this length takes no more values. */
   readonly fileBytes?: number;
 }
 
@@ -46,7 +46,7 @@ export interface FinishedFile {
 }
 
 export class ValueFiles {
-  /** A file that is so long takes no further values. */
+  /** A file of this length takes no more values. */
   readonly fileBytes: number;
   readonly #folder: string;
   readonly #syncs: boolean;
@@ -73,7 +73,7 @@ export class ValueFiles {
     return new ValueFiles(options, await findLengths(folderOf(options.directory)));
   }
 
-  /** Those that take no more values, and their bytes. */
+  /** The files that take no more values, with their sizes. */
   finished(): readonly FinishedFile[] {
     const current = this.#current?.number;
     return [...this.#lengths].flatMap(([number, length]) => (number === current ? [] : [{ number, length }]));
@@ -83,13 +83,13 @@ export class ValueFiles {
     return join(this.#folder, nameOf(number));
   }
 
-  /** Writes and syncs values. @throws what the disk says: then nothing was appended. */
+  /** Writes and syncs values. @throws the file system's error; then nothing was appended. */
   async append(values: readonly Uint8Array[]): Promise<readonly ValuePlace[]> {
     const current = this.#current ?? (await this.#begin());
     try {
       await current.writer.append(values);
     } catch (error) {
-      // How much of it is there is not known.
+      // It is unknown how much was written, so the file takes no more values.
       await this.endCurrent();
       if (this.#lengths.get(current.number) === 0) await this.remove(current.number);
       throw error;
@@ -162,7 +162,7 @@ export class ValueFiles {
     await mkdir(this.#folder, { recursive: true });
     if (!this.#hasFolder && this.#syncs) await syncDirectory(dirname(this.#folder));
     this.#hasFolder = true;
-    // Also a file that can't be begun may be there: its number is not given again.
+    // A file may exist even if creating it failed, so its number is never used again.
     const number = ++this.#lastNumber;
     const writer = await this.#createFile(this.pathOf(number));
     this.#lengths.set(number, 0);
@@ -233,7 +233,7 @@ async function createValueFile(path: string, { syncs }: { readonly syncs: boolea
   };
 }
 
-/** A call may write less than it was given. */
+/** Loops, because one system call may write less than it was given. */
 async function writeAll(handle: FileHandle, values: readonly Uint8Array[]): Promise<void> {
   let left = values;
   while (left.length > 0) {

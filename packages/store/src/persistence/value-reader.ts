@@ -1,17 +1,17 @@
 /**
- * Reads many values in large pieces, a window ahead of the one that is worked on. Rows come by key, and their values may lie
- * in several files in turns: so a window is read file by file, and put in order afterwards.
+ * Reads many values with few large reads, one window of rows ahead of the caller. Rows come in key order, but their
+ * values may alternate between files. So a window is read file by file, and sorted afterwards.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Row } from './state-database.ts';
 import type { ValueFiles } from './value-files.ts';
 import { type PlacedRow, type ValuePlace, endOf } from './value-place.ts';
 
-/** Values of a window, unless a single one is longer. */
+/** The most bytes of values in a window, unless a single value is longer. */
 const windowBytes = 4 * 1024 * 1024;
 /** A read brings up to this much, unless a single value is longer. */
 const pieceBytes = 1024 * 1024;
-/** Bytes between two values that are read along with them. */
+/** A gap of up to this size between two values is read too, which saves a second read. */
 const gapBytes = 64 * 1024;
 
 /** The rows in the order of their places, several at a time. @throws OperatingError `STATE_DAMAGED` */
@@ -98,7 +98,7 @@ async function readFrom(
       }),
     );
   } finally {
-    // It waits for what is still being read.
+    // `close` waits for the reads that are still running.
     await handle.close();
   }
 }

@@ -1,10 +1,10 @@
 /**
- * A run of events on its way to all watchers that get the same. What their responses share is encoded once: the
- * header, and the events. A watcher adds only its id; those with id 0, which is not on the wire, share the whole.
+ * A run of events that several watchers receive. The header and the events are encoded once, and each watcher adds only
+ * its id. Id 0 is not encoded, so all watchers with that id share one whole response.
  */
 import { Encoded, type EncodedRun, etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 
-/** The live part of a response header; the revision is the batch's. */
+/** The fields of a response header other than the revision, which comes from the batch. */
 export interface WatchHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -43,7 +43,7 @@ export class EventBatch {
   }
 
   /**
-   * All events as one response. Callers of one batch are of one member, whose ids never change.
+   * All events as one response. All callers pass the same member's header, whose ids never change.
    * @param fields what stands between the header and the events, encoded
    */
   response(header: WatchHeader, fields: Uint8Array): Encoded {
@@ -52,7 +52,7 @@ export class EventBatch {
     return (this.#whole ??= new Encoded(Buffer.concat([head, tail])));
   }
 
-  /** As many responses, each of all events. @param fields of each response, as in {@link response} */
+  /** One response for each item of `fields`, each with all events. @param fields see {@link response} */
   responses(header: WatchHeader, fields: readonly Uint8Array[]): EncodedRun {
     return { ...this.#frameOf(header), middles: fields };
   }

@@ -1,6 +1,7 @@
 /**
- * Takes watchers through a run of history: finds each change's watchers, gathers what each class of them is to get, and
- * sends it in responses of whole revisions. Live changes and catching up are the same walk; they differ in who walks.
+ * Sends a run of history to watchers: finds the watchers of each change, collects the events for each class of
+ * watchers, and sends them in responses of whole revisions. The same code serves live changes and watchers that catch
+ * up.
  */
 import { RecordCursor } from '../mvcc/page.ts';
 import { type EventSource, WatchEvent } from './event.ts';
@@ -11,7 +12,7 @@ import type { WatcherClass, WatcherIndex } from './watcher-index.ts';
 /** A response is sent once it holds this much; a revision is never split for it. */
 const responseBytes = 512 * 1024;
 const responseRevisions = 1000;
-/** The most that one stream is sent at once of events which many of its watchers get, roughly. */
+/** Roughly the most bytes that one stream gets in one write when many of its watchers receive the same events. */
 const runBytes = 64 * 1024;
 
 /** The events that a class of watchers is about to get. */
@@ -77,7 +78,7 @@ class Feed {
     batch.lastRevision = revision;
   }
 
-  /** Sends what is left; returns who was left behind. */
+  /** Sends the remaining events. Returns the watchers that fell behind. */
   end(): Map<Watcher, number> {
     for (const [watchers, batch] of this.#gathered) this.#send(watchers, batch);
     return this.#behind;

@@ -1,6 +1,6 @@
 /**
  * A change as the bytes of a watch response's `events` field, encoded at most once in each form (with and without the
- * previous version) whoever many watchers get it. The versions are `mvccpb.KeyValue` already and are only framed.
+ * previous version) however many watchers get it. The versions are `mvccpb.KeyValue` already and are only framed.
  */
 import { decodeKeyVersion } from '../mvcc/key-value.ts';
 import type { Keyspace } from '../mvcc/keyspace.ts';

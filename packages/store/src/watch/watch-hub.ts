@@ -1,13 +1,13 @@
 /**
- * Watching, beside the store: follows what it applies and keeps every watcher of every stream fed.
+ * The watch hub: it listens to the store, and sends the changes to every watcher of every stream.
  *
  * A watcher is synced or behind. Synced ones are fed at the end of each `apply`, in the same turn. One whose stream has
- * no room falls behind; those behind are taken through history in slices, as far as their streams have room, until
- * they have reached the store's revision. A slow stream therefore costs a bounded queue and holds up nobody.
+ * no room falls behind; those behind are taken through history in slices, as far as their streams have room, until they
+ * have reached the store's revision. A slow stream therefore costs a bounded queue and holds up nobody.
  *
  * What a watcher is sent: every change of its interval from its start revision on, once, in order of revision and sub
- * revision, a revision whole in one response (unless it asked for fragments), or one answer that it was
- * cancelled because its next revision is compacted.
+ * revision, a revision whole in one response (unless it asked for fragments), or one answer that it was cancelled
+ * because its next revision is compacted.
  */
 import { type Clock, type Randomness, assert } from '@flotilla/base';
 import { type AppliedBatch, StateMachine } from '../state-machine.ts';
@@ -19,7 +19,7 @@ import { WatcherIndex } from './watcher-index.ts';
 
 export interface WatchHubOptions {
   readonly clock: Clock;
-  /** Spreads the automatic progress answers. */
+  /** Adds jitter to the automatic progress answers. */
   readonly randomness: Randomness;
   /** Interval of the automatic progress answers. Default: 10 minutes. */
   readonly progressIntervalMs?: number;
@@ -37,7 +37,10 @@ export interface WatchHub {
   readonly watcherCount: number;
   /** The number of watchers that still lack changes which are applied already. */
   readonly slowWatcherCount: number;
-  /** Events that the streams took so far, once for each watcher, and those of them that wait for their clients now. */
+  /**
+   * The events that streams have taken so far, counted once for each watcher, and how many of them still wait for a
+   * client.
+   */
   readonly takenEvents: number;
   readonly pendingEvents: number;
   /** Goes on with the store of a received snapshot; watchers catch up in it, or learn that they cannot. */
@@ -198,7 +201,7 @@ class Hub implements WatchHub {
     });
   }
 
-  /** Takes some of those behind a bounded way through history; whether it is worth going on at once. */
+  /** Sends a limited amount of history to watchers that are behind. Returns whether to continue at once. */
   #catchUp(): boolean {
     const chosen = this.#chooseBehind();
     if (chosen.length === 0) return false;
@@ -217,7 +220,9 @@ class Hub implements WatchHub {
     return true;
   }
 
-  /** Those behind whose streams have room; the ones whose next revision is gone are told so. */
+  /**
+   * Returns the watchers that are behind and whose streams have room. Cancels those whose next revision is compacted.
+   */
   #chooseBehind(): Watcher[] {
     const { compactRevision } = this.#machine;
     const chosen: Watcher[] = [];

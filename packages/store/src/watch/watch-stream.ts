@@ -18,19 +18,19 @@ type WatchResponse = etcdserverpb.WatchResponse.$Properties;
 type CreateRequest = etcdserverpb.WatchCreateRequest.$Properties;
 
 export interface WatchStreamOptions {
-  /** Asked anew for each response. */
+  /** Called again for each response. */
   header(): WatchHeader;
   /** A response at least this large is split for watchers that asked for fragments (max-request-bytes + 512 KiB). */
   readonly maxFragmentBytes: number;
   /** Ended when the stream is closed. */
   readonly sink: ResponseSink<WatchResponse>;
-  /** Called once, when the stream is closed by whomever. */
+  /** Called once when the stream is closed, for any reason. */
   onClose?(): void;
 }
 
 /** One Watch call. */
 export interface WatchStream {
-  /** @param refusal why a watcher is not created, if it is not */
+  /** @param refusal if given, the request creates no watcher and is answered with this reason */
   receive(request: etcdserverpb.WatchRequest.$Properties, refusal?: string): void;
   /** Ends the call, with the status of the error if there is one; what waited is not sent any more. */
   close(error?: Error): void;
@@ -52,7 +52,10 @@ export interface StreamHub {
   closed(stream: QueuedStream): void;
 }
 
-/** Events wait up to this much, and a little for each watcher, so that one change for very many still fits. */
+/**
+ * A stream queues this many bytes of events, plus a little for each watcher, so that one change for very many watchers
+ * fits.
+ */
 const queueBytesMax = 8 * 1024 * 1024;
 const queueBytesPerWatcher = 4096;
 /** The memory of a queued response beside its bytes. */
@@ -64,7 +67,7 @@ const progressJitter = 0.1;
 interface Queued {
   readonly response: WatchResponse | Encoded;
   readonly bytes: number;
-  /** How many it brings; 0 for an answer. */
+  /** The number of events in the response; 0 for the answer to a request. */
   readonly events: number;
 }
 
@@ -129,7 +132,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     }
   }
 
-  /** Sends the responses of several watchers at once, if nothing speaks against it. */
+  /** Sends the responses of several watchers in one write, if possible. Returns whether it did. */
   #sentAsRun(watchers: readonly Watcher[], batch: EventBatch): boolean {
     const { sink, header } = this.#options;
     if (watchers.length === 1 || !sink.writeRun || this.#isBlocked || this.#isClosed) return false;
@@ -191,7 +194,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     });
     const { wantsProgress } = watcher.options;
     this.watchers.set(id, watcher);
-    // Before the hub can send an event of this id.
+    // Answer first, before the hub can send an event for this id.
     this.#answer({ header: this.#header(this.#hub.revision), watch_id: id, created: true });
     this.#hub.add(watcher);
     if (wantsProgress) this.#startProgress();
@@ -215,7 +218,9 @@ export class QueuedStream implements WatchStream, WatcherSink {
     this.#answer({ header: this.#header(this.#hub.revision), watch_id: id, canceled: true });
   }
 
-  /** Answered only if nothing up to the revision can follow on this stream; otherwise dropped. */
+  /**
+   * Answers a progress request only if no event up to the revision can still follow on this stream. Otherwise drops it.
+   */
   #progressOfAll(): void {
     const { revision } = this.#hub;
     const watchers = [...this.watchers.values()];
@@ -268,7 +273,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     void this.#options.sink.drained().then(() => this.#drained());
   }
 
-  /** Writes what waits as far as the sink takes it; watchers that fell behind may go on. */
+  /** Writes queued responses while the sink takes them. Watchers that fell behind may then continue. */
   #drained(): void {
     this.#isBlocked = false;
     while (!this.#isBlocked && !this.#isClosed && this.#next < this.#queue.length) {

@@ -1,7 +1,7 @@
 /**
- * Finds the watchers of a key: those of the one key in a map, those of intervals by interval, so that a thousand
- * watchers of one prefix cost one comparison. Watchers of an interval that want the same are a class, which is visited
- * as a whole.
+ * Finds the watchers of a key. Watchers of a single key are in a map. Watchers of intervals are grouped by interval, so
+ * that a thousand watchers of one prefix cost one comparison. Watchers with the same interval and options form a
+ * _class_, which is visited once.
  */
 import { bytesToText } from '../bytes.ts';
 import { type Interval, contains } from '../interval.ts';

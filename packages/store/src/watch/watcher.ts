@@ -6,7 +6,10 @@ import type { EventBatch } from './event-batch.ts';
 export interface WatcherSink {
   /** Whether another response may be queued. */
   readonly hasRoom: boolean;
-  /** @param watchers of this sink, which all get the whole batch; few enough that their responses are some ten KiB, or one */
+  /**
+   * @param watchers each gets the whole batch. Pass a single watcher, or so few that their responses total some tens of
+   * KiB.
+   */
   sendEvents(watchers: readonly Watcher[], batch: EventBatch): void;
   /** The watcher's start is compacted away: cancels it. */
   sendCompacted(watcher: Watcher, compactRevision: number): void;

@@ -1,10 +1,10 @@
 /**
- * Reads every live table of a LevelDB that nobody has opened yet, and refuses the whole when a block is not as it was written.
- * LevelDB itself reads blocks without looking at their checksums, and the binary that npm brings ends the process when what it
- * reads makes no sense; its wrapper can change neither.
+ * Reads every live table of a LevelDB that nobody has opened yet, and refuses the whole when a block is not as it was
+ * written. LevelDB itself reads blocks without looking at their checksums, and the binary that npm brings ends the
+ * process when what it reads makes no sense; its wrapper can change neither.
  *
- * LevelDB does check its manifest and its logs. The manifest is read here because it says which tables are live: what it does not
- * name may be half written, and LevelDB removes it.
+ * LevelDB does check its manifest and its logs. The manifest is read here because it says which tables are live: a
+ * table that it does not name may be half written, and LevelDB removes it.
  */
 import { readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';

@@ -3,7 +3,7 @@
  * member does not pay for it.
  */
 export interface Codecs {
-  /** Whether these are the bytes that `masked` was made of. */
+  /** Whether `masked` is the masked checksum of these bytes. */
   matches(bytes: Uint8Array, masked: number): boolean;
   /** @throws Error when it was not compressed by Snappy */
   uncompress(compressed: Uint8Array): Uint8Array;
@@ -22,7 +22,7 @@ export async function loadCodecs(): Promise<Codecs> {
   };
 }
 
-/** LevelDB stores no checksum as it is: one over bytes that hold their own would be worth little. */
+/** LevelDB stores checksums masked, because a CRC over bytes that contain their own CRC is weak. */
 function unmasked(masked: number): number {
   const rotated = (masked - mask) | 0;
   return (rotated >>> 17) | (rotated << 15);

@@ -1,6 +1,7 @@
 /**
- * Reads the fields that LevelDB's manifests, blocks and footers are made of. Whatever is not so (an end inside a field, a number
- * beyond the safe integers) makes it `isOdd`: then nothing that was read counts. It always comes to an end.
+ * Reads the fields that LevelDB's manifests, blocks and footers are made of. Malformed input (a field that is cut off,
+ * a number beyond the safe integers) sets `isOdd`; then discard everything that was read. The reader never loops for
+ * ever.
  */
 import { noBytes } from '../../bytes.ts';
 
@@ -39,7 +40,7 @@ export class FieldReader {
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** Bytes behind their length. */
+  /** Reads a length, and then that many bytes. */
   text(): Uint8Array {
     return this.take(this.number());
   }

@@ -1,14 +1,14 @@
 /**
- * The records of a file that LevelDB appends to, such as its manifest. The file is a row of blocks of 32 KiB; a record that does not
- * fit into what is left of one is cut into fragments:
+ * The records of a file that LevelDB appends to, such as its manifest. The file is a row of blocks of 32 KiB; a record
+ * that does not fit into what is left of one is cut into fragments:
  *
  *     block 0: [full][full][first…]  block 1: […middle…]  block 2: […last][full] zeros or the end of the file
  *
  * A fragment is its masked CRC-32C (4 bytes), the length of its content (2), its kind (1), and the content.
  *
- * Ends as LevelDB does: at a record that the file cuts off, or where zeros take the place of one, which is what a loss of power
- * leaves of the last write. Refuses what LevelDB would refuse, and also what lies in blocks behind such zeros: LevelDB would go on
- * there as if there had been nothing in between.
+ * Reading ends where LevelDB's does: at a record that the file cuts off, or where zeros take the place of one, which is
+ * what a loss of power leaves of the last write. This reader refuses what LevelDB refuses, and also data in blocks
+ * after such zeros: LevelDB would go on there as if there had been nothing in between.
  */
 import { type LevelFile, damagedAt } from './level-file.ts';
 

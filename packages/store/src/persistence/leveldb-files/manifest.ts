@@ -1,6 +1,6 @@
 /**
- * Which tables a database consists of. Its manifest is a log of edits: tables that came, and tables that went. What came and has not
- * gone is live; any other table in the directory was not finished, or is not removed yet.
+ * Finds the live tables of a database. The manifest is a log of edits that add and remove tables. A table is live if it
+ * was added and not removed. Any other table in the directory is unfinished, or is not deleted yet.
  */
 import { FieldReader } from './field-reader.ts';
 import { type LevelFile, damagedAt } from './level-file.ts';
@@ -33,7 +33,7 @@ export function liveTables(manifest: LevelFile): readonly LiveTable[] {
   return [...live.values()].sort((a, b) => a.number - b.number);
 }
 
-/** In an edit what went stands before what came. */
+/** Within an edit, removed tables are listed before added ones. */
 function applyField(reader: FieldReader, live: Map<string, LiveTable>): void {
   const field = reader.number();
   switch (field) {

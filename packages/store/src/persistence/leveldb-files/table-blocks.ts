@@ -23,8 +23,8 @@ interface Block {
 }
 
 /**
- * Yields the bytes of each block that is as it was written.
- * @throws OperatingError `STATE_DAMAGED` at the first that is not.
+ * Yields the size of each block that matches its checksum.
+ * @throws OperatingError `STATE_DAMAGED` at the first block that does not.
  */
 export function* checkBlocks(table: LevelFile): Generator<number, void> {
   const { metaindex, index } = readFooter(table);
@@ -66,7 +66,7 @@ function checkBlock(table: LevelFile, { offset, length }: Block): void {
   }
 }
 
-/** The blocks that one which is as it was written leads to. */
+/** Returns the blocks that an index or metaindex block points to. That block must have been checked. */
 function blocksIn(table: LevelFile, directory: Block): readonly Block[] {
   const reader = new FieldReader(entriesOf(contentOf(table, directory)));
   const blocks: Block[] = [];

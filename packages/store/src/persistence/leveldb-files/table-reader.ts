@@ -1,4 +1,4 @@
-/** Reads tables whole, one while the one before is worked on. */
+/** Reads whole tables. The next table is read while the caller works on the current one. */
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf, messageOf } from '@flotilla/base';
@@ -15,7 +15,8 @@ interface TableFile {
 type Result = { readonly table: TableFile } | { readonly error: unknown };
 
 /**
- * The tables in their order. The memory of one is taken for the one after the next: most are of one size, some two megabytes.
+ * The tables in their order. A table's buffer is reused for the table after the next, because most tables have the same
+ * size, some two megabytes.
  * @throws OperatingError `STATE_DAMAGED` when one is missing, too short, or cannot be read.
  */
 export async function* readTables(directory: string, tables: readonly LiveTable[]): AsyncGenerator<TableFile, void> {
@@ -36,7 +37,7 @@ export async function* readTables(directory: string, tables: readonly LiveTable[
       if (result) yield tableOf(result);
     }
   } finally {
-    // It writes to its memory and closes its file.
+    // Wait for the read ahead: it still writes to its buffer, and must close its file.
     await underWay;
   }
 }
