@@ -1,4 +1,4 @@
-/** The alarms that are active, of whichever member, as a metric: etcd's name and labels. Read when somebody asks. */
+/** The active alarms of all members, as a metric with etcd's name and labels. It is computed when it is scraped. */
 import { Gauge, type Registry } from '@flotilla/base/metrics';
 import type { Alarm } from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';

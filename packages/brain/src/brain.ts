@@ -1,7 +1,10 @@
 /**
- * A member with its ports: `startBrain` binds them first (so that a second start on the same flags fails before it touches
- * a file; only certificates that are to be made, and are not there, come before), then opens the data directory, then answers the
- * other members, and clients once it has caught up with them.
+ * A member with its ports. `startBrain` works in this order:
+ * 1. It binds the ports, so that a second start with the same flags fails before it touches a file. Only missing
+ *    self-signed certificates are made earlier.
+ * 2. It opens the data directory.
+ * 3. It answers the other members.
+ * 4. It answers clients, once it has caught up.
  */
 import { type Running, endAfter, endAll, silentLogger, systemClock } from '@flotilla/base';
 import { discoverMembers } from './cluster/discovery.ts';
@@ -27,7 +30,7 @@ import { askMembers } from './transport/members-question.ts';
 /** Calls that are under way when a member closes may finish within this time. */
 const closeGraceMs = 500;
 
-/** The others may all be starting too, when a member joins them. */
+/** How long a joining member waits for the others, which may still be starting too. */
 const joinPatienceMs = 5_000;
 
 export interface Brain extends Running {
@@ -102,7 +105,8 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       endAll([
         () => stopping.abort(),
         () => member.handOver(),
-        // Calls that wait for the new leader may still be answered; streams have no end of their own.
+        // Only watches are closed here: they never end by themselves. Calls that wait for the new leader may still be
+        // answered.
         () => member.machine.watchHub.close(),
         () => ports.closeToClients(closeGraceMs),
         () => member.close(),

@@ -40,7 +40,7 @@ const neverMs = 2 ** 31 - 1;
 /** @param values checked */
 export function connectionSettings(values: OptionValues<typeof connectionOptionTable>): ConnectionSettings {
   const ms = (name: 'grpc-keepalive-interval' | 'grpc-keepalive-timeout'): number => durationMs(values[name]) ?? 0;
-  // As in etcd, either 0 turns pings off.
+  // As in etcd, pings are off if either value is 0.
   const pings = ms('grpc-keepalive-interval') > 0 && ms('grpc-keepalive-timeout') > 0;
   return {
     maxConcurrentStreams: values['max-concurrent-streams'],

@@ -1,6 +1,6 @@
 /**
- * A histogram for what happens on every call: an observation adds to the buckets of its series, and the form that Prometheus reads is
- * made when somebody asks.
+ * A cheap histogram for values that every call observes. An observation only adds to a bucket; the Prometheus format is
+ * built when the metric is scraped.
  */
 import type { Histogram, Registry } from '@flotilla/base/metrics';
 
@@ -71,7 +71,7 @@ export class CountedHistogram<L extends string> {
       type: 'histogram',
       values: this.#series.flatMap((of) => of.samples(name)),
     });
-    // The registry asks no more of a metric than its name and `get`.
+    // The registry needs only a metric's name and `get`.
     registry.registerMetric({ name, get } as unknown as Histogram);
   }
 

@@ -1,8 +1,9 @@
 /**
- * The machine's disk, for all that a member writes: log, witness and applied state. Whether it is synced is decided here, once.
+ * The machine's disk, for all that a member writes: log, witness and applied state. Whether it is synced is decided
+ * here, once.
  *
- * `--unsafe-no-fsync` is for tests: every promise that a write is durable becomes one that the operating system knows of it. A
- * process that is killed loses nothing; a machine that stops may lose what was acknowledged, and a vote that was given.
+ * `--unsafe-no-fsync` is for tests: a write then counts as durable as soon as the operating system has it. A process
+ * that is killed loses nothing; a machine that stops may lose what was acknowledged, and a vote that was given.
  */
 import type { Logger } from '@flotilla/base';
 import { type OpenDatabase, type StateDirectory, openDiskDatabase, openStateDirectory } from '@flotilla/store';

@@ -1,12 +1,12 @@
-/** The end of a member, which comes once: because somebody asks for it, or because the member can't go on. */
+/** Stops a member exactly once: on request, or after a failure. */
 import { type Logger, messageOf } from '@flotilla/base';
 
 export interface Ending {
-  /** Resolves when the member was closed, rejects when it had to stop or did not close in good order. */
+  /** Resolves when the member was closed. Rejects when a failure stopped it, or closing failed. */
   readonly stopped: Promise<void>;
   /** The member can't go on. */
   fail(error: Error): void;
-  /** Says how the member stops; one that failed while it started does so at once. */
+  /** Sets the function that stops the member. If the member has already failed, it is called at once. */
   begin(stop: () => Promise<void>): void;
   close(): Promise<void>;
 }

@@ -5,8 +5,9 @@ export const gates = ['InitialCorruptCheck', 'CompactHashCheck'] as const;
 export type Gate = (typeof gates)[number];
 
 /**
- * These gates change nothing here: members checkpoint leases and answer renewals at once, a defragmentation stops nobody,
- * there is one kind of write transaction and of request, and peers are called from the address that the system picks.
+ * These gates change nothing here: members checkpoint leases and answer renewals at once, a defragmentation blocks no
+ * request, there is one kind of write transaction and of request, and peers are called from the address that the system
+ * picks.
  */
 const idleGates: readonly string[] = [
   'FastLeaseKeepAlive',
@@ -20,7 +21,7 @@ const idleGates: readonly string[] = [
   'AllBeta',
 ];
 
-/** Stands for each alpha gate that is not named itself, before it or after. */
+/** Sets every alpha gate that the flag does not name itself, whatever the order. */
 const allAlpha = 'AllAlpha';
 
 const booleans: ReadonlyMap<string, boolean> = new Map([
@@ -36,7 +37,7 @@ export const gatesHelp =
 
 export interface FeatureGates {
   readonly on: ReadonlySet<Gate>;
-  /** Those that were named and change nothing. */
+  /** The gates that the flag named and that have no effect here. */
   readonly idle: readonly string[];
 }
 

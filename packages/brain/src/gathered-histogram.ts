@@ -1,10 +1,10 @@
 /**
- * A histogram for what happens on every write: an observation is kept, and the Prometheus histogram learns of many at once, or when
- * somebody reads it.
+ * A cheap histogram for values that every write observes. Observations are buffered, and passed to the Prometheus
+ * histogram when the buffer is full or the metric is scraped.
  */
 import { Histogram, type Registry } from '@flotilla/base/metrics';
 
-/** So many are kept. */
+/** The number of observations that are buffered. */
 const batch = 256;
 
 export interface GatheredHistogramOptions {

@@ -1,6 +1,6 @@
 /**
- * Flags that tune a part of etcd which is built otherwise here. They are taken, so that what starts an etcd starts a member too, and
- * change nothing; a member says so in its log.
+ * etcd's flags for parts that are built differently here. They are accepted, so that an etcd command line also starts a
+ * member. They have no effect, and the member logs that.
  */
 import { durationProblem } from '@flotilla/base';
 import type { OptionTable } from '@flotilla/base';
@@ -38,7 +38,7 @@ export const idleOptionTable = {
   'warning-unary-request-duration': duration,
 } as const satisfies OptionTable;
 
-/** Those that were given. */
+/** Returns the idle flags that were given. */
 export function idleFlags(values: Readonly<Record<string, unknown>>): readonly string[] {
   return Object.keys(idleOptionTable).filter((name) => values[name] !== undefined);
 }

@@ -1,4 +1,7 @@
-/** One member: drives raft and store, the peer transport, the etcd v3 services, health and metrics. */
+/**
+ * One member of the replicated store. It drives raft and the store, talks to the other members, and serves etcd v3,
+ * health and metrics.
+ */
 export { Authentication, type AuthenticationOptions } from './auth/authentication.ts';
 export { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './auth/guard.ts';
 export { type Brain, startBrain } from './brain.ts';

@@ -42,7 +42,7 @@ type Row = readonly [name: string, kind: Kind, help: string];
 const gauge = (name: string, help: string): Row => [name, 'gauge', help];
 const counter = (name: string, help: string): Row => [name, 'counter', help];
 
-/** The kinds are etcd's, whatever one would expect of a name. */
+/** The metric types are etcd's, even where the name suggests another type. */
 const rows: Readonly<Record<keyof MemberReadings, readonly Row[]>> = {
   hasLeader: [gauge('etcd_server_has_leader', 'Whether or not a leader exists. 1 is existence, 0 is not.')],
   isLeader: [gauge('etcd_server_is_leader', 'Whether or not this member is a leader. 1 if is, 0 otherwise.')],

@@ -40,16 +40,16 @@ export interface BrainMetrics {
   readonly clientRequests: TalliedCounter<'type' | 'client_api_version'>;
   /** Absent unless metrics are extensive. */
   readonly grpcHandlingSeconds: Histogram<GrpcLabel> | undefined;
-  /** Says where that comes from which is read when somebody asks. */
+  /** Sets the sources of the metrics that are computed when they are scraped. */
   observe(sources: MetricSources): void;
-  /** Says whose metrics these are. */
+  /** Sets the id of the member that these metrics describe. */
   identify(memberId: bigint): void;
 }
 
 export interface MetricSources {
   readonly self: bigint;
   readonly readings: () => MemberReadings;
-  /** Those that are active. */
+  /** Returns the active alarms. */
   readonly alarms: () => readonly Alarm[];
   readonly membership: () => MembershipView;
 }
@@ -70,11 +70,14 @@ export interface LeaseMetrics {
 }
 
 export interface CompactionMetrics {
-  /** A slice drops from index and database alike: both pauses are its time, ms. */
+  /**
+   * A slice of a compaction works on index and database together, so both pause metrics get its duration in
+   * milliseconds.
+   */
   readonly indexPauseMs: Histogram;
   readonly pauseMs: Histogram;
   readonly totalMs: Histogram;
-  /** Unix time of the last one's end, seconds. */
+  /** The Unix time, in seconds, at which the last compaction ended. */
   readonly last: Gauge;
 }
 
@@ -89,9 +92,9 @@ export interface HealthMetrics {
 
 export type GrpcLabel = 'grpc_method' | 'grpc_service' | 'grpc_type';
 
-/** Those that Prometheus gives where nobody chooses. */
+/** Prometheus' default buckets. */
 const handlingBuckets = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-/** All others are etcd's. */
+/** All other buckets are etcd's. */
 const doubling = (from: number, length: number): number[] => Array.from({ length }, (_, i) => from * 2 ** i);
 
 export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: MetricsOptions = {}): BrainMetrics {

@@ -1,6 +1,6 @@
 /**
- * The options of a member: etcd's own flags and `ETCD_*` variables, with etcd's defaults. The table gives flags, environment
- * and help; `brainSettings` checks what one flag can't say about another, and reports all problems at once.
+ * The options of a member: etcd's own flags and `ETCD_*` variables, with etcd's defaults. The table gives flags,
+ * environment and help; `brainSettings` checks the rules that involve several flags, and reports all problems at once.
  */
 import {
   OperatingError,
@@ -219,7 +219,7 @@ export interface BrainSettings extends MemberTlsSettings {
   /** Changes of the membership that would endanger the quorum are refused. */
   readonly strictReconfigCheck: boolean;
   readonly listenClientUrls: readonly string[];
-  /** If there are any, HTTP/1.1 for clients is served there alone, and nothing else is. */
+  /** If any are given, clients get HTTP/1.1 only on these URLs, and these URLs serve nothing else. */
   readonly listenClientHttpUrls: readonly string[];
   readonly advertiseClientUrls: readonly string[];
   readonly listenPeerUrls: readonly string[];
@@ -385,7 +385,7 @@ function checkUrls(values: BrainOptionValues, problems: string[]): void {
   }
 }
 
-/** Whether a URL leads to the same address as one of the others; port 0 is another one each time. */
+/** Whether a URL leads to the same address as one of the others; port 0 never matches. */
 function isAmong(urls: readonly string[], url: string): boolean {
   const socket = socketOf(url);
   if (socket) return urls.some((other) => socketOf(other)?.path === socket.path);
@@ -417,7 +417,7 @@ function tlsOfUrls(values: BrainOptionValues): Pick<TlsSurroundings, 'wanted' | 
   };
 }
 
-/** Each one once; what is no URL is told elsewhere. */
+/** Returns each host once. Invalid URLs are reported elsewhere. */
 function hostsOf(urls: readonly string[]): readonly string[] {
   const good = urls.filter((url) => clientUrlProblem(url) === undefined);
   return [...new Set(good.map(hostOf).filter((host) => host !== undefined))];

@@ -1,4 +1,7 @@
-/** The other members as metrics, under etcd's names and labels: who is known, who can be reached, how often one could no more. */
+/**
+ * The other members as metrics, under etcd's names and labels: which are known, which are reachable, and how often a
+ * connection was lost.
+ */
 import { Gauge, type Registry } from '@flotilla/base/metrics';
 import type { MembershipView } from '@flotilla/store';
 import { idText } from './log/refusal.ts';

@@ -1,6 +1,6 @@
 /**
- * A member's ports: bound before anything else is touched. The other members, and who asks for metrics, are answered once the member
- * runs; clients once it has caught up. A client that connects earlier waits.
+ * A member's ports: bound before anything else is touched. Other members and requests for metrics are answered once the
+ * member runs; clients once it has caught up. A client that connects earlier waits.
  */
 import type { RequestListener } from 'node:http';
 import type { Server } from 'node:net';
@@ -17,7 +17,7 @@ import type { ServerTls } from './tls/server-tls.ts';
 export interface Ports {
   /** The member's URLs for clients: the advertised URLs, with the ports that were really bound. */
   readonly clientUrls: readonly string[];
-  /** Begins to answer the other members, and who asks for metrics. @param onRequest answers what is not gRPC */
+  /** Starts to answer other members and requests for metrics. @param onRequest handles requests that are not gRPC */
   serve(onRequest: RequestListener): void;
   /** Begins to answer clients. @param requests answers those that do not speak gRPC */
   serveClients(requests: ClientRequests): void;
@@ -29,7 +29,9 @@ export interface Ports {
 interface Behind {
   readonly servers: Servers;
   readonly tls: MemberTls;
-  /** Listen on the peer URLs already, in their order, and are taken over before this returns. */
+  /**
+   * Servers that already listen on the peer URLs, in the same order. They are taken over before `openPorts` returns.
+   */
   readonly peerListeners?: readonly Server[] | undefined;
 }
 
@@ -110,7 +112,7 @@ function placeOf(
   const socket = socketOf(url);
   if (socket) return { key: resolve(socket.path), place: { path: socket.path }, isTls: socket.tls };
   const { host, port, tls } = listenAddressOf(url);
-  // Port 0 is another one each time.
+  // Each port 0 is a different port.
   return { key: port === 0 ? `${i}` : `${host}:${port}`, place: { host, port }, isTls: tls };
 }
 

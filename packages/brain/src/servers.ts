@@ -71,7 +71,7 @@ interface Serving {
   readonly servers: Servers;
 }
 
-/** Mounts everything that clients may ask; the same, for what is not gRPC. */
+/** Mounts all services for clients. Returns the same handlers for callers that do not use gRPC. */
 export function serveClients({ member, stopping, world, servers }: Serving): HandlerMap {
   const mounted = new HandlerMap();
   const add = <T extends ServiceTable>(table: T, handlers: Handlers<T>, guards: Guards = {}): void => {

@@ -38,7 +38,7 @@ export interface BrainOptions {
   readonly openStateDirectory?: (path: string) => StateDirectory;
   /** A segment of the log is followed by a new one at this size, bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
-  /** Listen on the peer URLs already, in their order, and are taken over. */
+  /** Servers that already listen on the peer URLs, in the same order. The member takes them over. */
   readonly peerListeners?: readonly Server[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * A counter for what happens on every call: counting is an addition, and the Prometheus counter learns the sum when somebody
- * reads it.
+ * A cheap counter for what every call counts. Counting only adds to a number; Prometheus gets the sum when the metric
+ * is scraped.
  */
 import { Counter, Gauge, type Registry } from '@flotilla/base/metrics';
 

@@ -1,6 +1,6 @@
 /**
- * Identifies the caller from the token that a call carries, or from the client's certificate. While authentication is off nobody is
- * asked, and it costs a look at a flag.
+ * Identifies the caller from the token that a call carries, or from the client's certificate. While authentication is
+ * off, this only checks one flag.
  */
 import { type AuthView, type Caller, toRpcError } from '@flotilla/store';
 import type { CallContext } from '@flotilla/wire';
@@ -12,7 +12,7 @@ export interface AuthenticationOptions {
   readonly machine: Pick<StateMachine, 'store'>;
   readonly tokens: Tokens;
   readonly passwords: Pick<Passwords, 'hash' | 'fits' | 'close'>;
-  /** The common name of a client's certificate is its user, where it shows no token. */
+  /** If a client sends no token, the common name of its certificate is its user. */
   readonly clientCertAuth: boolean;
 }
 
@@ -35,7 +35,8 @@ export class Authentication {
   }
 
   /**
-   * Returns the caller; undefined at once while authentication is off, and later for a call without credentials.
+   * Returns the caller. While authentication is off it returns undefined at once. The promise gives undefined for a
+   * call without credentials.
    * @throws RpcError (as a rejection) `invalid auth token`.
    */
   callerOf(context: CallContext): Promise<Caller | undefined> | undefined {
@@ -50,7 +51,7 @@ export class Authentication {
     return caller;
   }
 
-  /** A gateway's certificate says nothing of its own callers. */
+  /** Identifies the caller by its certificate. A gateway's certificate does not identify the gateway's callers. */
   #certified(context: CallContext): Caller | undefined {
     if (!this.#clientCertAuth || context.metadata('grpcgateway-accept') !== undefined) return undefined;
     const certificate = context.clientCertificate;

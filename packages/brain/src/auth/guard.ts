@@ -1,6 +1,6 @@
 /**
- * The checks of a caller before a method runs, for methods that the store does not check itself.
- * `caller`: to be known; `root`: to have the role root. A method that is not named asks nothing.
+ * The checks of a caller before a method runs, for methods that the store does not check itself. `caller`: the caller
+ * must be authenticated. `root`: the caller must have the role root. A method that is not listed needs neither.
  */
 import { toRpcError } from '@flotilla/store';
 import { type CallContext, type Handlers, Pushed, type ServiceTable, etcdserverpb, pushed } from '@flotilla/wire';
@@ -8,12 +8,12 @@ import type { Member } from '../member/member.ts';
 
 type Access = 'caller' | 'root';
 
-/** Method → what it asks. */
+/** Method → the access that it needs. */
 export type Guards = Readonly<Record<string, Access | ((request: unknown) => Access)>>;
 
 export const kvGuards: Guards = { Compact: 'root' };
 
-/** Keep-alives are asked one by one, by their handler. */
+/** Keep-alives are not listed: their handler checks each one. */
 export const leaseGuards: Guards = {
   LeaseGrant: 'caller',
   LeaseRevoke: 'caller',
@@ -44,7 +44,7 @@ export const maintenanceGuards: Guards = {
 
 type Handler = (request: unknown, context: CallContext) => unknown;
 
-/** The same handlers, guarded. */
+/** Wraps handlers so that they check the caller first. */
 export function guarded<T extends ServiceTable>(
   { authentication }: Pick<Member, 'authentication'>,
   { table, handlers, guards }: { readonly table: T; readonly handlers: Handlers<T>; readonly guards: Guards },

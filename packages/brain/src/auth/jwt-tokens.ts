@@ -1,6 +1,6 @@
 /**
- * JSON web tokens: signed claims of user and auth revision, so that no member has to remember them. A token of an older auth
- * revision is valid, and refused where keys are asked for.
+ * JSON web tokens: signed claims of user and auth revision, so that no member has to remember them. A token of an older
+ * auth revision is valid, but requests for keys refuse it.
  */
 import { type KeyObject, createPrivateKey, createPublicKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -51,7 +51,7 @@ export function jwtTokens(
         if (typeof name !== 'string' || typeof authRevision !== 'number') return undefined;
         return { name, authRevision: clampInteger(Math.max(0, Math.trunc(authRevision))) };
       } catch {
-        // Whatever is wrong with it, the caller learns that it is not valid.
+        // Whatever is wrong with the token, the caller learns only that it is invalid.
         return undefined;
       }
     },

@@ -1,8 +1,8 @@
 /**
- * Hashes of passwords, by bcrypt. One takes a tenth of a second of a processor, so a thread does it, and heartbeats go on. The
- * thread is started by the first password.
+ * Hashes of passwords, by bcrypt. One hash takes about 0.1 s of CPU, so a thread computes it and heartbeats are not
+ * delayed. The thread is started by the first password.
  *
- * Invariant: what waits is answered in order, because the thread answers in order.
+ * Invariant: waiting calls are answered in order, because the thread answers in order.
  */
 import { Worker } from 'node:worker_threads';
 import { toRpcError } from '@flotilla/store';
@@ -10,7 +10,7 @@ import type { PasswordReply, PasswordRequest } from './bcrypt-thread.ts';
 
 /** Passwords that may wait; more are refused. */
 const maxWaiting = 256;
-/** bcrypt looks at no more. */
+/** bcrypt ignores any further bytes. */
 const maxPasswordBytes = 72;
 
 interface Waiting {

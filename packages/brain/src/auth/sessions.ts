@@ -1,6 +1,6 @@
 /**
- * The simple tokens that this member knows: given out by entries, so that every member that has applied the entry knows the
- * token, but kept in memory, each with a time of its own that every use begins anew.
+ * The simple tokens that this member knows. An entry issues each token, so every member that applied the entry knows
+ * it. Tokens are kept only in memory, and each use restarts the token's time to live.
  *
  * Invariant: tokens stand in the order in which they end, because all live equally long and a use moves one to the end.
  */
@@ -22,7 +22,7 @@ export class Sessions implements AuthObserver {
     this.#ttlMs = ttlMs;
   }
 
-  /** The user of a token, which lives on by being used. */
+  /** Returns the user of a token, and restarts the token's time to live. */
   use(token: string): string | undefined {
     this.#dropEnded();
     const user = this.#byToken.get(token)?.user;
@@ -43,7 +43,7 @@ export class Sessions implements AuthObserver {
     this.#byToken.clear();
   }
 
-  /** Another state took the place of the one that was observed: what made tokens void in between was not seen, so all are. */
+  /** A snapshot replaced the state. It may hide changes that invalidated tokens, so all tokens become invalid. */
   replaced(): void {
     this.#byToken.clear();
   }

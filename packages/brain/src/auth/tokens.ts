@@ -6,7 +6,7 @@ export interface Tokens {
   callerOf(token: string): Promise<Caller | undefined>;
   /**
    * A token for a user whose password was found right.
-   * @param session.authRevision that with which it was found right
+   * @param session.authRevision the auth revision at which the password was checked
    * @throws RpcError when the user is gone, or no token can be issued.
    */
   issue(session: { readonly user: string; readonly authRevision: number }): Promise<string>;

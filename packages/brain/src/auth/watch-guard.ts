@@ -1,4 +1,4 @@
-/** The requests of a watch call, with the refusal of those whose keys the caller may not read. Their order stays. */
+/** Passes on the requests of a watch call in order, and refuses those for keys that the caller may not read. */
 import { type WatchStream, toRpcError } from '@flotilla/store';
 import { type CallContext, RpcError, StatusCode, type etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';

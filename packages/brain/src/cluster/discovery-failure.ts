@@ -1,4 +1,4 @@
-/** Why a new member does not know who the others are. */
+/** The error for a new member that could not discover the other members. */
 import { OperatingError } from '@flotilla/base';
 
 export function discoveryFailed(why: string, cause?: unknown): OperatingError {

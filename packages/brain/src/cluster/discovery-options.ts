@@ -71,7 +71,7 @@ export type Discovery = DiscoveryService | DiscoveryDomain;
 
 type Values = OptionValues<typeof discoveryOptionTable>;
 
-/** Undefined when the members are named, and when something is wrong: then a problem is added. */
+/** Undefined when the flags list the members. Also undefined when the flags are wrong; then a problem is added. */
 export function discoveryOf(
   values: Values & { readonly 'initial-cluster': string | undefined },
   problems: string[],

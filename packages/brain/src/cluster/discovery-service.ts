@@ -1,7 +1,7 @@
 /**
- * How the members of a new cluster meet through another etcd cluster, by the keys that etcd's discovery (v3) has there. Whoever plans
- * the cluster writes its size; each member writes its name and URLs under its id and waits until so many are there. When more come,
- * those that came first are the members.
+ * How the members of a new cluster meet through another etcd cluster, with the keys of etcd's discovery (v3). The
+ * operator of the new cluster writes its size; each member writes its name and URLs under its id and waits until so
+ * many are there. When more come, those that came first are the members.
  *
  *     /_etcd/registry/TOKEN/_config/size    3
  *     /_etcd/registry/TOKEN/members/ID      m1=http://10.0.0.1:2380
@@ -24,9 +24,9 @@ import { discoveryFailed } from './discovery-failure.ts';
 import type { DiscoveryService } from './discovery-options.ts';
 import type { ClusterMember } from './membership.ts';
 
-/** Between two looks at who is there. */
+/** The pause between two reads of the registered members. */
 const lookMs = 500;
-/** After nobody has answered. */
+/** The pause before a retry when no endpoint answered. */
 const retryMs = 2000;
 
 interface Registered {
@@ -71,7 +71,7 @@ function sizeOf(text: string | undefined): number {
   return size;
 }
 
-/** The keys there, through whichever endpoint answers. Each request is made again until one does. */
+/** Reads and writes the discovery keys through any endpoint. Each request is retried until an endpoint answers. */
 class Registry {
   readonly #service: DiscoveryService;
   readonly #clock: Clock;

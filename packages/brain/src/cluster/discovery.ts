@@ -1,6 +1,7 @@
 /**
- * The members of a new cluster find each other: through another etcd cluster, where each writes down who it is and waits for the
- * others, or by the SRV records of a domain. A member that has a data directory knows them already, and asks nobody.
+ * The members of a new cluster find each other: through another etcd cluster, where each registers itself and waits for
+ * the others, or by the SRV records of a domain. A member that has a data directory knows them already, and needs no
+ * discovery.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import { directoryOwner } from '../log/data-directory.ts';

@@ -1,14 +1,14 @@
 /**
- * `--force-new-cluster`: the last member of a cluster that is dead for good goes on alone, with the data it has. Its own id and the
- * cluster's stay, and so do keys, revisions, leases and users.
+ * `--force-new-cluster`: the last member of a cluster that is dead for good goes on alone, with the data it has. Its
+ * own id and the cluster's stay, and so do keys, revisions, leases and users.
  *
- * Entries that are not known to be committed are kept: the commit index on disk is only a hint, and a write
- * that was acknowledged may lie behind it. Then follow conf changes that give this member a vote and remove all others, in a
- * term that no other member has had, and all of it counts as committed. It is as if this member had been elected in that term, and all
- * the others had agreed.
+ * Entries that are not known to be committed are kept: the commit index on disk is only a hint, and a write that was
+ * acknowledged may lie behind it. Then follow conf changes that give this member a vote and remove all others, in a
+ * term that no other member has had, and all of it counts as committed. It is as if this member had been elected in
+ * that term, and all the others had agreed.
  *
- * Nothing of that may reach the state on disk before the log has it durably. A start that is cut short leaves a member of the old
- * cluster, or one with conf changes in its log that nobody has committed and that it can't commit alone: the next start with the
+ * None of this may reach the state on disk before it is durable in the log. An interrupted start leaves either a member
+ * of the old cluster, or a member with uncommitted conf changes that it cannot commit alone. The next start with the
  * flag commits them.
  */
 import { type Logger, OperatingError, type Randomness, assert } from '@flotilla/base';
@@ -79,7 +79,8 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
       'flag out from the next start on',
     { directory, member: idText(self), removed: others.map(idText), lastIndex: last },
   );
-  // Torn, the first batch must not say that what was there is committed; and no batch says so of its own entries.
+  // This write may be torn by a crash, so it must not yet mark the old entries as committed. No batch marks its own
+  // entries as committed.
   await log.append({ hardState: { term, vote: self, commit: hardState.commit }, entries: forced });
   await log.append({ hardState: { term, vote: self, commit: log.synced.index } });
   applyAll(store, forced);
@@ -110,7 +111,7 @@ function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChan
   return changes;
 }
 
-/** Applies entries as a running member does, but that nobody waits for them. */
+/** Applies entries as a running member does, except that no call waits for them. */
 function applyAll(store: Store, entries: readonly Entry[]): void {
   for (const entry of entries) {
     if (entry.type === 'normal') {

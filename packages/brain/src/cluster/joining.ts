@@ -1,13 +1,15 @@
 /**
- * Finds this member's identity before the member starts. Its data directory knows, if it has one. Without one, the member of a new cluster takes
- * what the flags say; one that joins asks the others, who were told of it when it was added: by its peer URLs, which is all that
- * both sides know.
+ * Finds this member's identity before the member starts. An existing data directory has it. Otherwise a member of a new
+ * cluster takes it from the flags, and a joining member asks the others. They find it by its peer URLs, which is all
+ * that both sides know.
  *
- * Another member may have been at these URLs before. One that is behind may not know that it was removed, nor that it ever
- * started; a newcomer that took that one's id, with an empty log, would vote again where the other had voted, and the entries that the other
- * had confirmed would be gone. So one answer is not enough. Any majority that could have committed the removal counts the one
- * removed and at least one of any half of the voters: when half of them (rounded up) say the same, and no change waits in their
- * logs, nothing was committed that they do not know. That is as many as it took to add this member.
+ * One answer is not enough. A removed member may have had these URLs before, and a member that is behind may know
+ * neither that it was removed nor that it ever started. A new member that took the old id with an empty log could vote
+ * a second time, and would lack entries that the old member had confirmed.
+ *
+ * So half of the voters (rounded up) must give the same answer, with no change pending in their logs. Any majority that
+ * committed the removal includes, beside the removed member, at least one of any half of the voters. So nothing was
+ * committed that these voters do not know. Adding this member took the same number of voters.
  */
 import { type Clock, OperatingError, messageOf } from '@flotilla/base';
 import type { Files } from '../log/files.ts';
@@ -19,16 +21,16 @@ import { type ClusterMember, type Membership, byId } from './membership.ts';
 
 /** A cluster as one of its members describes it. */
 export interface KnownCluster {
-  /** The member that sent the hash. */
+  /** The member that gave this answer. */
   readonly from: bigint;
   readonly clusterId: bigint;
-  /** Empty when it joins itself, and has no state yet. */
+  /** Empty when that member is itself joining, and has no state yet. */
   readonly members: readonly KnownMember[];
   /** A change of the members is in its log, and not applied. */
   readonly isChanging: boolean;
 }
 
-/** Those who say the same, word for word but for names. */
+/** A group of answers that are equal except for the members' names. */
 interface Agreement {
   readonly membership: Membership;
   readonly answers: readonly KnownCluster[];
@@ -38,11 +40,11 @@ export interface JoiningOptions {
   readonly files: Files;
   /** Asks whoever listens at a peer URL. */
   readonly ask: (peerUrl: string) => Promise<KnownCluster>;
-  /** How long none of the others may know of this member. Default: the others are asked once. */
+  /** How long to keep asking while no other member knows this one. Default: the others are asked once. */
   readonly patience?: { readonly clock: Clock; readonly ms: number };
 }
 
-/** Between two times of asking. */
+/** The pause before the others are asked again. */
 const pauseMs = 250;
 
 /**
@@ -62,7 +64,7 @@ export async function settleMembership(settings: BrainSettings, options: Joining
 }
 
 /**
- * All members may be starting at the same time: then the others are away, or do not know yet what they decided before. So
+ * All members may be starting at the same time: then the others do not answer, or have not applied their logs yet. So
  * they are asked again for a while.
  */
 async function join(flags: Membership, { ask, patience }: JoiningOptions): Promise<Membership> {
@@ -108,14 +110,15 @@ function agree(agreements: Map<string, Agreement>, membership: Membership, answe
   agreements.set(text, { membership, answers: [...answers, answer] });
 }
 
-/** Why a membership can't be believed yet. */
+/** Says why the answers are not enough to trust a membership yet. */
 function problemOf(
   { membership: { members, self }, answers }: Agreement,
   heard: readonly KnownCluster[],
 ): string | undefined {
   const known = heard.flatMap((answer) => answer.members);
   if (known.some(({ id, name }) => id === self.id && name !== '')) {
-    // The member's promises were lost with its log. Under its old id it could undo what the others rely on.
+    // The member lost its log, and with it its votes and acknowledgements. Under its old id it could break what the
+    // others rely on.
     return `this member (${self.id.toString(16)}) has already been started, and has lost its data directory: remove it, add it anew`;
   }
   const voters = new Set(members.filter(({ isLearner }) => !isLearner).map(({ id }) => id));
@@ -123,7 +126,7 @@ function problemOf(
   const agreeing = votersOf(voters, answers);
   if (agreeing < needed)
     return `${agreeing} of ${voters.size} voters know the members as the flags name them, and ${needed} must`;
-  // With fewer, the change may need this very member.
+  // With fewer voters answering, the pending change may need this member's vote, so the member must not wait for it.
   const canDecide = 2 * votersOf(voters, heard) > voters.size;
   if (canDecide && answers.some(({ isChanging }) => isChanging)) return 'the members are just changing';
   return undefined;

@@ -1,7 +1,7 @@
 /**
- * The list of members, from `--initial-cluster`, and their ids, computed as etcd computes them: whoever reads
- * `etcdctl member list` sees the ids that an etcd with the same flags would have. Once a member runs, its state says who
- * the members are; this is what it starts with.
+ * The list of members, from `--initial-cluster`, and their ids, computed as etcd computes them: `etcdctl member list`
+ * shows the ids that an etcd with the same flags would have. Once a member runs, its state says who the members are;
+ * this is what it starts with.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError } from '@flotilla/base';
@@ -22,11 +22,14 @@ export interface Membership {
   /** The members that are known before the state says more, sorted by id. */
   readonly members: readonly ClusterMember[];
   readonly self: ClusterMember;
-  /** The cluster began with these members; otherwise this one came to a cluster that ran. */
+  /** True: the cluster began with these members. False: this member joined a running cluster. */
   readonly isInitial: boolean;
 }
 
-/** `name=url` pairs, a name once for each of its URLs → name → URLs; problems are added to the list. */
+/**
+ * Parses `name=url` pairs into a map from name to URLs. A name is repeated for each of its URLs. Adds errors to
+ * `problems`.
+ */
 export function parseInitialCluster(text: string, problems: string[]): ReadonlyMap<string, readonly string[]> {
   const urlsByName = new Map<string, string[]>();
   for (const pair of text.split(',').filter((part) => part !== '')) {
@@ -48,7 +51,7 @@ export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
   return hash.digest().readBigUInt64BE(0);
 }
 
-/** The id of a member that comes to a running cluster: the second in which it was added stands for the token. */
+/** The id of a member that joins a running cluster. The time of the addition, in seconds, replaces the token. */
 export function addedMemberId(peerUrls: readonly string[], wallMs: number): bigint {
   return memberIdOf(peerUrls, String(Math.floor(wallMs / 1000)));
 }

@@ -16,7 +16,7 @@ import { addressOf } from './urls.ts';
 /** Resolves names. Default: the machine's resolver. */
 export interface Resolver {
   srv(name: string): Promise<readonly SrvRecord[]>;
-  /** Its first address. */
+  /** Returns the first address of a host. */
   address(host: string): Promise<string>;
 }
 

@@ -7,14 +7,16 @@ export interface PeerHash {
   readonly hash: MemberHash;
 }
 
-/** Both name the same changes and differ. */
+/** Whether two hashes cover the same revisions and still differ. */
 export function contradict(a: MemberHash, b: MemberHash): boolean {
   return a.revision === b.revision && a.compactRevision === b.compactRevision && a.hash !== b.hash;
 }
 
 /**
- * The members that the leader finds damaged: itself, if it does not hash the same changes alike twice; a peer that has what the leader
- * (which made sure that it leads in between) has not; a peer with another hash of the same changes.
+ * Returns the members that the leader considers damaged:
+ * - the leader itself, if it hashed the same changes twice with different results;
+ * - a peer that is ahead of the leader, although the leader confirmed its leadership in between;
+ * - a peer with a different hash of the same changes.
  */
 export function damaged(
   self: NodeId,

@@ -18,7 +18,7 @@ import { encodeHashAnswer, hashOf, hashQuestion, readHashAnswer, readHashQuestio
 
 /** A peer that can't be reached yet is tried again after this time. */
 const connectMs = 50;
-/** No member: the alarm of a cluster of which nobody knows who is right. */
+/** The member id in the alarm when it is unknown which member is damaged. */
 const nobody = 0n;
 
 export interface CorruptionOptions {
@@ -46,7 +46,7 @@ export class CorruptionChecks {
     this.#options = options;
   }
 
-  /** The answer to another member's question; undefined when it is none of these. */
+  /** Answers another member's question about hashes; undefined for any other question. */
   answer(question: Uint8Array): Promise<Uint8Array> | undefined {
     const revision = readHashQuestion(question);
     return revision === undefined ? undefined : this.#answerHash(revision);
@@ -93,7 +93,7 @@ export class CorruptionChecks {
     signal.addEventListener('abort', () => timer.cancel(), { once: true });
   }
 
-  /** The latest revision of all members. */
+  /** Compares all members at the latest revision. */
   async #compareEverything(): Promise<void> {
     const { self, machine, reads } = this.#options;
     const before = await hashOf(machine, machine.store.revision);
@@ -126,7 +126,7 @@ export class CorruptionChecks {
     try {
       return encodeHashAnswer(await hashOf(this.#options.machine, revision));
     } catch (error) {
-      // A damaged row is found by any read of it, whoever asked.
+      // A damaged row is a failure of this member, no matter who asked for the hash.
       this.#options.onFailure(error);
       throw error;
     }

@@ -1,6 +1,6 @@
 /**
- * The hash of what a member has stored, as the others ask for it. It comes from the rows on disk (`StateFiles.hash`), so that
- * a disk that lies is found, and travels as a question between members.
+ * The hash of what a member has stored, as the others ask for it. It comes from the rows on disk (`StateFiles.hash`),
+ * so that damage on the disk is found, and travels as a question between members.
  */
 import type { Outcome, StoredHash } from '@flotilla/store';
 import type { StateMachine } from '../driver/state-machine.ts';

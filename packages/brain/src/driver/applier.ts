@@ -1,9 +1,9 @@
 /**
- * Applies committed entries in order and tells raft and whoever waits for them. While a snapshot is being installed, entries
- * wait: they follow it.
+ * Applies committed entries in order and notifies raft and the waiting calls. While a snapshot is being installed,
+ * entries wait: they follow it.
  *
- * A conf change takes effect in its place in the order: the state accepts or refuses what it carries, raft makes the next
- * configuration of that, and the state keeps it. All members decide alike, because they decide by entry and state alone.
+ * A conf change takes effect in its place in the order: the state accepts or refuses what it carries, raft computes the
+ * next configuration, and the state keeps it. All members decide alike, because they decide by entry and state alone.
  */
 import type { Clock } from '@flotilla/base';
 import { type Entry, type Raft, decodeConfChange, encodeConfig } from '@flotilla/raft';
@@ -15,7 +15,10 @@ import type { Reconfiguration } from './reconfiguration.ts';
 import type { Tally } from '../tallied-counter.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** etcd's bound for one request; entries that were committed together are applied in one run here. */
+/**
+ * etcd calls a request slow after this time. Here the limit applies to a whole run of entries that were committed
+ * together.
+ */
 const slowApplyMs = 100;
 
 export interface ApplierOptions {
@@ -76,7 +79,8 @@ export class Applier {
 
   #apply(entries: readonly Entry[]): void {
     const { machine, raft, reads, onApplied } = this.#options;
-    // They may stand where synced ones stood that were cut off: log [1@1 2@1], synced; 2@2 arrives, committed already.
+    // The entries may replace synced ones, so report the synced index first. Example (index@term): the log [1@1 2@1] is
+    // synced; 2@2 arrives, already committed.
     machine.state.logSyncedTo(raft.syncedIndex);
     for (let from = 0; from < entries.length;) {
       const at = entries.findIndex(({ type }, i) => i >= from && type === 'confChange');
@@ -109,7 +113,7 @@ export class Applier {
 
   #measure({ type, outcome }: Applied, ms: number): void {
     if (type === 'noop') return;
-    // To etcd a revision that is gone is no failure.
+    // etcd does not count a compacted revision as a failure.
     const success = outcome.ok || outcome.error.code === 'compacted';
     this.#options.durations.add(type, { success, ms });
   }

@@ -1,9 +1,9 @@
 /**
- * Automatic compaction, in etcd's two modes. Only the leader compacts; the others look on, so that any of them can go on at
- * once.
+ * Automatic compaction, in etcd's two modes. Only the leader compacts; the others keep samples too, so that a new
+ * leader can continue at once.
  *
- * - `periodic`: a sample of the revision is taken each tenth of the period (of an hour, for longer ones). Once the first
- *   period is over, the oldest sample is compacted each period, or each hour.
+ * - `periodic`: a sample of the revision is taken each tenth of the period (of an hour, for longer ones). Once the
+ *   first period is over, the oldest sample is compacted each period, or each hour.
  * - `revision`: each five minutes, all but the newest revisions.
  */
 import type { Clock, Logger, Timer } from '@flotilla/base';
@@ -28,7 +28,7 @@ export interface AutoCompactionOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** Begins; returns what ends it. */
+/** Starts automatic compaction. Returns the timer that stops it. */
 export function startAutoCompaction(options: AutoCompactionOptions): Timer {
   const { rule, clock, onFailure } = options;
   const step = rule.mode === 'periodic' ? periodicStep(options, rule.periodMs) : revisionStep(options, rule.retention);
@@ -70,7 +70,7 @@ function revisionStep(options: AutoCompactionOptions, retention: number): () => 
   };
 }
 
-/** Whether it is compacted now. What failed is tried again next time. */
+/** Returns whether the revision is compacted now. A failed compaction is tried again next time. */
 async function compactTo({ compact, logger }: AutoCompactionOptions, revision: number): Promise<boolean> {
   try {
     await compact(revision);

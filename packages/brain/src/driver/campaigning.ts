@@ -1,21 +1,21 @@
 /**
- * Elections that need not wait for a timeout. When nobody is known to lead (this member just started, or saw the leader's
- * process die) and a majority can be reached, it asks for pre-votes: the voter of the lowest id after 5 ms, each other one 15 ms
- * after the reachable voter before it, so that the first is mostly done when the second would begin. A member that gets no leader that way
- * asks again after a random time, for two that see different voters may have asked at once. A pre-vote disturbs nobody: a voter
- * that still hears a leader refuses.
+ * Starts elections without waiting for a timeout. When no leader is known (this member just started, or saw the
+ * leader's process die) and a majority is reachable, the member asks for pre-votes. The voter with the lowest id asks
+ * after 5 ms. Each other voter asks 15 ms after the reachable voter before it, so the first has usually won before the
+ * second begins. If no leader results, a member asks again after a random time, because two members that see different
+ * voters may have asked at once. A pre-vote does no harm: a voter that still hears a leader refuses it.
  */
 import type { Clock, Randomness, Timer } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode, voteResult } from '@flotilla/raft';
 
 const minDelayMs = 5;
 const turnMs = 15;
-/** Added to a turn, at most. */
+/** The largest random delay that is added to a member's waiting time. */
 const jitterMs = 3;
 /** The second attempt comes up to this much later, each further one up to twice as much as the one before. */
 const firstSpreadMs = 50;
 const maxSpreadMs = 400;
-/** A new term is an election under way, which gets this time to name its leader. */
+/** A new term means that an election is running. It gets this much time to choose a leader. */
 const electionMs = 100;
 
 export interface CampaigningOptions {
@@ -23,7 +23,7 @@ export interface CampaigningOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly connected: (id: NodeId) => boolean;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver. */
   readonly schedule: () => void;
 }
 
@@ -31,7 +31,7 @@ export class Campaigning {
   readonly #options: CampaigningOptions;
   #timer: Timer | undefined;
   #attempts = 0;
-  /** As of the last look. */
+  /** The term at the last check. */
   #term: number;
   #stopped = false;
 
@@ -40,7 +40,7 @@ export class Campaigning {
     this.#term = options.raft.term;
   }
 
-  /** The process of a member is dead: nothing that was promised to it holds any longer. */
+  /** Called when a member's process is dead. If it was the leader, this member may vote for another at once. */
   peerDied(id: NodeId): void {
     this.#options.raft.releaseLeader(id);
     this.#options.schedule();
@@ -60,7 +60,7 @@ export class Campaigning {
     if (this.#timer || this.#stopped || !this.#quorumConnected()) return;
     const least = raft.term === this.#term ? minDelayMs : electionMs;
     this.#term = raft.term;
-    // A lone voter has nobody to get out of step with.
+    // A single voter has no rival, so it needs no delay.
     const delayMs = this.#voters().length === 1 ? 0 : least + this.#delayMs(randomness.next());
     this.#timer = clock.after(delayMs, () => {
       this.#timer = undefined;

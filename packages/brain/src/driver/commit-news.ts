@@ -1,17 +1,20 @@
 /**
- * News of commits that travel with the next entries. An append without entries tells a follower only how far the log is
- * committed, and costs each side a message and its answer. While more entries come, they take the news along; so such an
- * append waits a moment, and what follows it makes it superfluous.
+ * Delays appends that carry only a new commit index (_news_). Such an append costs a message and its answer. The next
+ * append with entries carries the commit index anyway, so the empty one waits a moment, and is dropped if another
+ * follows.
  *
- * It leaves at once to a member whose own clients wait for the news: one that has just passed on a proposal or a read.
- * Nothing else waits, and no promise rests on this: raft allows any message to be late.
+ * It is sent at once to a member whose clients wait for it: a member that has just forwarded a proposal or a read. No
+ * other message waits. Safety does not depend on this, because raft allows any message to be late.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
 
-/** How long news wait for entries at most, milliseconds: longer than a put takes, so that one put at a time takes them along. */
+/**
+ * The longest wait for entries, in milliseconds. It is longer than a put takes, so that even sequential puts carry the
+ * news.
+ */
 const defaultDelayMs = 2;
-/** A member that asked for something gets its news at once for this time. */
+/** After a member has forwarded a request, it gets its news without delay for this long. */
 const interestMs = 100;
 
 export interface CommitNewsOptions {
@@ -32,13 +35,13 @@ export class CommitNews {
     this.#options = options;
   }
 
-  /** A message of another member: its clients may wait for what it asks. */
+  /** Notes a message from another member. If it is a forwarded request, that member's clients wait for news. */
   received({ type, from }: Message): void {
     if (type !== 'propose' && type !== 'readIndex') return;
     this.#interestedUntilMs.set(from, this.#options.clock.monotonicMs() + interestMs);
   }
 
-  /** Whether a message leaves now. One that is held leaves later, unless a newer one to the same member did. */
+  /** Whether a message is sent now. A held message is sent later, unless a newer one to the same member replaces it. */
   leaves(message: Message): boolean {
     if (message.type !== 'append') return true;
     const { to } = message;

@@ -1,6 +1,4 @@
-/**
- * Forgets the old log: in memory and on disk, up to what the state has durably, less some entries for members that lag.
- */
+/** Drops the old log, in memory and on disk, up to the durable state. Some entries are kept for members that lag. */
 import type { Raft } from '@flotilla/raft';
 import type { DurableLog } from '../log/durable-log.ts';
 import type { StateMachine } from './state-machine.ts';

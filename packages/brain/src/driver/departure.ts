@@ -1,8 +1,9 @@
 /**
- * How a member learns that it was removed, and leaves. It goes on answering until a voter of the new configuration is known to
- * have applied the removal: before that, the others may need its vote. The word of such a voter comes as a refused connection, or
- * as the answer to a question that a member asks when it has applied its own removal, or has heard of no leader for a while. Who
- * has no vote does not notice that a leader is silent (it is sent nothing any more, and never campaigns), so it asks now and then.
+ * How a member learns that it was removed, and leaves. It goes on answering until a voter of the new configuration is
+ * known to have applied the removal: before that, the others may need its vote. A voter reports the removal by refusing
+ * a connection, or by answering a question. A member asks that question when it has applied its own removal, or has
+ * heard of no leader for a while. A member without a vote never campaigns and so does not notice a silent leader; it
+ * asks at regular intervals.
  */
 import type { Clock } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, members } from '@flotilla/raft';
@@ -19,7 +20,7 @@ export interface DepartureOptions {
   readonly self: NodeId;
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'config'>;
-  /** Knows the others before the state does, and whom this member may send away. */
+  /** Lists the other members even before the state does, and says which may be told that they were removed. */
   readonly roster: Pick<Roster, 'others' | 'mayDismiss'>;
   readonly transport: PeerTransport;
   readonly leadership: Leadership;
@@ -59,7 +60,7 @@ export class Departure {
     for (const id of known.length > 0 ? known : roster.others) void this.#ask(id);
   }
 
-  /** Whether the one that asks was removed, as far as a voter knows. */
+  /** Answers whether the asking member was removed, as far as this member can confirm it as a voter. */
   answer(from: NodeId): Uint8Array {
     return encodeValue({ isRemoved: this.#options.roster.mayDismiss(from) });
   }
@@ -76,7 +77,7 @@ export class Departure {
     const { self, transport, clock, electionTimeoutMs, signal } = this.#options;
     if (id === self || this.#asking.has(id) || !transport.connected(id)) return;
     this.#asking.add(id);
-    // One signal of its own: those of `AbortSignal.any` stay with one that lives as long as the member.
+    // Not `AbortSignal.any`: its signals stay in memory as long as their source, which lives as long as the member.
     const abort = new AbortController();
     const stop = (): void => abort.abort();
     signal.addEventListener('abort', stop, { once: true });

@@ -1,6 +1,6 @@
 /**
- * The loop around raft. Everything that happens asks for a turn; in the turn raft is given all messages, proposals and reads
- * that came together, and what it wants done is done: messages leave, one write begins, committed entries are applied.
+ * The loop around raft. Every event schedules a _turn_. A turn gives raft all messages, proposals and reads that have
+ * arrived, and then handles raft's Ready: it sends messages, starts one write, and applies committed entries.
  *
  * A turn never waits. A failure in it is a bug or a broken disk: the member stops.
  */
@@ -57,7 +57,10 @@ export class Driver {
     this.#turns = new Turns({ endOfTurn, soon, isCalm: () => this.#isCalm(), turn });
   }
 
-  /** The parts ask for turns, so they exist after the driver; nothing runs before this. */
+  /**
+   * Starts the driver. The parts are created after the driver because they schedule turns. Nothing runs before this
+   * call.
+   */
   start(parts: DriverParts): void {
     this.#parts = parts;
     this.schedule();
@@ -68,12 +71,12 @@ export class Driver {
     this.#news.stop();
   }
 
-  /** Asks for a turn. */
+  /** Schedules a turn. */
   readonly schedule = (): void => {
     if (this.#runs) this.#turns.schedule();
   };
 
-  /** Asks for a turn for an entry, or news of one. */
+  /** Schedules a turn for a new entry or commit index. It runs early if no other entry is in progress. */
   readonly hurry = (): void => {
     if (this.#runs) this.#turns.hurry();
   };
@@ -145,10 +148,10 @@ export class Driver {
     this.#queue(parts, ready.messages);
     if (ready.snapshot) applier.pause();
     if (ready.mustSync) {
-      // The others begin their sync as early as can be.
+      // Send first, so that the followers start their sync as early as possible.
       this.#sendQueued(parts);
       if (writer.write(ready)) {
-        // Calls that wait for a confirmation hear of it before anything is applied.
+        // Reads learn of their confirmation before anything is applied.
         this.#confirm(parts, ready);
         this.#sendQueued(parts);
       }
@@ -188,8 +191,8 @@ function isOfEntries({ type }: Message): boolean {
 }
 
 /**
- * A forwarded proposal leaves only once: it waits while the way to the leader is known to be broken, and for a snapshot that is on its
- * way, because nobody can tell what became of a proposal that it holds.
+ * Whether proposals can be given to raft now. A proposal is forwarded only once, so it waits while the connection to
+ * the leader is broken. It also waits for an incoming snapshot, which would hide the proposal's outcome.
  */
 function canAsk({ raft, transport, applier, snapshotReceiver }: DriverParts): boolean {
   if (raft.role === 'leader') return true;

@@ -1,20 +1,21 @@
 /**
- * Proposals that other members pass on: each is appended once, although a message between members may come twice, late, and
- * behind later ones.
+ * Makes sure that a forwarded proposal is appended only once, although messages may be repeated, late or reordered.
  *
- * Whoever passes one on hands it to one leader, in one term, in one message that is never sent again. So a message of an earlier
- * term than the receiver's is of no use any more: its sender fails the calls when it applies an entry of the later term. And a
- * leader of a term leads it in one run, so what it took in the term need not outlive it.
+ * A follower sends a proposal to one leader, in one term, in one message that it never sends again. So a message of an
+ * earlier term can be dropped: its sender fails the calls when it applies an entry of the later term. A leader leads a
+ * term within one run of its process, so this record need not be saved.
  *
- * Dropping is always safe (a proposal may be lost without notice); taking twice never is. Where room ends, the oldest are
- * forgotten as "taken".
+ * Dropping is always safe (a proposal may be lost without notice); appending twice never is. When the record is full,
+ * the oldest messages are forgotten and count as taken.
  */
 import type { ProposeMessage } from '@flotilla/raft';
 import { proposalName } from '@flotilla/store';
 
 /** Messages of one run that are remembered one by one; older ones count as taken. */
 const maxRemembered = 1024;
-/** Runs of members in one term; a run that so many followed has no connection left that could bring anything. */
+/**
+ * The most runs of members that are remembered in one term. A run older than all of these has no open connection left.
+ */
 const maxRuns = 1024;
 
 interface Run {
@@ -36,7 +37,7 @@ export class ForwardedProposals {
       this.#term = term;
       this.#runs.clear();
     }
-    // A message is named by its first proposal: each is in one message.
+    // The first proposal identifies the message, because each proposal is in only one message.
     const name = data[0] && proposalName(data[0]);
     if (!name) return false;
     const run = this.#runOf(name.source);

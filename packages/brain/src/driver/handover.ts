@@ -1,6 +1,6 @@
 /**
- * Leadership is handed over before a leader stops, when an operator asks, and when the leader's disk has stalled. Unless the
- * disk is the reason, what leases have left is written down before.
+ * Leadership is handed over before a leader stops, when an operator asks, and when the leader's disk has stalled.
+ * Unless the disk is the reason, the remaining times of leases are first written to the log.
  */
 import type { Clock } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode } from '@flotilla/raft';
@@ -16,7 +16,7 @@ export interface HandoverOptions {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly connected: (id: NodeId) => boolean;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver. */
   readonly schedule: () => void;
 }
 
@@ -53,7 +53,10 @@ export class Handover {
     }
   }
 
-  /** Hands leadership to whoever is most caught up, if there is anybody; to another if that one goes away meanwhile. */
+  /**
+   * Hands leadership to the voter that is most caught up, if there is one. Picks another if that voter disappears
+   * meanwhile.
+   */
   async away(timeoutMs: number): Promise<HandoverResult> {
     const deadlineMs = this.#options.clock.monotonicMs() + timeoutMs;
     for (;;) {
@@ -64,7 +67,7 @@ export class Handover {
     }
   }
 
-  /** A leader that can't write is a bad leader: after an election timeout without its disk, it lets another lead. */
+  /** Hands leadership over when the disk has blocked a write for an election timeout. */
   considerDisk(): void {
     const { raft, leadership, writer, electionTimeoutMs, schedule } = this.#options;
     if (!leadership.leads || writer.outstandingMs < electionTimeoutMs) return;
@@ -74,7 +77,7 @@ export class Handover {
     schedule();
   }
 
-  /** Waits for it only so long: a handover matters more. */
+  /** Writes the leases' remaining times, but waits at most `atMostMs`: the handover matters more. */
   #writeLeases(atMostMs: number): Promise<void> {
     const { clock, checkpoints } = this.#options;
     return new Promise((resolve, reject) => {

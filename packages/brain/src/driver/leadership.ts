@@ -1,4 +1,4 @@
-/** Knows the leader and since when it leads, and tells those who wait for a change. */
+/** Tracks the current leader and since when it leads, and notifies listeners of a change. */
 import type { Clock } from '@flotilla/base';
 import { type NodeId, type SoftState, noNode } from '@flotilla/raft';
 
@@ -32,7 +32,7 @@ export class Leadership {
     return this.#leads;
   }
 
-  /** Leaders seen. */
+  /** The number of leaders seen so far. */
   get changes(): number {
     return this.#changes;
   }

@@ -14,7 +14,7 @@ import { RpcError } from '@flotilla/wire';
 import type { Proposals } from './proposals.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** Some 65,000 leases a second. */
+/** This allows about 65,000 leases a second. */
 const entriesPerSecond = 64;
 
 export interface LeaseCheckpointsOptions {
@@ -22,7 +22,7 @@ export interface LeaseCheckpointsOptions {
   readonly proposals: Pick<Proposals, 'submit'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Raft's term: while this member leads, that of its leadership. */
+  /** Raft's current term. */
   readonly term: () => number;
   /** How often {@link LeaseCheckpoints.look} is called. */
   readonly tickMs: number;
@@ -32,19 +32,19 @@ export interface LeaseCheckpointsOptions {
 export class LeaseCheckpoints {
   readonly #options: LeaseCheckpointsOptions;
   #lowering = false;
-  /** Leases whose whole TTL is to be written down with the next entry, and what that comes to. */
+  /** The leases whose whole TTL goes into the next entry, and the promise of that write. */
   #restoring: { readonly ids: Set<bigint>; readonly written: Promise<void> } | undefined;
 
   constructor(options: LeaseCheckpointsOptions) {
     this.#options = options;
   }
 
-  /** Writes down what has fallen by a step; to be called at each tick of a leader. */
+  /** Writes a checkpoint for leases whose time has fallen by a step. The leader calls this at each tick. */
   look(nowMs: number): void {
     this.#lowerFallen(nowMs).catch(this.#options.onFailure);
   }
 
-  /** Writes down what every lease has left; gives up, without a word to anybody, when that can't be done. */
+  /** Writes a checkpoint for every lease. A failure is ignored. */
   async lowerAll(): Promise<void> {
     const { machine, clock } = this.#options;
     if (machine.lessor.isPrimary) await this.#lower(machine.lessor.allFallen(clock.monotonicMs()));
@@ -64,7 +64,7 @@ export class LeaseCheckpoints {
   }
 
   async #restoreSoon(ids: Set<bigint>): Promise<void> {
-    // Renewals that one round of reads confirmed together join.
+    // Wait a moment, so that renewals confirmed by the same read round share the entry.
     await Promise.resolve();
     if (this.#restoring?.ids === ids) this.#restoring = undefined;
     const { lessor, store } = this.#options.machine;

@@ -1,9 +1,9 @@
 /**
- * A follower's questions to the leader about leases. All that wait go in one question, while the one before is under way: a call to
- * another member costs more than everything else of a renewal.
+ * A follower's questions to the leader about leases. While one message is in flight, new questions are collected for
+ * the next: the call to another member is the most expensive part of a renewal.
  *
- * A question names a lease and may name more. A leader that knows nothing of more answers about the first one, and the others are
- * asked again.
+ * A message names one lease and may name more. A leader that does not support several answers only the first, and the
+ * others are asked again.
  */
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
@@ -35,7 +35,7 @@ export class LeaseQuestions {
   readonly #leadership: Leadership;
   #waiting: Waiting[] = [];
   #asking = false;
-  /** Aborted when the leader is another one: the old one may never answer. */
+  /** Aborted when the leader changes, because the old leader may never answer. */
   #leader = new AbortController();
 
   constructor({ transport, leadership }: { transport: Pick<PeerTransport, 'ask'>; leadership: Leadership }) {
@@ -60,7 +60,7 @@ export class LeaseQuestions {
 
   async #askAll(): Promise<void> {
     this.#asking = true;
-    // Questions of the same turn go along.
+    // Wait a moment, so that the questions of the same turn share the message.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const asked = this.#waiting.splice(0, mostAtOnce);

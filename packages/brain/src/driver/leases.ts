@@ -1,6 +1,7 @@
 /**
- * The time of leases. Only the leader keeps it; the others pass keep-alives and questions about the time left on to it. No
- * answer rests on a clock alone: each is given only after a ReadIndex round that began after the question arrived.
+ * Renews and expires leases. Only the leader tracks their time; followers forward keep-alives and time-to-live requests
+ * to it. No answer rests on a clock alone: each is given only after a ReadIndex round that began after the question
+ * arrived.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import { type Renewal, root, toRpcError } from '@flotilla/store';
@@ -54,7 +55,7 @@ export class Leases {
     this.#questions = new LeaseQuestions(options);
   }
 
-  /** Looks for leases that have ended, and for those of which less is left than the log says; to be called at each tick. */
+  /** Revokes expired leases and writes the checkpoints that are due. Call it at each tick. */
   look(nowMs: number): void {
     const { machine, checkpoints, onFailure } = this.#options;
     if (!machine.lessor.isPrimary) return;
@@ -62,7 +63,7 @@ export class Leases {
     checkpoints.look(nowMs);
   }
 
-  /** The leader keeps the time, from the first entry of its own term that it has applied. */
+  /** The leader starts to track the time of leases once it has applied an entry of its own term. */
   consider(term: number): void {
     const { machine, leadership, electionTimeoutMs } = this.#options;
     const { lessor, store } = machine;
@@ -128,7 +129,7 @@ export class Leases {
     return { ttlSeconds: typeof renewed === 'number' ? renewed : 0, grantedTtlSeconds };
   }
 
-  /** Renews a lease; if the log may say that less than the TTL is left, then once it says otherwise. */
+  /** Renews a lease. If a checkpoint may have lowered its time, the whole TTL is first written to the log. */
   async #renew(id: bigint): Promise<Exclude<Renewal, 'lowered'>> {
     const { machine, leadership, checkpoints } = this.#options;
     const { lessor } = machine;
@@ -137,12 +138,12 @@ export class Leases {
       const renewed = lessor.renew(id);
       if (renewed !== 'lowered') return renewed;
       await checkpoints.restore(id);
-      // A leader that was deposed meanwhile and leads again does not know what the one between them did.
+      // This member may have lost and regained leadership meanwhile. It does not know what the leader in between did.
       if (leadership.changes !== changes) return 'notPrimary';
     }
   }
 
-  /** Revokes what is past its time, once this member is sure that it still leads. */
+  /** Revokes expired leases, after confirming that this member still leads. */
   async #expire(nowMs: number): Promise<void> {
     const { machine, leadership, reads, tickMs, logger } = this.#options;
     if (this.#revoking) return;

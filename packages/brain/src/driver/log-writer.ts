@@ -1,6 +1,7 @@
 /**
- * Makes durable what raft asks for, one write at a time, and measures how long the disk has kept one waiting. A snapshot is
- * installed before the entries that follow it: announced in the log, made current, and the log restarted behind it.
+ * Makes durable what raft asks for, one write at a time, and measures how long the disk has kept the current write
+ * waiting. A snapshot is installed before the entries that follow it: announced in the log, made current, and the log
+ * restarted behind it.
  */
 import { type Clock, assert } from '@flotilla/base';
 import type { Ready, SnapshotMeta } from '@flotilla/raft';
@@ -9,7 +10,7 @@ import type { DurableLog } from '../log/durable-log.ts';
 export interface LogWriterOptions {
   readonly log: DurableLog;
   readonly clock: Clock;
-  /** Whether the member can be held up for the length of a short write. */
+  /** Whether a short write may block the member's event loop. */
   readonly mayBlock: () => boolean;
   /** Makes a received snapshot the state. */
   readonly install: (snapshot: SnapshotMeta) => Promise<void>;
@@ -35,7 +36,7 @@ export class LogWriter {
     return this.#beganMs !== undefined;
   }
 
-  /** @returns whether it is durable already, because the member was held up; otherwise `onSynced` tells when it is */
+  /** @returns true if the write blocked and is already durable; otherwise `onSynced` is called later */
   write(ready: Ready): boolean {
     assert(this.#beganMs === undefined, 'raft asks for one write at a time');
     this.#beganMs = this.#options.clock.monotonicMs();
@@ -65,7 +66,7 @@ export class LogWriter {
   #write({ snapshot, entries, hardState }: Ready): Promise<void> | undefined {
     if (snapshot) return this.#install(snapshot, { entries, hardState });
     if (entries.length === 0 && !hardState) return undefined;
-    // One entry at a time comes from one client at a time: there is nothing else to do but to wait for the disk.
+    // A single entry suggests a single client. Then the member has nothing else to do, and may block on the disk.
     const { log, mayBlock } = this.#options;
     const batch = { hardState, entries };
     return entries.length === 1 && mayBlock() ? log.appendNow(batch) : log.append(batch);

@@ -1,9 +1,9 @@
 /**
- * Proposals of this member's clients: collected over a turn, handed to raft as one batch, answered when they are applied
- * here. Each is given to raft once. Without a leader, or while leadership moves, they wait unsent.
+ * Proposals of this member's clients: collected over a turn, handed to raft as one batch, answered when they are
+ * applied here. Each is given to raft once. Without a leader, or while leadership moves, they wait unsent.
  *
- * Invariant: sent proposals stand in the order of the terms they were sent in. When an entry of a later term is applied,
- * those sent in earlier terms and not applied yet were lost with their leader, or as good as: they fail at once.
+ * Invariant: sent proposals stand in the order of the terms they were sent in. When an entry of a later term is
+ * applied, those sent in earlier terms and not applied yet are treated as lost with their leader: they fail at once.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -24,10 +24,10 @@ import {
 import type { RequestDurations } from '../request-durations.ts';
 import type { SpaceQuota } from './space-quota.ts';
 
-/** The most that waits for answers; more is refused. */
+/** The most proposals that may wait for an answer. More are refused. */
 const maxPending = 65_536;
 const maxQueuedBytes = 256 * 1024 * 1024;
-/** The most data of one batch; more makes several. */
+/** The most bytes in one batch. More data is split into several batches. */
 const maxBatchBytes = 4 * 1024 * 1024;
 
 export interface ProposalsOptions {
@@ -36,13 +36,13 @@ export interface ProposalsOptions {
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
   readonly maxRequestBytes: number;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver. */
   readonly schedule: () => void;
   /** Entries that are committed and not applied. */
   readonly applyLag: () => number;
   readonly quota: Pick<SpaceQuota, 'hasRoomFor' | 'alarm'>;
   readonly durations: Pick<RequestDurations, 'add'>;
-  /** Why a proposal that began then has timed out. */
+  /** Returns the error code for a proposal that started at `startedMs` and timed out. */
   readonly timeoutReason: (startedMs: number) => StoreErrorCode;
 }
 
@@ -54,7 +54,7 @@ interface Pending {
   readonly counter: number;
   readonly data: Uint8Array;
   readonly startedMs: number;
-  /** The term it was given to raft in; 0 before. */
+  /** The term in which the proposal was given to raft; 0 until then. */
   term: number;
   resolve(outcome: Outcome<EntryResponse>): void;
   reject(error: Error): void;
@@ -87,8 +87,8 @@ export class Proposals {
   }
 
   /**
-   * Proposes an entry; resolves with what became of it when it is applied here.
-   * @param caller who asked for it. Default: nobody in particular
+   * Proposes an entry; resolves with its outcome when it is applied here.
+   * @param caller the user who made the request. Default: anonymous
    * @throws RpcError (as a rejection) when it is refused, lost or too late: then it may or may not have happened.
    */
   submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
@@ -157,7 +157,7 @@ export class Proposals {
     pending.resolve(outcome);
   }
 
-  /** An entry of `term` was applied: what was sent in earlier terms is not coming any more. */
+  /** An entry of `term` was applied, so proposals sent in earlier terms can no longer commit. */
   reachedTerm(term: number): void {
     for (const pending of this.#sent.values()) {
       if (pending.term >= term) return;
@@ -184,7 +184,7 @@ export class Proposals {
     while (late < this.#queue.length && (this.#queue[late]?.startedMs ?? nowMs) + requestTimeoutMs <= nowMs) late++;
     for (const pending of this.#queue.splice(0, late)) {
       this.#queuedBytes -= pending.data.length;
-      // It surely did not happen. etcd gives the end of the call's own time then.
+      // The proposal was never sent, so it certainly had no effect. etcd reports the call's deadline in this case.
       this.#reject(pending, 'deadlineExceeded');
     }
   }
@@ -203,7 +203,7 @@ export class Proposals {
     pending.reject(toRpcError(code));
   }
 
-  /** One that was refused as it was applied succeeded all the same, as in etcd: it was answered. */
+  /** As in etcd, a request that was refused when applied counts as a success, because it was answered. */
   #measure({ type, startedMs }: Pending, success: boolean): void {
     const { durations, clock } = this.#options;
     durations.add(type, { success, ms: clock.monotonicMs() - startedMs });

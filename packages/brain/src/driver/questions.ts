@@ -22,7 +22,7 @@ export async function answerQuestion(
 ): Promise<Uint8Array> {
   const kind = kindOf(question);
   if (kind === 'isRemoved') return departure.answer(from);
-  // A leader knows all members. A caller that it does not know has no question to ask.
+  // A leader knows all members, so a caller that it does not know may not ask anything.
   if (roster.isStranger(from)) {
     throw new RpcError(StatusCode.FAILED_PRECONDITION, `no member ${from.toString(16)} is known here`);
   }

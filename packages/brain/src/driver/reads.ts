@@ -16,7 +16,7 @@ export interface ReadsOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver. */
   readonly schedule: () => void;
   readonly appliedIndex: () => number;
 }
@@ -35,7 +35,7 @@ interface Round {
 
 export class Reads {
   readonly #options: ReadsOptions;
-  /** No other member and no earlier run of this one has used it. */
+  /** A prefix for read contexts that no other member and no earlier run has used. */
   readonly #prefix: string;
   #rounds = 0;
   #slowRounds = 0;

@@ -1,6 +1,7 @@
 /**
- * etcd's rules for changes of the membership, beyond what applying one asks: a voter is added or removed only while a majority of the
- * voters that there are then has started and, for the last five seconds, could be reached; a learner is promoted once it has caught up.
+ * etcd's extra checks before a membership change is proposed. A voter is added or removed only if a majority of the
+ * resulting voters has started and has been reachable for five seconds. A learner is promoted only once it has caught
+ * up.
  */
 import type { Clock } from '@flotilla/base';
 import type { NodeId, RaftStatus } from '@flotilla/raft';
@@ -12,7 +13,7 @@ import type { StateMachine } from './state-machine.ts';
 
 /** A member that could be reached for this long is healthy. */
 const healthMs = 5000;
-/** A learner has caught up with so much of the leader's log. */
+/** A learner has caught up when it holds this share of the leader's log. */
 const readyShare = 0.9;
 
 export interface ReconfigurationRulesOptions {
@@ -33,10 +34,10 @@ export class ReconfigurationRules {
     if (!this.#isStrict) return undefined;
     const voters = this.#voters;
     const started = startedCount(voters);
-    // The second member of a single one may be added although it can't have started yet.
+    // A cluster of one member may add a second, although the second cannot have started yet.
     const isSecond = started === 1 && voters.size === 1;
     if (!isLearner && !isSecond && started < majority(voters.size + 1)) return 'notEnoughStartedMembers';
-    // The newcomer, a learner too, counts as one that is down.
+    // The new member counts as down, even if it is a learner.
     const isEnough = voters.size === 1 || this.#healthyCount(voters) >= majority(voters.size + 1);
     return isEnough ? undefined : 'unhealthy';
   }
@@ -52,7 +53,7 @@ export class ReconfigurationRules {
     return this.#healthyCount(voters) - 1 < 1 + Math.floor((voters.size - 1) / 2) ? 'unhealthy' : undefined;
   }
 
-  /** To be asked on the leader. @param body of the entry that promotes */
+  /** Says why a promotion is refused. Call it on the leader. @param body the body of the promoting entry */
   refusedPromotion({ id: leader, progress }: RaftStatus, body: Uint8Array): StoreErrorCode | undefined {
     const id = BigInt.asUintN(64, toId(etcdserverpb.MemberPromoteRequest.decode(body).ID));
     const match = progress.get(id)?.match;

@@ -50,9 +50,9 @@ export interface ReconfigurationOptions {
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
   readonly metrics: PromotionMetrics;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver. */
   readonly schedule: () => void;
-  /** Why a request that began then has timed out. */
+  /** Returns the error code for a request that started at `startedMs` and timed out. */
   readonly timeoutReason: (startedMs: number) => StoreErrorCode;
 }
 
@@ -70,7 +70,7 @@ export interface MembershipRequest {
 }
 
 interface Waiting {
-  /** The term that it went to the leader in; 0 before. */
+  /** The term in which the change was sent to the leader; 0 until then. */
   term: number;
   resolve(outcome: Outcome<EntryResponse>): void;
   reject(error: Error): void;
@@ -93,11 +93,11 @@ export class Reconfiguration {
   }
 
   /**
-   * Resolves with what became of a change when it is applied here.
+   * Resolves with the outcome of a change when it is applied here.
    * @throws RpcError (as a rejection) when it is refused, lost or too late: then it may or may not have happened.
    */
   async submit({ type, body, member }: MembershipRequest): Promise<Outcome<EntryResponse>> {
-    // Raft has no word for it, and no member has it.
+    // Raft uses this id for "nobody", so no member has it.
     if (member.id === noNode) throw toRpcError('memberNotFound');
     if (this.#waiting.size >= maxWaiting) throw toRpcError('tooManyRequests');
     const { clock, requestTimeoutMs, timeoutReason } = this.#options;
@@ -127,7 +127,7 @@ export class Reconfiguration {
     if (isFrom(context, this.#source)) this.#waiting.get(requestId)?.resolve(outcome);
   }
 
-  /** An entry of `term` was applied: what went to earlier leaders is not coming any more. */
+  /** An entry of `term` was applied, so changes sent to earlier leaders can no longer commit. */
   reachedTerm(term: number): void {
     for (const [requestId, waiting] of this.#waiting) {
       if (waiting.term > 0 && waiting.term < term) this.#fail(requestId, 'leaderChanged');
@@ -139,7 +139,7 @@ export class Reconfiguration {
     this.reachedTerm(Infinity);
   }
 
-  /** Another member's change, for this one to append if it leads. */
+  /** Handles a change that another member forwarded: appends it if this member leads. */
   answer(question: Uint8Array): Uint8Array {
     return encodeValue({ acceptance: this.#propose(changeIn(question)) });
   }
@@ -154,7 +154,7 @@ export class Reconfiguration {
     this.#waiting.delete(requestId);
   }
 
-  /** Brings a change to the leader, once, while its call waits. Resolves with what the leader has against it. */
+  /** Sends a change to the leader, once, while its call waits. Resolves with the leader's refusal, if any. */
   async #deliver(change: ConfChange, requestId: number): Promise<StoreErrorCode | undefined> {
     const { raft, leadership, transport } = this.#options;
     for (let waiting = this.#waiting.get(requestId); waiting; waiting = this.#waiting.get(requestId)) {
@@ -171,7 +171,7 @@ export class Reconfiguration {
     return undefined;
   }
 
-  /** A question that got no answer may have been heard: it is not asked again. */
+  /** A request without an answer may still have arrived, so it is not sent again. */
   async #askLeader(leader: NodeId, change: ConfChange): Promise<Acceptance> {
     const { transport, clock, requestTimeoutMs } = this.#options;
     const abort = new AbortController();
@@ -219,7 +219,7 @@ function isAcceptance(value: unknown): value is Acceptance {
   return typeof value === 'string' && (value === 'accepted' || value === 'later' || Object.hasOwn(etcdErrors, value));
 }
 
-/** @throws RpcError when there is none in it. */
+/** @throws RpcError when the question holds no change. */
 function changeIn(question: Uint8Array): ConfChange {
   const { change } = decodeValue(question);
   try {

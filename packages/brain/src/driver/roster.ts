@@ -13,7 +13,7 @@ import type { KnownMember, Peer, PeerTransport } from '../transport/transport.ts
 import type { Leadership } from './leadership.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** The most callers that the state does not know; more are refused a way back until it does. */
+/** The most callers that are kept although the state does not know them. Further ones get no connection back. */
 const maxStrangers = 16;
 
 export interface RosterOptions {
@@ -32,7 +32,7 @@ export class Roster {
   readonly #strangers = new Map<NodeId, Peer>();
   /** Removed members → until when they are kept. */
   readonly #leaving = new Map<NodeId, number>();
-  /** Since when each can be reached, monotonic. */
+  /** Member → the monotonic time since which it is reachable. */
   readonly #aliveSinceMs = new Map<NodeId, number>();
   /** The last conf change that was applied in this run. */
   #reconfiguredAt = 0;
@@ -76,10 +76,10 @@ export class Roster {
     transport.setPeers([...peers.values()]);
   }
 
-  /** Only a voter's word that a member is removed counts: before a voter knows, the others may need its vote. */
+  /** A member counts as removed only if a voter says so. Until a voter knows, the others may need its vote. */
   standing(peer: Peer): 'member' | 'removed' {
     if (this.mayDismiss(peer.id)) return 'removed';
-    // One that was removed and has a vote all the same is unknown after a restart: its record is gone.
+    // A removed member may still have a vote. After a restart it is unknown here, because its record is gone.
     if (!this.#peers.has(peer.id) && !this.#isGone(peer.id) && this.#strangers.size < maxStrangers) {
       this.#strangers.set(peer.id, peer);
       this.refresh();
@@ -87,7 +87,7 @@ export class Roster {
     return 'member';
   }
 
-  /** The messages of one sender that are to be taken. */
+  /** Returns those of one sender's messages that this member may accept. */
   taken(messages: readonly Message[]): readonly Message[] {
     const [first] = messages;
     return first && this.isStranger(first.from) ? messages.filter(mayComeFromStranger) : messages;
@@ -118,15 +118,15 @@ export class Roster {
   }
 
   /**
-   * Whether this member may say to one that was removed that it was, which then is gone. It must be a voter, and the other have no
-   * vote any more (in a joint configuration its half still decides). And it must know it durably: one of two voters that forgets in
-   * a crash that the other was removed needs its vote again.
+   * Whether this member may tell a removed member that it was removed, which stops that member. This member must be a
+   * voter. The other must have no vote left, not even in the outgoing half of a joint configuration. The removal must
+   * be durable here: if one of two voters forgets it in a crash, it needs the other's vote again.
    */
   mayDismiss(id: NodeId): boolean {
     const { membership, machine, raft } = this.#options;
     if (!this.#isRemoved(id) || !isVoter(raft.config, membership.self.id) || isVoter(raft.config, id)) return false;
     if (machine.state.durable.index >= this.#reconfiguredAt) return true;
-    // A member that was removed asks again. A failure here stops the member elsewhere.
+    // The removed member will ask again. A failed flush is handled elsewhere, and stops this member.
     machine.state.flush().catch(() => undefined);
     return false;
   }
@@ -144,7 +144,7 @@ export class Roster {
     return this.#isRemoved(id) && !this.#isKept(id);
   }
 
-  /** Whether one that is no member is kept all the same. */
+  /** Whether a former member is still kept in the list. */
   #isKept(id: NodeId): boolean {
     const { leadership, clock, electionTimeoutMs } = this.#options;
     if (!this.#isRemoved(id)) return false;
@@ -162,9 +162,9 @@ export class Roster {
 }
 
 /**
- * True for a message that a lagging member must accept from a sender that it does not know yet: that somebody leads, and what it missed;
- * and that somebody would lead, because the others may need its vote (the thesis, section 4.2.3). Not that it should campaign, or
- * vote although it hears a leader; nothing to put into the log; no confirmations, which are only asked of members.
+ * Whether a lagging member must accept this message from a sender that it does not know yet. It accepts a leader's
+ * appends, heartbeats and snapshots. It accepts vote requests, because the others may need its vote (thesis 4.2.3). It
+ * refuses orders to campaign, vote requests of a leadership transfer, proposals and responses.
  */
 function mayComeFromStranger(message: Message): boolean {
   const { type } = message;

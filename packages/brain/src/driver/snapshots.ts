@@ -1,6 +1,7 @@
 /**
- * State for members whose next entry is compacted, and for newcomers. Sending: the newest written state is streamed in place of
- * the one that raft named, once it reaches that. Receiving: the state is written beside the current one; only when raft accepts the message does it take over.
+ * Sends and receives snapshots, for new members and for members whose next entry is compacted. The sender streams the
+ * newest written state, once that has reached the index that raft named. The receiver writes the state beside the
+ * current one, and switches to it only when raft accepts the message.
  */
 import { type Logger, OperatingError, assert, messageOf } from '@flotilla/base';
 import type { Message, NodeId, Raft, SnapshotMessage, SnapshotMeta } from '@flotilla/raft';
@@ -16,17 +17,20 @@ export interface SnapshotSenderOptions {
   readonly signal: AbortSignal;
   /** A member that lags by no more than this is served from the log in any case. */
   readonly catchUpEntries: number;
-  /** Asks for a turn. */
+  /** Schedules a turn of the driver. */
   readonly schedule: () => void;
 }
 
-/** A member may lag by so many times the entries that came while it got its snapshot: one that lags more does not catch up. */
+/**
+ * After a snapshot, a member may lag by this many times the entries that arrived during the transfer. Beyond that it is
+ * not catching up.
+ */
 const lagGrowthMax = 2;
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #sending = new Set<NodeId>();
-  /** Members that have got a snapshot and now what came meanwhile: by how many entries they may lag. */
+  /** Members that are catching up after a snapshot → the number of entries by which each may lag. */
   readonly #following = new Map<NodeId, number>();
 
   constructor(options: SnapshotSenderOptions) {
@@ -34,15 +38,15 @@ export class SnapshotSender {
   }
 
   /**
-   * Whether a member is getting a snapshot, or the entries behind it: forgetting those would end in another snapshot, and under a load
-   * that does not end, in one after the other.
+   * Whether a member is receiving a snapshot, or the entries after it. Compacting those entries would require another
+   * snapshot, and under constant load one snapshot after another.
    */
   needsLog(): boolean {
     for (const [id, lagMax] of this.#following) if (!this.#follows(id, lagMax)) this.#following.delete(id);
     return this.#sending.size > 0 || this.#following.size > 0;
   }
 
-  /** Whether it still gets what came meanwhile, and may catch up. */
+  /** Whether the member is still receiving the entries after its snapshot, and can catch up. */
   #follows(id: NodeId, lagMax: number): boolean {
     const { raft, transport, catchUpEntries } = this.#options;
     const { progress, applied } = raft.status();
@@ -52,7 +56,7 @@ export class SnapshotSender {
     return lag > catchUpEntries && lag <= lagMax;
   }
 
-  /** Sends in the background, and tells raft what became of it. */
+  /** Sends a snapshot in the background, and reports the result to raft. */
   send(message: SnapshotMessage): void {
     const { to } = message;
     if (this.#sending.has(to)) return;
@@ -154,7 +158,7 @@ export class SnapshotReceiver {
     return this.#waiting?.stepped === true;
   }
 
-  /** Raft asks for nothing more, so it does not need the snapshot that it saw. */
+  /** Drops a received snapshot that raft has seen and did not ask to install. */
   async discard(): Promise<void> {
     const waiting = this.#waiting;
     if (!waiting) return;

@@ -1,6 +1,6 @@
 /**
- * The applied state of a member with what hangs on it: files, watches, leases. A received snapshot replaces the store, so
- * nobody may keep it across an await; the watches go over to the new one.
+ * The applied state of a member and the parts that depend on it: files, watches, leases. A received snapshot replaces
+ * the store, so do not keep the store across an await; the watches go over to the new one.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import {
@@ -22,7 +22,7 @@ export interface StateMachineOptions {
   readonly watchProgressIntervalMs: number;
   /** How long a simple token lives unused. */
   readonly authTokenTtlMs: number;
-  /** Runs `callback` when the sockets had their turn. */
+  /** Runs `callback` after the event loop has polled the sockets. */
   readonly endOfTurn: (callback: () => void) => void;
   readonly metrics: Pick<BrainMetrics, 'leases' | 'compactions'>;
   readonly onFailure: (error: unknown) => void;
@@ -78,7 +78,7 @@ export class StateMachine {
     });
   }
 
-  /** Resolves in a later turn, one caller a turn: a caller with long work does a slice of it each time. */
+  /** Resolves in a later turn, for one caller in each turn. Long work awaits this between its slices. */
   nextSlice(): Promise<void> {
     return new Promise((resolve) => {
       if (this.#awaitingSlice.push(resolve) === 1) this.#scheduleSlice();

@@ -1,11 +1,12 @@
 /**
- * Ticks, counted against the monotonic clock. After a late timer (a stalled turn, a paused process) one poll phase first
- * delivers what the sockets hold; then the ticks that passed are counted: on a follower at most one short of the election
- * timeout, because what it missed may have been this process's fault; on a leader all of them.
+ * Ticks, counted against the monotonic clock. After a late timer (a stalled turn, a paused process) one poll phase
+ * first delivers what the sockets hold; then the ticks that passed are counted: on a follower at most one short of the
+ * election timeout, because the silence may be this process's own fault; on a leader all of them.
  *
- * An idle member is woken as seldom as can be. A follower that hears its leader counts its ticks with the heartbeats. Its timer
- * waits for the last tick before an election may begin; from then on it runs at each tick, so that no election begins later for it.
- * A heartbeat moves that moment and leaves the timer alone: one that was cancelled would wake the process all the same.
+ * An idle member wakes as rarely as possible. A follower that hears its leader counts ticks when a heartbeat arrives.
+ * Its timer is set for the last tick before an election may begin. From then on the timer runs at each tick, so no
+ * election is delayed. A heartbeat moves that moment but does not reset the timer, because a cancelled timer would
+ * still wake the process.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -15,7 +16,7 @@ export interface TickingOptions {
   readonly raft: Raft;
   readonly tickMs: number;
   readonly electionTicks: number;
-  /** Runs `callback` when the sockets had their turn. */
+  /** Runs `callback` after the event loop has polled the sockets. */
   readonly afterPoll: (callback: () => void) => void;
   /** Called when a leader's heartbeats leave more than two intervals after the ones before. */
   readonly onLateHeartbeats: () => void;
@@ -26,7 +27,10 @@ export interface TickingOptions {
 export interface Ticking {
   /** A heartbeat has come, and is not yet known to raft. */
   heard(): void;
-  /** Another member leads, this one does, or nobody: whatever comes next needs each tick, a new leader's heartbeats first of all. */
+  /**
+   * Call this when the leader changes or is lost. Each tick matters again then, above all for a new leader's
+   * heartbeats.
+   */
   leaderChanged(): void;
   stop(): void;
 }
@@ -37,7 +41,7 @@ export function startTicking(options: TickingOptions): Ticking {
   /** The time of the last heartbeat that this member sent as leader. */
   let heartbeatMs: number | undefined;
   let timer: Timer | undefined;
-  /** When ticks are counted, whatever is heard until then. */
+  /** The time at which ticks must be counted next, even if heartbeats arrive before. */
   let dueMs = countedMs;
   let stopped = false;
 
@@ -53,7 +57,7 @@ export function startTicking(options: TickingOptions): Ticking {
     onTick();
   };
   const countAndWait = (): void => {
-    // A heartbeat may have come before the poll phase ended: its wait has begun.
+    // A heartbeat may have arrived during the poll phase, and started a new timer.
     if (stopped || timer) return;
     count();
     waitFor(1);
@@ -62,7 +66,8 @@ export function startTicking(options: TickingOptions): Ticking {
     dueMs = countedMs + ticks * tickMs;
     timer ??= startTimer();
   };
-  // A timer counts whole milliseconds, and may be one early. What is due may lie behind: a follower counts when it hears something.
+  // A timer counts whole milliseconds, and may be one early. The due time may be in the past, because a follower counts
+  // ticks when a heartbeat arrives.
   const startTimer = (): Timer => clock.after(Math.max(0, Math.ceil(dueMs - clock.monotonicMs())) + 1, ring);
   const ring = (): void => {
     timer = undefined;

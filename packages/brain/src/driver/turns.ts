@@ -1,18 +1,18 @@
 /**
- * When the driver has its turns. Most wait for the end of the event loop's turn, so that all that the sockets bring comes together.
- * An entry that is alone under way has nothing to wait for: its turn comes as soon as what brought it has returned, which is a part
- * of the time that a single put takes.
+ * Decides when the driver's turns run. Most run at the end of the event loop's turn, so that all input from the sockets
+ * forms one batch. A single entry has nothing to wait for: its turn runs as soon as the current callback returns, which
+ * lowers the latency of a single put.
  */
 
-/** Turns in a row that may come before the sockets are asked again. */
+/** The most early turns in a row before the sockets must be polled again. */
 const mostHurried = 64;
 
 export interface TurnsOptions {
-  /** Runs `callback` at the end of this turn of the event loop, when the sockets had theirs. */
+  /** Runs `callback` at the end of this turn of the event loop, after the sockets were polled. */
   readonly endOfTurn: (callback: () => void) => void;
-  /** Runs `callback` as soon as what runs now has returned. */
+  /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
-  /** Whether nothing is to be gathered: at most one entry is under way. */
+  /** Whether at most one entry is in progress, so that there is nothing to batch. */
   readonly isCalm: () => boolean;
   readonly turn: () => void;
 }
@@ -20,14 +20,14 @@ export interface TurnsOptions {
 export class Turns {
   readonly #options: TurnsOptions;
   #asked = false;
-  /** Since the sockets were last asked. */
+  /** The number of early turns since the sockets were last polled. */
   #hurried = 0;
 
   constructor(options: TurnsOptions) {
     this.#options = options;
   }
 
-  /** Asks for a turn, which takes what the sockets bring until then. */
+  /** Schedules a turn after the sockets were polled. */
   readonly schedule = (): void => {
     if (this.#asked) return;
     this.#asked = true;
@@ -35,7 +35,7 @@ export class Turns {
     this.#options.endOfTurn(this.#take);
   };
 
-  /** Asks for a turn for an entry, or news of one: soon, if it is the only one. */
+  /** Schedules a turn for a new entry or commit index. It runs early if no other entry is in progress. */
   readonly hurry = (): void => {
     if (this.#asked) return;
     if (this.#hurried === mostHurried || !this.#options.isCalm()) return this.schedule();

@@ -1,6 +1,6 @@
 /**
- * The options of an embedded brain, and the object that its caller gets. These types name no other package, so that they are
- * whole in the published one.
+ * The options of an embedded brain, and the object that its caller gets. These types name no other package, so that
+ * they are complete in the published package.
  */
 
 /** A value of one of etcd's flags. */
@@ -26,11 +26,11 @@ export interface BrainMember {
   readonly name: string;
   /** Its client URL: on 127.0.0.1, at a port that the system chose. */
   readonly clientUrl: string;
-  /** Whether it leads, as far as it knows. */
+  /** Whether this member believes that it is the leader. */
   readonly leads: boolean;
-  /** Resolves when it was closed; rejects when it had to stop. */
+  /** Resolves when the member was closed; rejects when a failure stopped it. */
   readonly stopped: Promise<void>;
-  /** Stops this member in good order; the others go on. It does not come back. */
+  /** Shuts this member down cleanly; the others continue. It cannot be started again. */
   close(): Promise<void>;
 }
 
@@ -38,7 +38,7 @@ export interface Brain {
   readonly members: readonly BrainMember[];
   /** The members' addresses in the form that `etcdctl --endpoints` and every etcd client take: `127.0.0.1:PORT`. */
   readonly endpoints: readonly string[];
-  /** Stops all members in good order. Idempotent; no port, timer, file handle or thread is left. */
+  /** Shuts all members down cleanly. Idempotent; no port, timer, file handle or thread is left. */
   close(): Promise<void>;
   /** The same, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;

@@ -41,7 +41,7 @@ export async function openPeerPorts(count: number, directory: string | undefined
   return opened;
 }
 
-/** Closes listeners that no member took over; those that one did are its own. */
+/** Closes the listeners that no member took over. A member closes its own. */
 export function closePeerPorts(ports: readonly PeerPort[]): void {
   for (const { listener } of ports) listener.close();
 }

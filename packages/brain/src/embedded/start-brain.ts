@@ -17,7 +17,7 @@ import { type PeerPort, closePeerPorts, openPeerPorts } from './peer-ports.ts';
 export type { Brain, BrainMember, FlagValue, StartBrainOptions } from './options.ts';
 
 const maxMembers = 7;
-/** In memory the log need not be cut in few large pieces. */
+/** In memory, segments can be small: starting a new one is cheap. */
 const memorySegmentBytes = 4 * 1024 * 1024;
 const ownFlags = new Set<string>([
   'name',
@@ -28,16 +28,16 @@ const ownFlags = new Set<string>([
   'initial-advertise-peer-urls',
   'initial-cluster',
   'initial-cluster-state',
-  // Each member would make a cluster of its own.
+  // With this flag each member would form a cluster of its own.
   'force-new-cluster',
 ]);
-/** A leader is found within milliseconds where nothing is far. */
+/** Short timeouts: within one process a leader is found in milliseconds. */
 const nearTiming = { 'heartbeat-interval': 50, 'election-timeout': 500 };
 
 /**
  * Starts a brain. Resolves when it serves: a leader is elected, and each member has had a write acknowledged.
  * @throws OperatingError `INVALID_OPTIONS` that lists every problem; for a directory that is damaged, in use or another
- *   brain's, what a member says of it. Then nothing runs.
+ *   brain's, the member's own error. Then nothing runs.
  */
 export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> {
   const { members: count = 1, dataDir, flags = {} } = asked;
@@ -51,7 +51,7 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
   const started = await Promise.allSettled(onOneDisk(options).map((of) => startMember(of)));
   const members = started.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   const close = async (): Promise<void> => {
-    // All at once, and each to its end: what rejects must leave nothing open either.
+    // Close all members at once and wait for each, so that nothing stays open even if one fails.
     const results = await Promise.allSettled(members.map((member) => member.close()));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
@@ -112,7 +112,7 @@ function memberOptions(given: {
   return { settings, peerListeners, ...(dataDir === undefined && inMemory()) };
 }
 
-/** All logs on the disk are written by one thread: to start one for each member would take longer than all else. */
+/** Lets one thread write the logs of all members. Starting a thread for each member would dominate the start time. */
 function onOneDisk(members: readonly BrainOptions[]): readonly BrainOptions[] {
   const [first] = members;
   if (!first) return members;

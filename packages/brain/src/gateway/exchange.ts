@@ -1,4 +1,7 @@
-/** One call of the gateway, whatever carries it: what the client sends, what it is answered, and when it is gone. */
+/**
+ * One call of the gateway, over HTTP or a websocket: the request, the means to answer, and a signal for the client's
+ * departure.
+ */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 
 export interface Exchange {
@@ -18,11 +21,11 @@ export interface Exchange {
 export interface Reply {
   /** Whether something was written, so that the status can't change any more. */
   readonly begun: boolean;
-  /** Begins the answer with a status of HTTP, where it has one. */
+  /** Begins the answer. The HTTP status is sent only if the protocol has one. */
   begin(status: number): void;
-  /** Writes one JSON value of a stream. False when the client is to be waited for: {@link drained}. */
+  /** Writes one JSON value of a stream. If it returns false, wait for {@link drained}. */
   line(text: string): boolean;
-  /** Resolves when there is room again, or nobody to write to. */
+  /** Resolves when there is room again, or the client has gone. */
   drained(): Promise<void>;
   /** The end, after one last piece if there is any. */
   end(text?: string): void;

@@ -1,7 +1,7 @@
 /**
- * The JSON gateway: HTTP/1.1 and websockets in front of the same handlers that gRPC calls, driven by the service tables and one table of
- * routes. Requests and responses take their JSON form and their protobuf form both, so that a handler can't tell where a call
- * came from.
+ * The JSON gateway: HTTP/1.1 and websockets in front of the same handlers that gRPC calls, driven by the service tables
+ * and one table of routes. Requests and responses are converted between JSON and protobuf, so that a handler can't tell
+ * where a call came from.
  *
  * A response stream is one object a line, `{"result": …}`, written no faster than it is read; a call ends when its
  * connection does.

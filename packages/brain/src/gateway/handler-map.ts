@@ -1,4 +1,4 @@
-/** All handlers of a member by the path of their method, for what calls them by another way than gRPC. */
+/** All handlers of a member, by the path of their method, for callers that do not use gRPC. */
 import type { Handlers, Method, ServiceTable } from '@flotilla/wire';
 
 export class HandlerMap {

@@ -23,12 +23,15 @@ function parse(text: string): unknown {
   }
 }
 
-/** Ids have 64 bits, and etcd takes them as numbers too. One of fewer digits is exact as it is, one of more is no id. */
+/**
+ * Ids have 64 bits, and etcd takes them as numbers too. A number with fewer digits is exact in JavaScript; one with
+ * more is not an id.
+ */
 const longInteger = /^-?\d{16,20}$/;
 const hasLongInteger = /\d{16}/;
 /** Escapes and quotes, which tell what is inside of a string, and numbers. */
 const tokens = /\\.|"|-?\d[\d.eE+-]*/g;
-/** Stands before the digits of a long integer while it is a string; no client can know it. */
+/** Marks a long integer while it is parsed as a string. No client can guess the mark. */
 const mark = randomUUID();
 
 /** @param text is JSON */

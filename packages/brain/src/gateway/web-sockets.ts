@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream';
 import { type RawData, WebSocket, WebSocketServer } from 'ws';
 import type { Exchange, Reply } from './exchange.ts';
 
-/** A client that has not read so much is waited for. */
+/** Writing pauses while the client has this many unread bytes. */
 const maxWaitingBytes = 64 * 1024;
 /** So many requests may wait for a handler before no more are read. */
 const maxWaitingRequests = 16;
@@ -33,7 +33,7 @@ export function createWebSockets({ maxTextBytes, answer }: WebSocketsOptions): W
       noServer: true,
       clientTracking: false,
       maxPayload: maxTextBytes,
-      // A page that sends a token needs to see that its way of sending it was understood.
+      // A browser needs the server to confirm the subprotocol that carried the token.
       handleProtocols: (protocols) => (protocols.has('Bearer') ? 'Bearer' : false),
     });
     server.handleUpgrade(request, socket, head, (webSocket) => answer(new WebSocketExchange(webSocket, request)));
@@ -42,7 +42,7 @@ export function createWebSockets({ maxTextBytes, answer }: WebSocketsOptions): W
 
 class WebSocketExchange implements Exchange {
   readonly url: string;
-  /** Whatever asks for a websocket, the call is one of the gateway's. */
+  /** A websocket request is handled like the gateway's POST, whatever its own method. */
   readonly method = 'POST';
   readonly peer: string;
   readonly signal: AbortSignal;
@@ -166,7 +166,7 @@ class WebSocketReply implements Reply {
   #close(): void {
     const webSocket = this.#webSocket;
     webSocket.close(1000);
-    // Its own limit is half a minute.
+    // The library's own time limit is 30 s.
     const timer = setTimeout(() => webSocket.terminate(), closeTimeoutMs);
     webSocket.once('close', () => clearTimeout(timer));
     webSocket.resume();

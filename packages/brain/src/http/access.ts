@@ -1,7 +1,8 @@
 /**
- * Access to the HTTP endpoints follows etcd's rules: in clear text only for hosts of the allow-list (a page whose name was bound to
- * our address in the meantime names another one), over TLS not with a certificate where certificates are users. And which web pages
- * may read answers and call the gateway (CORS). Default: none (`docs/decisions/web-pages-and-the-gateway.md`).
+ * Access to the HTTP endpoints, by etcd's rules. In clear text, the request's host must be on the allow-list; this
+ * stops DNS rebinding. Over TLS, a client certificate is refused where certificates identify users. This file also
+ * decides which web pages may read answers and call the gateway (CORS). Default: none
+ * (`docs/decisions/web-pages-and-the-gateway.md`).
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -50,8 +51,9 @@ export class Access {
   }
 
   /**
-   * A browser sends some calls of a page without asking first. What they change is changed, whoever may read the answer. It names the
-   * page's origin in each of them; one so old that it does not can send nothing but forms.
+   * Refuses calls from foreign web pages. A browser sends some calls without a CORS preflight, and they take effect
+   * even if the page cannot read the answer. Browsers name the page's origin in each such call; those too old to do so
+   * can send only forms.
    */
   #refusalOfPage({ origin, 'content-type': type = '' }: IncomingHttpHeaders): Refusal | undefined {
     if (this.#origins.has('*')) return undefined;
@@ -61,7 +63,7 @@ export class Access {
     return { status: 403, text };
   }
 
-  /** Says whose pages may read the answer. */
+  /** Sets the CORS headers that say which pages may read the answer. */
   allowOrigin({ headers }: IncomingMessage, response: ServerResponse): void {
     const origin = this.#origins.has('*') ? '*' : headers.origin;
     if (origin === undefined || !this.#origins.has(origin)) return;
@@ -70,7 +72,10 @@ export class Access {
     response.setHeader('access-control-allow-headers', 'accept, content-type, authorization');
   }
 
-  /** The gateway would act as nobody, whatever the certificate says: its owner learns that at once. */
+  /**
+   * The gateway ignores the user in a certificate and would act anonymously. Refuse, so that the client notices at
+   * once.
+   */
   #refusalOfCertificate(socket: TLSSocket): Refusal | undefined {
     if (!this.#certificatesAreUsers() || !socket.authorized) return undefined;
     const certificate = shownCertificate(socket);

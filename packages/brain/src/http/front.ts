@@ -1,6 +1,7 @@
 /**
- * One port, or one Unix socket, for gRPC, HTTP/1.1 or both, over TLS, in clear text, or both. The first bytes of a connection tell: a TLS handshake begins
- * with 22, HTTP/2 with `PRI`. The socket is then handed on untouched. Owns every socket it accepted until `close`.
+ * One port, or one Unix socket, for gRPC, HTTP/1.1 or both, over TLS, in clear text, or both. The first bytes of a
+ * connection show its protocol: a TLS handshake begins with 22, HTTP/2 with `PRI`. The socket is then handed on
+ * untouched. Owns every socket it accepted until `close`.
  */
 import http from 'node:http';
 import net from 'node:net';
@@ -30,9 +31,9 @@ export interface FrontOptions extends ListenOptions {
 }
 
 export interface Front {
-  /** That was bound; undefined for a socket that is a file. */
+  /** The port that was bound; undefined for a Unix socket. */
   readonly port: number | undefined;
-  /** Connections that came before are served from now on too. */
+  /** Starts to serve connections, including those that were accepted earlier. */
   serve(): void;
   /** Takes no new connections, lets calls finish for `graceMs`, then ends all. */
   close(graceMs: number): Promise<void>;
@@ -42,13 +43,13 @@ export interface Front {
 export async function openFront(options: FrontOptions): Promise<Front> {
   const { grpc, onRequest, onUpgrade, tls, clearTextToo = false } = options;
   const httpServer = http.createServer(onRequest);
-  // Their bytes are bounded already, and what declines an offer needs all of them.
+  // No limit on the number of headers: their total size is limited, and declining an upgrade needs all of them.
   httpServer.maxHeadersCount = 0;
   if (onUpgrade) {
     listenForUpgrades(httpServer, onUpgrade, (socket) => httpServer.emit('connection', socket));
   }
   const sockets = new Set<net.Socket>();
-  /** Accepted before there is anybody to serve them. */
+  /** Connections that were accepted before `serve` was called. */
   let waiting: net.Socket[] | undefined = [];
 
   const server = net.createServer({ noDelay: true }, (socket) => {

@@ -11,7 +11,7 @@ const { CORRUPT } = etcdserverpb.AlarmType;
 
 export interface HealthCheck {
   readonly name: string;
-  /** Throws what is wrong. */
+  /** Throws if the check fails. */
   run(): Promise<void> | void;
 }
 
@@ -69,7 +69,7 @@ export function diskChecks(member: Member): readonly HealthCheck[] {
   ];
 }
 
-/** The report has a line a check. @param onResult told of each */
+/** Runs the checks. The report has one line for each. @param onResult called with each result */
 export async function runChecks(
   checks: readonly HealthCheck[],
   onResult: (name: string, isHealthy: boolean) => void,
@@ -91,7 +91,7 @@ async function problemOf(check: HealthCheck): Promise<string | undefined> {
   }
 }
 
-/** Why `/health` says no; empty when it says yes. */
+/** Says why `/health` fails; empty when the member is healthy. */
 export async function healthProblem(
   member: Member,
   { serializable, excludedAlarms }: { readonly serializable: boolean; readonly excludedAlarms: ReadonlySet<string> },

@@ -10,7 +10,7 @@ export interface ListenOptions {
   readonly place: ListenPlace;
   /** The flag that a message about the place names. */
   readonly flag: string;
-  /** Listens there already, and is taken over. */
+  /** A server that already listens on the place. It is used instead of a new bind. */
   readonly listener?: net.Server | undefined;
 }
 
@@ -40,8 +40,8 @@ function bound(server: net.Server, where: net.Server | ListenPlace): Promise<voi
 }
 
 /**
- * A process that dies leaves the file of its socket behind, where nobody listens any more. One that is listened on stays, and so does a file of
- * another kind: to bind fails then.
+ * Removes the socket file that a dead process left behind. A socket in use, or a file of another kind, stays; the bind
+ * then fails.
  */
 async function removeStale(path: string): Promise<void> {
   try {

@@ -31,7 +31,7 @@ export interface RoutesOptions {
   readonly logger: Logger;
 }
 
-/** No name of a metric needs an escape; Go's library says how it would be done all the same. */
+/** No metric name needs escaping, but Go's library names the escaping scheme anyway, so we do too. */
 const metricsContentType = ({ registry }: BrainMetrics): string => `${registry.contentType}; escaping=underscores`;
 
 export function createRoutes({ member, metrics, logger }: RoutesOptions): RequestListener {
@@ -64,7 +64,7 @@ async function respond(routes: ReadonlyMap<string, Route>, request: IncomingMess
     : undefined;
   const route = url && routes.get(url.pathname);
   if (!url || !route) return refusal(404, '404 page not found');
-  // Whatever asks for metrics gets them, as from every exporter.
+  // Metrics are served for any HTTP method, as other exporters do.
   if (request.method !== 'GET' && url.pathname !== metricsPath) {
     return { ...refusal(405, 'Method Not Allowed'), headers: { ...plain, allow: 'GET' } };
   }
@@ -85,7 +85,7 @@ function json(value: unknown, charset = ''): Reply {
   return { status: 200, contentType: `application/json${charset}`, body: JSON.stringify(value) };
 }
 
-/** Browsers take it for what it says it is. */
+/** Tells browsers not to guess the content type. */
 const plain = { 'x-content-type-options': 'nosniff' };
 
 function text(status: number, body: string, headers?: Reply['headers']): Reply {
@@ -106,7 +106,10 @@ async function health(member: Member, url: URL, { successes, failures }: HealthM
   return reason === '' ? text(200, answer(true)) : refusal(503, answer(false));
 }
 
-/** All checks of a type under its path, and each under its own name below it. @param more what is checked besides at times */
+/**
+ * All checks of a type under its path, and each under its own name below it. @param more additional checks that apply
+ * only at some times
+ */
 function checkRoutes(
   type: string,
   checks: readonly HealthCheck[],

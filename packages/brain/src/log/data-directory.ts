@@ -1,9 +1,10 @@
 /**
- * A member's data directory: `witness`, `log/` and `state/`. Either all of it is there, or none (then it is made), or the
- * witness says that it was only begun (then it is made anew).
+ * A member's data directory: `witness`, `log/` and `state/`. Either all of it is there, or none (then it is made), or
+ * the witness says that it was only begun (then it is made anew).
  *
- * The lock of the state keeps a second process out, so the log is read once that is held, while the rows of the state are
- * loaded. What the log's last write left undone is put in order only when both are whole. A new log is made while the state is.
+ * The state's lock keeps a second process out. So the log is read once that lock is held, in parallel with loading the
+ * state. An unfinished last write of the log is repaired only after both were found intact. A new log and a new state
+ * are created in parallel.
  */
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, allEnded, codeOf, messageOf } from '@flotilla/base';
@@ -31,7 +32,10 @@ export interface DataDirectoryOptions<State> {
 export interface StatePlace {
   readonly directory: string;
   readonly isNew: boolean;
-  /** To be called once no other process can open the state any more; at the latest the end of `openState` says so. */
+  /**
+   * Call this once the state is locked against other processes. At the latest, the end of `openState` counts as this
+   * call.
+   */
   readonly onLocked: () => void;
 }
 
@@ -78,7 +82,7 @@ async function openBeside<State>(
   return { log, recovered, state };
 }
 
-/** Log and state of a member that has promised nothing yet; once both are durable, the witness says that they are there. */
+/** Creates the log and the state of a new member. Once both are durable, the witness records that they exist. */
 async function makeBeside<State>(
   options: DataDirectoryOptions<State>,
   witness: Witness,
@@ -142,7 +146,7 @@ function isPopulated(names: readonly string[]): boolean {
   return names.includes(logName) || names.includes(stateName);
 }
 
-/** Without log and state beside it, a damaged witness was torn while it was begun, and has promised nothing. */
+/** A damaged witness without log and state was torn during the first start. No data depends on it. */
 async function unlessOnlyBegun<T>(
   names: readonly string[],
   read: () => Promise<T | undefined>,

@@ -1,8 +1,8 @@
-/** How fast the disk has been: whether the next write may hold up its caller. */
+/** Tracks how fast the disk has been, to decide whether the next write may block its caller. */
 
-/** The average time of a write with its sync up to which a disk is fast, milliseconds. Such a disk takes 0.1 to 0.5. */
+/** A disk is fast if a write with its sync takes at most this long on average. A fast disk takes 0.1 to 0.5 ms. */
 const fastMs = 2;
-/** The average is of about so many writes, and as many in a row must not have hung. */
+/** The average covers about this many writes. The same number of writes in a row must not have hung. */
 const provingWrites = 16;
 /** A write that took this long hung, milliseconds. */
 const hungMs = 10;

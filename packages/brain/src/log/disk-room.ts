@@ -6,7 +6,7 @@ import type { DiskRoom } from '../member/world.ts';
 const reserveBytes = 64 * 1024 * 1024;
 const reservePart = 1 / 16;
 
-/** Room of the machine's own disks, asked for each time. Where none can be told there is enough. */
+/** Checks the free space of the real disk at each call. If it cannot be measured, it counts as enough. */
 export function diskRoomOf(directory: string): DiskRoom {
   const ask = async (): Promise<boolean> => {
     const { bsize, blocks, bfree, bavail } = await statfs(directory);

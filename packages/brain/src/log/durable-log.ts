@@ -1,11 +1,12 @@
 /**
  * The durable log of a member: segments and witness together. One `append` is one write and one fdatasync.
  *
- * Invariants: at most one write is in flight; a term or vote is durable in log and witness when `append` resolves; no mark runs
- * ahead of what the log has synced. The segment's mark follows with the next batch; the witness's once nothing was written for
- * 100 ms, or after a second at the latest: its sync shares the disk with those that clients wait for.
- * A write that finds no room waits until there is. Any other failure of a write or sync fails the log for good: what the disk
- * holds then is known only after a new start.
+ * Invariants: at most one write is in flight; a term or vote is durable in log and witness when `append` resolves; no
+ * mark runs ahead of what the log has synced. (A _mark_ records how far the log is synced.) The segment's mark is
+ * written with the next batch. The witness's mark is written after 100 ms without a write, or after a second at the
+ * latest, because its sync competes with the syncs that clients wait for. A write that finds no room waits until there
+ * is. Any other failure of a write or sync fails the log for good: what the disk holds then is known only after a new
+ * start.
  */
 import { join } from 'node:path';
 import {
@@ -28,9 +29,9 @@ import { BatchBuffer, SegmentWriter } from './segment-writer.ts';
 import { encodeSegmentStart, recordsOffset, segmentName } from './segment.ts';
 import type { Witness, WitnessState } from './witness.ts';
 
-/** The witness's mark follows the log once that has rested for this time, milliseconds. */
+/** The witness's mark is updated once the log has been idle for this long. */
 const restMs = 100;
-/** It follows a log that never rests after this time. */
+/** If the log is never idle, the witness's mark is updated after this long. */
 const defaultWitnessLagMs = 1000;
 export const defaultSegmentBytes = 64 * 1024 * 1024;
 
@@ -68,12 +69,12 @@ export interface DurableLog {
   readonly segmentCount: number;
   /** A write has found no room on the disk, and is tried again and again. */
   readonly waitsForRoom: boolean;
-  /** From now on a write without room fails, one that waits too. */
+  /** From now on a write that finds no room fails, including a write that is already waiting. */
   giveUpWaiting(): void;
-  /** Entries that stand from the first one's index on are void from now. One call at a time. */
+  /** Appends a batch. Its entries replace any existing ones from their first index on. One call at a time. */
   append(batch: LogBatch): Promise<void>;
   /**
-   * As `append`, for a caller that has nothing else to do: it is held up when that is expected to be short.
+   * Like `append`, but blocks the caller if the write is expected to be short.
    * @returns undefined when the batch is durable already
    */
   appendNow(batch: LogBatch): Promise<void> | undefined;
@@ -84,7 +85,7 @@ export interface DurableLog {
   close(): Promise<void>;
 }
 
-/** Goes on with a log that was read and put in order. */
+/** Opens a log that was already read and repaired. */
 export async function openDurableLog(options: DurableLogOptions): Promise<DurableLog> {
   const newest = options.recovered.segments.at(-1);
   assert(newest !== undefined, 'a recovered log has a segment');
@@ -105,7 +106,7 @@ export async function createLog({
 }
 
 class SegmentedLog implements DurableLog {
-  /** Without what was recovered, which would stay in memory. */
+  /** The options without `recovered`, so that the recovered entries can be freed. */
   readonly #options: Omit<DurableLogOptions, 'recovered'>;
   readonly #segments: SegmentExtent[];
   readonly #buffer = new BatchBuffer();
@@ -223,7 +224,7 @@ class SegmentedLog implements DurableLog {
     return this.#failure;
   }
 
-  /** Takes nothing but to write its records. */
+  /** Whether the batch needs only its records written, and no other step. */
   #isPlain({ entries, hardState }: LogBatch): boolean {
     return !this.#needsSegment && !this.#cutsSynced(entries?.[0]) && !this.#promises(hardState);
   }
@@ -248,12 +249,12 @@ class SegmentedLog implements DurableLog {
     return this.#writer.bytes >= this.#segmentBytes;
   }
 
-  /** Entries that were synced are void from `first` on. */
+  /** Whether entries from `first` on replace entries that were already synced. */
   #cutsSynced(first: EntryId | undefined): boolean {
     return first !== undefined && first.index <= this.#synced.index;
   }
 
-  /** A new term or vote, which the witness must know too. */
+  /** Whether the hard state has a new term or vote, which must go to the witness too. */
   #promises({ term, vote } = this.#hardState): boolean {
     return term !== this.#hardState.term || vote !== this.#hardState.vote;
   }
@@ -286,8 +287,9 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * A crash may leave the hard state of a batch without the rest, and with it what the rest was to replace: its commit index
-   * must not name that. Logs [1@1 2@1 3@1], committed 1; 2@2 and 3@2 arrive, committed 3: torn, 2@1 would count as committed.
+   * A crash may keep a batch's hard state but lose its entries, so the entries that they replace survive. The commit
+   * index written first must not cover those. Example (index@term): the log is [1@1 2@1 3@1], committed 1. 2@2 and 3@2
+   * arrive, committed 3. After a torn write, 2@1 would count as committed.
    */
   #commitAhead({ commit }: HardState, first: EntryId | undefined, installing: EntryId | undefined): number {
     if (installing) return Math.min(commit, this.#hardState.commit);
@@ -324,8 +326,8 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * The hard state stands first in every segment, so that the ones before may go. The witness knows of the segment before it is
-   * used, so that its loss shows.
+   * Starts a segment. Each segment begins with the hard state, so that older segments can be removed. The witness
+   * records the segment before it is used, so that its loss is noticed.
    */
   async #beginSegment({ restart }: { readonly restart: boolean }): Promise<void> {
     const { files, directory, identity } = this.#options;
@@ -397,7 +399,7 @@ class SegmentedLog implements DurableLog {
     );
   }
 
-  /** Lets the witness's mark follow the log, beside whatever else is written. */
+  /** Updates the witness's mark in the background. */
   #mark(): void {
     const { mark } = this.#options.witness.state;
     if (this.#closed || this.#failure || mark.index === this.#synced.index) return;

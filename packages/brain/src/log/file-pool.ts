@@ -1,7 +1,7 @@
 /**
- * The requests of `file-requests.ts` until their thread has started: a start makes a dozen small files durable, and would wait
- * longer for the thread than for the disk. What the disk must be waited for, the syncs, goes to the process's own thread pool; to do
- * the rest there would take longer than to do it here.
+ * Serves the requests of `file-requests.ts` until their thread has started. A start syncs only a dozen small files,
+ * which is faster than starting the thread. Syncs go to the process's thread pool. Other operations run synchronously,
+ * which is faster than a trip to the pool.
  */
 import * as fs from 'node:fs';
 import { promisify } from 'node:util';
@@ -11,7 +11,7 @@ import { type FlatWrites, syncFailed, writeAll } from './sync-write.ts';
 
 const fdatasync = promisify(fs.fdatasync);
 
-/** A sync that took longer has waited for other work of the pool, as look-ups of names, or the disk is slow. */
+/** A sync that takes longer has waited for other work in the pool, such as DNS lookups, or the disk is slow. */
 const longSyncMs = 50;
 
 export class FilePool {
@@ -29,12 +29,12 @@ export class FilePool {
     return this.#syncing.size === 0;
   }
 
-  /** Something is under way for this open file; of one that is only named nothing is ordered. */
+  /** Whether a request for this file descriptor is running. Requests by path need no order. */
   serves(file: number | string): boolean {
     return typeof file === 'number' && this.#syncing.has(file);
   }
 
-  /** @returns and throws what the thread would. */
+  /** Runs a request. Returns and throws what the thread would. */
   async do(request: FileRequest): Promise<number> {
     switch (request[0]) {
       case 'open':

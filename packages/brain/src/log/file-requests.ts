@@ -1,10 +1,11 @@
 /**
- * Requests to a thread of one's own for the writing of files: nothing there waits behind other work of the process, and a batch
- * costs one hop, not one for the write and one for the sync.
+ * Sends file writes to a dedicated thread. There they never wait behind other work of the process, and a batch costs
+ * one round trip for both write and sync.
  *
- * The thread runs for as long as a file is held open or a request is under way; it keeps the process alive only for the latter.
- * To start it takes as much CPU as the whole start of a member, so it waits until more has been asked than a start asks, or a sync
- * took long. Until it runs the process's thread pool does what is asked. When it ends by itself, all requests fail from then on.
+ * The thread runs for as long as a file is held open or a request is under way; it keeps the process alive only for the
+ * latter. Starting it costs as much CPU as the rest of a member's start. So it starts only after more requests than a
+ * start makes, or after a slow sync. Until then `file-pool.ts` serves the requests. When it ends by itself, all
+ * requests fail from then on.
  */
 import { Worker } from 'node:worker_threads';
 import { OperatingError, assert, messageOf } from '@flotilla/base';
@@ -13,7 +14,7 @@ import type { FileReply, FileRequest } from './file-thread.ts';
 import { Mailbox, mailboxBytes } from './mailbox.ts';
 import type { FlatWrites, SyncOptions } from './sync-write.ts';
 
-/** More than a start of a few members asks, and passed within a second under load. */
+/** More requests than the start of a few members makes. Under load this number is reached within a second. */
 const requestsBeforeThread = 100;
 
 interface Waiting {
@@ -32,7 +33,7 @@ interface RunningThread {
 
 interface Asking {
   readonly request: () => FileRequest;
-  /** Leaves it with the thread, which is rung for afterwards. */
+  /** Passes the request to the thread. The thread is woken afterwards. */
   readonly pass: (thread: RunningThread) => void;
 }
 
@@ -58,7 +59,7 @@ export class FileRequests {
     return this.#failure === undefined && this.#pool.idle && (this.#thread?.waiting.length ?? 0) === 0;
   }
 
-  /** A file is open: the thread stays. */
+  /** Records that a file is open, which keeps the thread running. */
   hold(): void {
     this.#held++;
   }
@@ -71,7 +72,7 @@ export class FileRequests {
 
   /** @throws what the operating system says, or that the thread has ended. */
   send(request: FileRequest): Promise<number> {
-    // Nothing to start a thread for.
+    // A directory sync is no reason to start the thread.
     if (request[0] === 'syncDirectory' && !this.#thread) return this.#pool.do(request);
     return this.#ask(request[1], {
       request: () => request,
@@ -93,7 +94,10 @@ export class FileRequests {
     });
   }
 
-  /** Lets the thread do it, once that has started and what was asked before it for this file is done. */
+  /**
+   * Passes a request to the thread, once the thread has started and the pool has finished earlier requests for this
+   * file.
+   */
   #ask(file: number | string, { request, pass }: Asking): Promise<number> {
     if (this.#failure) return Promise.reject(this.#failure);
     if (++this.#asked > requestsBeforeThread || this.#pool.hasWaited) this.#thread ??= this.#start();
@@ -109,8 +113,9 @@ export class FileRequests {
 
   #start(): RunningThread {
     const memory = new SharedArrayBuffer(mailboxBytes);
-    // No options of this process, no preloaded modules: the thread starts in milliseconds, beside the rest of the start.
-    // Its files stay open when it ends: they are written from here too, and a number must not come to mean another file.
+    // No options of this process, no preloaded modules: the thread starts in milliseconds, beside the rest of the
+    // start. Its files stay open when it ends: this thread writes them too, and a descriptor must not be reused for
+    // another file.
     const options = { workerData: memory, env: {}, execArgv: [], trackUnmanagedFds: false };
     const worker = new Worker(this.#entryPoint, options);
     const exited = new Promise((resolve) => worker.once('exit', resolve));
@@ -118,7 +123,7 @@ export class FileRequests {
     worker.on('message', (reply: FileReply) => this.#settle(thread, reply));
     worker.on('error', (error: unknown) => this.#fail(thread, messageOf(error)));
     worker.on('exit', (code) => this.#fail(thread, `exit code ${code}`));
-    // To listen to it keeps the process alive.
+    // Adding a listener keeps the process alive, so unref afterwards.
     worker.unref();
     return thread;
   }
@@ -136,7 +141,7 @@ export class FileRequests {
     else first.reject(Object.assign(new Error(reply.message), { code: reply.code }));
   }
 
-  /** Not when it was ended on purpose. */
+  /** Fails all requests, unless the thread was ended on purpose. */
   #fail(thread: RunningThread, why: string): void {
     if (this.#thread !== thread) return;
     this.#failure ??= new OperatingError('FILE_THREAD', `the thread that writes the files has ended: ${why}`);

@@ -1,9 +1,10 @@
 /**
- * The thread that opens, writes and syncs the files of the log: an entry point of its own, started by `file-requests.ts`.
+ * The thread that opens, writes and syncs the files of the log: an entry point of its own, started by
+ * `file-requests.ts`.
  *
- * It says when it has started, then answers one request after the other, in their order. Between them it sleeps on the bell rather
- * than in an event loop: a wake-up by futex is the cheapest there is, and nothing else may run here. It ends when the mailbox says so.
- * It imports next to nothing of ours, to start fast.
+ * It says when it has started, then answers one request after the other, in their order. Between them it sleeps on the
+ * mailbox's counter (the _bell_) rather than in an event loop: a wake-up by futex is the cheapest there is, and nothing
+ * else may run here. It ends when the mailbox says so. It imports next to nothing of ours, to start fast.
  */
 import * as fs from 'node:fs';
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
@@ -11,7 +12,7 @@ import { syncDirectoryNow } from '@flotilla/base/sync-directory';
 import { Mailbox } from './mailbox.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';
 
-/** Flat, because that is what costs least to pass on. */
+/** A flat array, because that is the cheapest to send to a thread. */
 export type FileRequest =
   | readonly ['open', path: string, flags: number]
   | readonly ['write', fd: number, syncs: boolean, ...writes: FlatWrites]
@@ -29,7 +30,7 @@ serve(parentPort);
 function serve(port: MessagePort): void {
   port.postMessage('started' satisfies FileReply);
   for (let heard = 0; ; mailbox.sleep(heard)) {
-    // Read before the requests: one that comes after the last look has rung the bell again.
+    // Read the bell before the requests: a request that arrives later changes it, and so ends the sleep.
     heard = mailbox.rings;
     const left = mailbox.take();
     if (left) port.postMessage(answer(['write', left.fd, true, ...left.writes]));

@@ -1,6 +1,7 @@
 /**
- * The files of the log and the witness, as an interface: what has returned is durable, and of what has not, any part may be.
- * The machine's own files are in `system-files.ts`; a simulator tears its own byte by byte.
+ * The files of the log and the witness, as an interface: a write that has returned is durable; a crash may keep any
+ * part of a write that has not. The machine's own files are in `system-files.ts`; a simulator tears its own writes at
+ * any byte.
  */
 
 /** Bytes, and where they go in the file. They must not change until the write has returned. */
@@ -21,8 +22,8 @@ export interface OpenFile {
    */
   write(writes: readonly FileWrite[]): Promise<void>;
   /**
-   * As `write`, but the caller is held up until it is durable. False, with nothing done, when that is not expected to be short.
-   * Absent where it never is.
+   * Like `write`, but blocks until the data is durable. Returns false, and does nothing, if that may take long. Absent
+   * if the implementation never blocks.
    */
   writeNow?(writes: readonly FileWrite[]): boolean;
   /** Cuts the file off at `size`, durably. */
@@ -31,7 +32,7 @@ export interface OpenFile {
 }
 
 export interface Files {
-  /** Makes a directory and its parents; durable names are the caller's business. */
+  /** Makes a directory and its parents. The caller must sync them to make the names durable. */
   makeDirectory(path: string): Promise<void>;
   /** Names in a directory; empty when there is no such directory. */
   list(path: string): Promise<readonly string[]>;

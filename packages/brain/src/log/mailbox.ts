@@ -1,17 +1,16 @@
 /**
- * A write with its sync for the thread of the files, in memory that both share: to put it there and to ring costs a fraction of
- * a message, of which the bytes of the batch are no part anyway. One write at a time, of bytes in memory that the thread knows
- * already, because an earlier message brought it.
+ * Passes one write with its sync to the file thread through shared memory, which is much cheaper than a message. The
+ * mailbox holds one write at a time. The bytes must lie in a shared buffer that an earlier message gave to the thread.
  *
- * The memory: a bell, whether a write is there, the file, the number of parts, whether the thread is to end; behind them position,
- * offset, length and times of each part.
+ * The memory: a counter that wakes the thread (the _bell_), whether a write is there, the file, the number of parts,
+ * whether the thread is to end; behind them position, offset, length and times of each part.
  */
 import type { FlatWrites } from './sync-write.ts';
 
 const [bellAt, fullAt, fdAt, partsAt, endAt] = [0, 1, 2, 3, 4];
 const headBytes = 24;
 const numbersAPart = 4;
-/** More go by message. */
+/** A write with more parts is sent as a message. */
 const maxParts = 4;
 export const mailboxBytes = headBytes + maxParts * numbersAPart * Float64Array.BYTES_PER_ELEMENT;
 
@@ -26,7 +25,7 @@ export class Mailbox {
     this.#numbers = new Float64Array(memory, headBytes);
   }
 
-  /** How often it has rung. */
+  /** How often the bell has rung. */
   get rings(): number {
     return Atomics.load(this.#head, bellAt);
   }
@@ -47,12 +46,12 @@ export class Mailbox {
     this.ring();
   }
 
-  /** Sleeps until it has rung more often than that. */
+  /** Sleeps until the bell has rung more than `heard` times. */
   sleep(heard: number): void {
     Atomics.wait(this.#head, bellAt, heard);
   }
 
-  /** A message carries these: both sides know their memory from now on. */
+  /** Records the shared buffer of writes that were sent as a message. Both threads know that buffer from now on. */
   learn(writes: FlatWrites): void {
     const [, bytes] = writes;
     if (bytes instanceof Uint8Array && bytes.buffer instanceof SharedArrayBuffer) this.#bytes = bytes.buffer;
@@ -78,8 +77,8 @@ export class Mailbox {
   }
 
   /**
-   * The write that lies there, once. Read number by number: of a pattern with defaults V8 makes code that it throws away again and
-   * again.
+   * Takes the waiting write out of the mailbox. It reads number by number, because destructuring with defaults makes V8
+   * deoptimise this again and again.
    */
   take(): { readonly fd: number; readonly writes: FlatWrites } | undefined {
     if (Atomics.exchange(this.#head, fullAt, 0) === 0) return undefined;

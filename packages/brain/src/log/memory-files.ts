@@ -1,6 +1,5 @@
 /**
- * Files in memory, for a member that needs none: a write is as durable as the object, and a `close` of the member leaves it
- * with whoever holds it.
+ * Files in memory, for a member without a disk. The data lasts as long as this object, even after the member is closed.
  */
 import type { Files, FileWrite, OpenFile } from './files.ts';
 

@@ -35,7 +35,7 @@ const confChangeBit = 0x80000000;
 /** Far above what a batch may hold; a longer length is damage. */
 const maxPayloadBytes = 0x40000000;
 
-/** The most entries of one record: bounds what a reader must believe. */
+/** The most entries in one record. A reader refuses a larger count. */
 const maxRecordEntries = 65_536;
 
 /** Bytes that a record takes. */
@@ -85,7 +85,7 @@ function writeNumbers(target: Buffer, offset: number, index: number, term: numbe
   target.writeBigUInt64LE(vote, offset + 40);
 }
 
-/** As a u64; half the time of a detour over `BigInt`. */
+/** Writes a u64. This takes half the time of a conversion to `BigInt`. */
 function writeSafeInteger(target: Buffer, value: number, offset: number): void {
   target.writeUInt32LE(value >>> 0, offset);
   target.writeUInt32LE(Math.floor(value / 2 ** 32), offset + 4);

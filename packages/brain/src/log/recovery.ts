@@ -1,6 +1,6 @@
 /**
- * Reads the log back after a start: what is whole and chained, what was never promised (cut, with a log line), and what was
- * promised and is gone (refused).
+ * Reads the log at a start. Complete, chained records are kept. A torn end that was never acknowledged is cut off, with
+ * a log line. If acknowledged data is missing, the start is refused.
  *
  * Worked example, one segment, either mark (the segment's own, the witness's) behind entry 7:
  *
@@ -51,7 +51,7 @@ interface RecordsEnd {
   readonly offset: number;
   readonly crc: number;
   readonly batch: number;
-  /** Its batch is whole: what follows is of another one. */
+  /** The last batch is complete, so anything after it belongs to another batch. */
   readonly batchEnded: boolean;
 }
 
@@ -71,8 +71,8 @@ class Replay {
   installing: EntryId | undefined;
   readonly segments: SegmentExtent[] = [];
   /**
-   * Entries are views into the segment at hand, which stays in memory until the last of them is gone. Only for one that is
-   * mostly entries: copying those of a full log takes longer than reading them.
+   * Whether entries are views into the segment, which then stays in memory until the last of them is gone. This is done
+   * only for a segment that is mostly entries: copying a full log takes longer than reading it.
    */
   keepsSegment = false;
 
@@ -130,7 +130,7 @@ class Replay {
 export interface ReadLog {
   readonly recovered: RecoveredLog;
   /**
-   * Puts in order what the last write left undone, and makes durable what was read: a process that was killed may have left writes
+   * Repairs an unfinished last write, and makes durable what was read: a process that was killed may have left writes
    * without a sync. To be called before the log is written to.
    */
   repair(): Promise<void>;
@@ -225,7 +225,7 @@ function newerHardState(log: HardState, witness: WitnessState, path: string): Ha
   throw corrupt(path, 0, `log and witness remember different votes in term ${log.term}`);
 }
 
-/** Puts in order what the last write left unfinished, once the log has been accepted. */
+/** Repairs an unfinished last write. It runs only after the log has been accepted. */
 type Repair = () => Promise<void>;
 
 interface Reading {
@@ -236,7 +236,7 @@ interface Reading {
 interface SegmentPlace {
   readonly path: string;
   readonly number: number;
-  /** The newest segment: only it may end in bytes that were never promised. */
+  /** Whether this is the newest segment. Only that one may end in a torn write. */
   readonly last: boolean;
   readonly before: SegmentTail | undefined;
 }
@@ -308,7 +308,7 @@ function readRecords(
   }
 }
 
-/** Bytes after the last whole record: of a write that never returned, or damage. */
+/** Handles bytes after the last complete record. They come from a write that never returned, or are damage. */
 function cutOfTail(
   { files, logger }: RecoveryOptions,
   { path, last }: SegmentPlace,

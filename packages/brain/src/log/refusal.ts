@@ -1,4 +1,6 @@
-/** Why a member refuses to start on its files: always with the file, the place in it, and the way out. */
+/**
+ * The errors with which a member refuses to start on its files. Each names the file, the place in it, and what to do.
+ */
 import { OperatingError } from '@flotilla/base';
 
 /** Ids that every file of a member carries. */
@@ -26,7 +28,7 @@ export function missing(path: string, why: string): OperatingError {
   return new OperatingError('DATA_MISSING', `${path} is missing: ${why}. ${wayOut}`);
 }
 
-/** The directory belongs to somebody else. */
+/** The error for a directory of another member or cluster. */
 export function foreign(path: string, found: MemberIdentity, wanted: MemberIdentity): OperatingError {
   const [subject, foundId, wantedId] =
     found.clusterId === wanted.clusterId

@@ -1,6 +1,6 @@
 /**
- * A member that was removed from its cluster never comes back: a file in its data directory says so. That the file is there is
- * what counts; its text is for whoever looks for the reason.
+ * A member that was removed from its cluster never comes back: a file in its data directory says so. Only the file's
+ * existence matters; its text is for the operator.
  */
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -18,7 +18,7 @@ export function removedError(directory: string, memberId: bigint): OperatingErro
   );
 }
 
-/** Writes it down, durably; after a lack of room it may be done again. */
+/** Records the removal durably. It may be retried after a full disk. */
 export async function recordRemoval(files: Files, directory: string, memberId: bigint): Promise<void> {
   if (!(await isRemoved(files, directory))) {
     const file = await files.open(join(directory, fileName), 'create');

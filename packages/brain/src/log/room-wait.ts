@@ -7,7 +7,7 @@
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { isNoRoom } from '@flotilla/store';
 
-/** Between two tries, doubling. */
+/** The first pause between two tries. It doubles each time. */
 const firstPauseMs = 50;
 const usualLongestPauseMs = 500;
 
@@ -17,9 +17,9 @@ export interface RoomWaitOptions {
   readonly directory: string;
   /** The name of the waiting writer, for the log. */
   readonly who: string;
-  /** Between two tries at most. Default: half a second. */
+  /** The longest pause between two tries. Default: half a second. */
   readonly longestPauseMs?: number;
-  /** While this is so there is no sense in another try. Default: never. */
+  /** While this returns true, no new try is made. Default: always false. */
   readonly isLow?: () => boolean | Promise<boolean>;
 }
 
@@ -38,13 +38,13 @@ export class RoomWait {
     return this.#waiting > 0;
   }
 
-  /** From now on a write that finds no room fails, those that wait too: the member stops. */
+  /** From now on a write that finds no room fails, including those that are waiting. Call it when the member stops. */
   giveUp(): void {
     this.#hasGivenUp = true;
     this.#wakeAll();
   }
 
-  /** Repeats `write`, which has failed, until there is room. @throws what it fails with for another reason */
+  /** Repeats the failed `write` until there is room. @throws any other error of `write` */
   async repeat<T>(failed: unknown, write: () => Promise<T>): Promise<T> {
     if (!this.#isWorthAWait(failed)) throw failed;
     const { clock, logger, directory, who } = this.#options;

@@ -1,10 +1,9 @@
 /**
- * Writes batches into one segment: the records, the mark of what was synced before them, and now and then the zeros that the
- * next batches will overwrite, all in one write with one sync.
+ * Writes batches into one segment: the records, the mark of what was synced before them, and now and then the zeros
+ * that the next batches will overwrite, all in one write with one sync.
  *
- * The zeros are there because a sync of bytes that lie within the file is half as long as one that must also make a new size
- * durable. They go along with a batch, a step at a time: prepared beside the path they would hold up the syncs of the same
- * file just as much.
+ * The zeros are written ahead because a sync that does not grow the file takes half the time. They are written together
+ * with a batch, one step at a time: a background write would delay the file's syncs just as much.
  *
  * Invariants: one batch at a time; a mark never names bytes that no returned sync covers.
  */
@@ -15,9 +14,12 @@ import { type MarkSlot, markBytes, markOffset, otherSlot, recordsOffset, writeMa
 
 /** Zeros are written up to a multiple of this, behind `recordsOffset`. */
 const zeroStepBytes = 512 * 1024;
-/** And far enough for so many batches like the one at hand, or nearly every one of some size would make the file grow. */
+/**
+ * Zeros are also written for this many batches of the current size. Otherwise nearly every large batch would grow the
+ * file.
+ */
 const batchesAhead = 32;
-/** Larger batches get none: to write all their bytes twice costs more than to make a new size durable. */
+/** Larger batches get no zeros: writing all their bytes twice costs more than syncing a new file size. */
 const zerosBatchMaxBytes = 64 * 1024;
 
 /** The place at which a segment is continued. */
@@ -40,7 +42,7 @@ const keptBytes = 4 * 1024 * 1024;
 export class BatchBuffer {
   #kept = shared(64 * 1024);
 
-  /** At least `bytes` long, with anything in it. */
+  /** Returns a buffer of at least `bytes` bytes. It is not cleared. */
   take(bytes: number): Buffer {
     if (bytes <= this.#kept.length) return this.#kept;
     const larger = shared(2 ** Math.ceil(Math.log2(bytes)));
@@ -93,7 +95,7 @@ export class SegmentWriter {
     return { previousCrc: this.#crc, previousBatch: this.#batch };
   }
 
-  /** The next batch, laid out: valid until the one after it is. */
+  /** Encodes the next batch. The result is valid until the next call. */
   layOut(records: readonly LogRecord[]): readonly FileWrite[] {
     let length = 0;
     for (const record of records) length += recordBytes(record);
@@ -119,7 +121,7 @@ export class SegmentWriter {
     return this.#file.write(batch);
   }
 
-  /** As `write`, with the caller held up; false when that would not be short. */
+  /** Like `write`, but blocks the caller. Returns false if that may take long. */
   writeNow(batch: readonly FileWrite[]): boolean {
     return this.#file.writeNow?.(batch) ?? false;
   }
@@ -139,7 +141,7 @@ export class SegmentWriter {
     }
   }
 
-  /** Up to the next step; the end of the batch may lie in it anywhere. */
+  /** Returns the writes that fill the file with zeros from the batch's end up to the next step. */
   #zerosBehind(end: number, batchBytes: number): readonly FileWrite[] {
     const ahead = Math.min(batchesAhead * batchBytes, this.#segmentBytes);
     const steps = Math.ceil((end + ahead - recordsOffset) / this.#stepBytes);

@@ -93,8 +93,8 @@ export function decodeSegmentHeader(
 }
 
 /**
- * Zeros from `start` up to `end`, page by page: a page cache that makes one unit of one large write would count all of it as
- * written again for each small write in it.
+ * Writes zeros from `start` to `end`, one page at a time. The page cache may treat one large write as one unit, and
+ * would then count all of it as written again for each small write into it.
  */
 export function zeroWrites(start: number, end: number): FileWrite[] {
   const aligned = Math.min(end, Math.ceil(start / pageBytes) * pageBytes);

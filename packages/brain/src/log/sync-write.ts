@@ -1,7 +1,10 @@
-/** Writes and syncs a file, holding up the caller until that is done. Shared by the thread of the files and by callers that may wait. */
+/**
+ * Writes and syncs a file, blocking the caller until that is done. Shared by the thread of the files and by callers
+ * that may wait.
+ */
 import * as fs from 'node:fs';
 
-/** Position, bytes and how often, for each write: what costs least to pass to a thread. */
+/** Position, bytes and repeat count of each write, in one flat array, which is the cheapest to send to a thread. */
 export type FlatWrites = readonly (number | Uint8Array)[];
 
 export interface SyncOptions {
@@ -11,8 +14,8 @@ export interface SyncOptions {
 
 /**
  * Does all writes in their order, then makes content and size durable, if it `syncs`.
- * @throws what the operating system says of a write; of the sync, `SYNC_FAILED` whatever it says: a disk that was found full then
- *   must not look like one that refused a write, which can be done again.
+ * @throws the operating system's error for a failed write. A failed sync always throws `SYNC_FAILED`, even on a full
+ * disk, because unlike a write it must not be retried.
  */
 export function writeAndSync(fd: number, writes: FlatWrites, { syncs }: SyncOptions): void {
   writeAll(fd, writes);

@@ -1,10 +1,10 @@
 /**
- * The machine's file system. What a batch of the log may wait for goes to a thread of its own (`file-requests.ts`); what takes long
- * of the rest (reading a log at the start, removing what is done with) to the thread pool of the process. What is short is done on
- * the spot: at the start of several members the pool is full of syncs.
+ * The real file system. Operations that a batch of the log waits for go to a dedicated thread (`file-requests.ts`).
+ * Other long operations (reading the log at the start, removing files) go to the process's thread pool. Short ones run
+ * synchronously, because the pool is full of syncs when several members start.
  *
- * A small write whose caller may be held up is done on the spot, which saves both hops, as long as the disk has been fast. When
- * it hangs all the same, it holds up the whole process, once: the writes after it go to the thread again.
+ * A small write also runs synchronously if its caller may block and the disk has been fast. That saves the round trip
+ * to the thread. If such a write hangs, it blocks the whole process once; later writes go to the thread again.
  */
 import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -15,7 +15,7 @@ import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';
 
-/** More is never done on the spot. */
+/** A larger write never runs synchronously. */
 const maxBlockingBytes = 16 * 1024;
 
 export interface SystemFilesOptions {

@@ -1,13 +1,13 @@
 /**
- * The witness: a small file beside the log, synced by itself, that remembers whose directory this is, the newest term and
- * vote, and how far the log was known to be synced. A log that ends before the mark has lost something.
+ * The witness: a small file beside the log, synced by itself, that remembers which member owns the directory, the
+ * newest term and vote, and how far the log was known to be synced. A log that ends before the mark has lost something.
  *
- * Two slots are written in turns, so that a torn write leaves the one before. Each slot, little endian, 96 bytes: 8 magic,
- * u32 format version, u32 stage, u64 sequence, cluster id, member id, term, vote, index, term of the mark, u64 number of the
- * log's newest segment, 4 zero bytes, u32 CRC-32.
+ * Two slots are written in turns, so that a torn write leaves the one before. Each slot, little endian, 96 bytes: 8
+ * magic, u32 format version, u32 stage, u64 sequence, cluster id, member id, term, vote, index, term of the mark, u64
+ * number of the log's newest segment, 4 zero bytes, u32 CRC-32.
  *
- * `stage` is `creating` until the first log and state are durable: such a directory has promised nothing to nobody and is
- * made anew.
+ * `stage` is `creating` until the first log and state are durable: such a directory holds nothing that was
+ * acknowledged, and is created again.
  */
 import { join } from 'node:path';
 import { allEnded, crc32 } from '@flotilla/base';

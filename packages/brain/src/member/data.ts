@@ -16,7 +16,10 @@ import type { MemberWorld } from './world.ts';
  * it. etcd does 1,000 versions, then waits for 10 ms.
  */
 const compactionPauseMs = 2;
-/** And at least so many times as long as the slice took: a slow processor has requests to answer too. */
+/**
+ * The pause is also at least this many times as long as the slice took, so that a slow processor can still answer
+ * requests.
+ */
 const compactionPauseShare = 3;
 
 export interface OpenedData {
@@ -82,7 +85,7 @@ export async function openData(
   }
 }
 
-/** A start on a full disk that says so in the words of the system. */
+/** Turns the system's error about a full disk at the start into a clear message. */
 function clearly(directory: string, error: unknown): unknown {
   if (error instanceof OperatingError || !isNoRoom(error)) return error;
   return new OperatingError(
@@ -138,7 +141,7 @@ export async function recover(
 /** The configuration of a member that waits for its first snapshot. */
 const newcomer: Config = { voters: [], votersOutgoing: [], learners: [] };
 
-/** The log as it goes on from the state. @throws OperatingError when one of them belongs to another time. */
+/** Returns the log that continues the state. @throws OperatingError when log and state are from different times. */
 async function fitTogether(directory: string, { data, opened }: Omit<OpenedData, 'heldState'>): Promise<FittingLog> {
   const { log, recovered } = data;
   const { base, entries, hardState } = recovered;

@@ -1,4 +1,4 @@
-/** The one end that a member can't help: told once, and not while it closes by itself. */
+/** Reports the failure that stops a member. It is reported once, and not at all while the member is closing. */
 import { type Logger, messageOf } from '@flotilla/base';
 
 export interface Failure {

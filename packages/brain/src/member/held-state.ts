@@ -1,8 +1,8 @@
 /**
- * Keeps the applied state off a disk that is nearly full. The log can wait for room in the middle of a write; the database can't: a
- * batch or a compaction that fails spends it, and then it is opened anew and read as a whole. So no batch is handed to it while the
- * room is less than what it may need to finish what it has begun. One that is caught all the same, by a disk that fills at once, waits
- * here to be done again. The log holds all that waits here.
+ * Holds back writes of the applied state while the disk is nearly full. The log can wait for room in the middle of a
+ * write. The database cannot: after a failed batch or compaction it must be opened again and read completely. So it
+ * gets no batch while the free space is less than it may need to finish its work. If the disk fills suddenly and a
+ * batch fails anyway, the batch waits here for a retry. The log holds every change that waits here.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import type { OpenDatabase, StateDatabase, StateRoom } from '@flotilla/store';
@@ -42,7 +42,7 @@ export class HeldState {
     return this.#caught.isWaiting;
   }
 
-  /** From now on nothing is held, and what finds no room fails: the member stops. */
+  /** From now on no write is held back, and a write that finds no room fails. Call it when the member stops. */
   release(): void {
     this.#isOver = true;
     this.#caught.giveUp();

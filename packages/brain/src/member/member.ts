@@ -1,6 +1,6 @@
 /**
- * One member put together: what its disk held, the parts that run on it, and their life from the first turn to the end. What
- * serves clients (services, HTTP) stands on this and knows none of it but `Member`.
+ * One running member: the data from its disk, its parts, and its life from start to close. The code that serves clients
+ * (services, HTTP) sees only the `Member` interface.
  */
 import { type Timer, endAfter, endAll } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -197,7 +197,7 @@ function compactAutomatically(
   });
 }
 
-/** Nothing begins any more, then what is under way ends, then the files close. */
+/** Stops in three steps: refuse new work, end the running work, close the files. */
 async function stop({ machine, log, heldState, failure }: Foundation, parts: MemberParts): Promise<void> {
   failure.silence();
   log.giveUpWaiting();

@@ -1,6 +1,6 @@
 /**
- * The parts of a running member and who knows whom. Each part takes what it needs by name; this is the only place that knows
- * them all.
+ * Creates the parts of a running member, and connects them. Each part takes what it needs by name; this is the only
+ * place that knows them all.
  */
 import { OperatingError, type TaskGroup, assert, createTaskGroup } from '@flotilla/base';
 import { type NodeId, type Raft, encodeConfig } from '@flotilla/raft';
@@ -81,7 +81,8 @@ export function createParts(foundation: Foundation): MemberParts {
   const { schedule, hurry } = driver;
   const leadership = new Leadership({ clock, self });
   const snapshotReceiver = new SnapshotReceiver({ machine, logger, receive: (messages) => driver.receive(messages) });
-  // Network and parts know each other. Nothing arrives before this turn is over, and then all of them exist.
+  // The transport and the parts refer to each other. No message arrives before this turn ends, and by then all parts
+  // exist.
   const transport = world.startTransport(receiverOf(foundation, () => parts));
   const connected = (id: NodeId): boolean => transport.connected(id);
   const campaigning = new Campaigning({ raft, clock, randomness, connected, schedule });
@@ -243,7 +244,8 @@ function createWriter(
   return new LogWriter({
     log,
     clock: world.clock,
-    // A leader whose disk hangs must be able to hand over; a follower that is held up is missed by nobody but its own clients.
+    // Only a follower may block on its disk: that delays only its own clients. A leader whose disk hangs must be able
+    // to hand over.
     mayBlock: () => raft.role === 'follower',
     async install(snapshot) {
       await snapshotReceiver.install(snapshot);
@@ -256,7 +258,7 @@ function createWriter(
     onSynced(ready) {
       if (ready.snapshot) applier.resume();
       driver.synced(ready);
-      // The log may have synced what has been cut off meanwhile: raft knows.
+      // Ask raft for the synced index: entries that the log just synced may have been cut off meanwhile.
       machine.state.logSyncedTo(raft.syncedIndex);
     },
     onFailure: failure.fail,

@@ -1,4 +1,4 @@
-/** Everything that a member touches and does not own: a simulator has another of each. */
+/** Everything outside of a member that the member uses. The simulator replaces each of these. */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { Raft, RaftOptions } from '@flotilla/raft';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
@@ -8,15 +8,15 @@ import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 
 /** The room on a disk. */
 export interface DiskRoom {
-  /** There is less than the state's database may need to finish what it has begun. */
+  /** Whether the free space is less than the state's database may need to finish its work. */
   isLow(): boolean | Promise<boolean>;
 }
 
-/** How long what follows the log may stay behind it, milliseconds. */
+/** The longest delays of the work that follows the log, in milliseconds. */
 export interface Lag {
   readonly witnessMs: number;
   readonly stateMs: number;
-  /** News of commits for the other members. */
+  /** The delay of a new commit index on its way to the other members. */
   readonly newsMs: number;
 }
 
@@ -40,7 +40,7 @@ export interface MemberWorld {
   readonly diskRoom?: DiskRoom;
   /** Runs `callback` at the end of this turn of the event loop. */
   readonly endOfTurn: (callback: () => void) => void;
-  /** Runs `callback` as soon as what runs now has returned. */
+  /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
   readonly startTransport: (receiver: PeerReceiver) => PeerTransport;
   readonly metrics: BrainMetrics;

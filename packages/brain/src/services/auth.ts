@@ -73,7 +73,7 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
     RoleDelete: changes('roleDelete'),
     RoleGrantPermission: changes('roleGrantPermission'),
     RoleRevokePermission: changes('roleRevokePermission'),
-    /** Everybody may ask about oneself. */
+    /** Every user may read its own record. */
     async UserGet({ name }, context) {
       const caller = await asker(context);
       const refused = authentication.state.refusedAdmin(caller);
@@ -86,7 +86,7 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
       requireRoot(member, await asker(context));
       return { header: headerNow(), users: [...authentication.state.userNames()] };
     },
-    /** And about the roles that one has. */
+    /** Every user may read the roles that it has. */
     async RoleGet({ role: name }, context) {
       const caller = await asker(context);
       const { state } = authentication;
@@ -112,7 +112,7 @@ async function hashOf({ authentication }: Member, password: string): Promise<str
   return Buffer.from(await authentication.passwords.hash(password)).toString('base64');
 }
 
-/** The auth revision with which the password is right. @throws RpcError when it is not. */
+/** Checks a password, and returns the auth revision at which it is valid. @throws RpcError when it is wrong. */
 async function checkPassword(
   { authentication }: Member,
   { name, password }: { readonly name: string; readonly password: string },

@@ -1,4 +1,4 @@
-/** The metadata in which clients of etcd name their version: whatever it says, it must be text. */
+/** Checks the metadata in which etcd clients name their version. Any value is allowed if it is valid UTF-8. */
 import { isUtf8 } from 'node:buffer';
 import { toRpcError } from '@flotilla/store';
 import { type CallContext, type Handlers, Pushed, type ServiceTable, pushed } from '@flotilla/wire';
@@ -30,7 +30,7 @@ export function readableClients<T extends ServiceTable>(handlers: Handlers<T>): 
 
 function checkVersion(context: CallContext): void {
   const version = context.metadata(clientVersionKey);
-  // A character a byte, most of them ASCII.
+  // The string has one character for each byte. Most versions are plain ASCII.
   if (version === undefined || /^[\x20-\x7e]*$/.test(version) || isUtf8(Buffer.from(version, 'latin1'))) return;
   throw toRpcError('invalidClientApiVersion');
 }

@@ -74,7 +74,7 @@ function isMember({ machine }: Member, id: bigint): boolean {
 /** Returns the URLs sorted. @throws RpcError `refused` when there is no URL, or a bad one */
 function checkedUrls(urls: readonly string[], refused: StoreErrorCode = 'invalidMemberUrls'): readonly string[] {
   const checked = urls.map((url) => url.trim());
-  // The form that ids are made of, so that one place has one id.
+  // Member ids are computed from the URLs, so each address must have only one spelling.
   const isGood = checked.every((url) => urlProblem(url) === undefined && !url.endsWith('/'));
   if (checked.length === 0 || !isGood) throw toRpcError(refused);
   return checked.sort();

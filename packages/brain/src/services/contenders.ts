@@ -1,9 +1,10 @@
 /**
- * Those who contend for a lock or an election: each has a key under one prefix, named by its lease, and the one whose key is
- * the oldest holds it. Key layout, order and texts are those of etcd's `concurrency` package, so that its clients contend
- * with these services' callers.
+ * The contenders for a lock or an election. Each has a key under one prefix, named by its lease, and the one whose key
+ * is the oldest holds it. Key layout, order and texts are those of etcd's `concurrency` package, so that its clients
+ * contend with these services' callers.
  *
- * A failure arrives with status UNKNOWN and etcd's text: its services pass on the errors of a client, which carry none.
+ * A failure arrives with status UNKNOWN and etcd's text: etcd's services pass on the errors of an internal client,
+ * which have no status.
  */
 import { RpcError, StatusCode, clampInteger, etcdserverpb, isRpcError, mvccpb } from '@flotilla/wire';
 import type { KeyValue, LocalClient } from './local-client.ts';
@@ -45,8 +46,8 @@ export function createdAt(key: Uint8Array, create_revision: number): etcdserverp
 }
 
 /**
- * Resolves when no key under the prefix is older than `createRevision`. Each looks at its predecessor only, so that the end
- * of one wakes one.
+ * Resolves when no key under the prefix is older than `createRevision`. Each contender watches only its predecessor, so
+ * a deletion wakes only one.
  * @throws the signal's reason when it is aborted; RpcError when the member stops.
  */
 export async function waitForOlder(
@@ -71,7 +72,7 @@ export async function waitForOlder(
   }
 }
 
-/** Returns early when history is compacted meanwhile: whoever waits looks again. */
+/** Returns early if history is compacted meanwhile. The caller then checks again. */
 async function waitForDelete(
   client: LocalClient,
   { key }: KeyValue,

@@ -1,7 +1,7 @@
 /**
- * `Maintenance.Downgrade`, as a cluster answers of whose software there is one version: none is one minor below it, so no
- * target is valid and no job is ever under way. Cancelling what is not under way succeeds, as since etcd 3.6, which only logs
- * that there was nothing (`v3_server.go`).
+ * `Maintenance.Downgrade`. Flotilla has no earlier minor version, so no target is valid and no downgrade ever runs.
+ * Cancelling what is not under way succeeds, as since etcd 3.6, which only logs that there was nothing
+ * (`v3_server.go`).
  */
 import { toRpcError } from '@flotilla/store';
 import { RpcError, StatusCode, etcdserverpb } from '@flotilla/wire';

@@ -1,4 +1,7 @@
-/** `v3electionpb.Election`: the leader is whose key is the oldest under the election's name; its value is what it proclaims. */
+/**
+ * `v3electionpb.Election`: the candidate with the oldest key under the election's name leads. The key's value is what
+ * the leader proclaims.
+ */
 import { toRpcError } from '@flotilla/store';
 import {
   type CallContext,
@@ -137,7 +140,7 @@ async function resign(client: LocalClient, { key, createRevision }: Leadership):
   return header;
 }
 
-/** The leaders and what they proclaim, beginning with the one of now, or with the first that comes. */
+/** Yields the leaders and their values, starting with the current leader, or with the first one elected. */
 async function* observe(
   client: LocalClient,
   prefix: Uint8Array,

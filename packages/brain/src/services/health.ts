@@ -13,7 +13,7 @@ export function healthHandlers(stopping: AbortSignal): Handlers<typeof healthSer
       return { status: present() };
     },
     async *Watch({ service }, { signal }) {
-      // A service that nobody knows now could come to be.
+      // The stream stays open for an unknown service, because the service could appear later.
       yield { status: service === '' ? present() : SERVICE_UNKNOWN };
       await untilAborted(AbortSignal.any([signal, stopping]));
       if (signal.aborted) return;

@@ -43,7 +43,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
   async function read(request: etcdserverpb.RangeRequest, context: CallContext): Promise<Encoded> {
     const asking = member.authentication.callerOf(context);
     const caller = asking && (await asking);
-    // One key is at hand: no step more than needed.
+    // A single key needs no slices.
     if (request.range_end.length === 0) {
       return new Encoded(answered(member.machine.store.encodedRange(request, encodedHeader, caller)).response);
     }
@@ -71,7 +71,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
       }
     },
     RangeStream: (request, context) => rangeStream(member, request, context),
-    // No promise but the one that `write` makes: these are the hottest calls.
+    // These are the hottest calls, so they create no promise beside the one from `write`.
     Put(request, context) {
       requireLeader(member, context);
       refuse(checkPut(request));

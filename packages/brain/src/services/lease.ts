@@ -16,7 +16,7 @@ export function leaseHandlers(
   const { electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
 
-  /** Renewing needs what revoking needs, and telling keys what reading them needs. */
+  /** A renewal needs the same permission as a revoke. Listing a lease's keys needs permission to read them. */
   async function checkKeys(ids: readonly bigint[], access: 'read' | 'write', context: CallContext): Promise<void> {
     const caller = await member.authentication.callerOf(context);
     const { auth, leases } = member.machine.store;
@@ -29,7 +29,7 @@ export function leaseHandlers(
   }
 
   async function keepAlive(ID: bigint, context: CallContext): Promise<KeepAliveResponse> {
-    // Taken before the renewal, so that it is never later.
+    // Take the header before the renewal, so that its revision is never later than the renewal.
     const before = header(member.machine.store.revision);
     if (member.authentication.state.enabled) await checkKeys([ID], 'write', context);
     const { ttlSeconds } = await member.leases.renew(ID, context);
@@ -59,7 +59,7 @@ export function leaseHandlers(
       try {
         for await (const request of requests) {
           const answer = await keepAlive(toId(request.ID), context);
-          // For a client that reads no answers nothing more is renewed.
+          // Stop renewing while the client does not read its answers.
           if (!sink.write(answer)) await sink.drained();
         }
         sink.end();

@@ -1,6 +1,6 @@
 /**
- * A client of this very member, for the services that etcd builds on its own client: locks and elections. Nothing leaves the
- * process; reads are linearizable. It may do what the caller of its call may do.
+ * A client of this very member, for the services that etcd builds on its own client: locks and elections. Nothing
+ * leaves the process; reads are linearizable. It has the permissions of the original caller.
  */
 import { type Randomness, createAsyncQueue } from '@flotilla/base';
 import { checkTxn, completeLeaseGrant, minLeaseTtlSeconds, toRpcError } from '@flotilla/store';

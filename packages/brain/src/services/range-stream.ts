@@ -67,7 +67,7 @@ function byKey(read: Read, request: RangeRequest): NextPage {
   };
 }
 
-/** A target without an order is sorted by, as Range does: that takes all versions at once. */
+/** As in Range, a sort target without an order means ascending. Sorting needs all versions at once. */
 function sorted(read: Read, request: RangeRequest): NextPage {
   const { kvs = [], count } = read(request);
   let at = 0;

@@ -1,4 +1,4 @@
-/** The header of every response: who answers, in which term, at which revision. */
+/** The header of every response: cluster and member id, term and revision. */
 import { type Answer, type Outcome, toRpcError } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';

@@ -1,4 +1,4 @@
-/** A Range from local state whose turns stay short, however much it reads. */
+/** Answers a Range from local state in slices, so that a large one does not block the event loop. */
 import type { Caller, Outcome } from '@flotilla/store';
 import { type CallContext, RpcError, StatusCode, type etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';

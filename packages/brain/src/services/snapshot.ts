@@ -12,7 +12,7 @@ type SnapshotResponse = etcdserverpb.SnapshotResponse.$Properties;
 const blobBytes = 32 * 1024;
 const sectorBytes = 512;
 
-/** It holds everything that was applied here when it was asked for. */
+/** The snapshot includes everything that this member had applied when the request arrived. */
 export async function* streamSnapshot({ machine }: Member): AsyncGenerator<SnapshotResponse, void> {
   const { state, store } = machine;
   await state.reached(store.revision);

@@ -26,7 +26,7 @@ export function watchHandlers(member: Member, clock: Clock): Handlers<typeof wat
       stopWaiting = endWithoutLeader({ member, clock }, context, () => close(toRpcError('noLeader')));
       context.signal.addEventListener('abort', () => close(), { once: true });
       if (context.signal.aborted) return close();
-      // A client that asks nothing more goes on listening.
+      // The watches continue after the client has closed its side of the stream.
       requests.forEach(guardWatch(member, stream, context)).catch(close);
     }),
   };

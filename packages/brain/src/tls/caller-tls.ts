@@ -1,4 +1,7 @@
-/** The calling side of TLS between members: what a connection to another member is opened with, and whom it is to reach. */
+/**
+ * The calling side of TLS between members: the credentials for a connection, and the checks of the other member's
+ * certificate.
+ */
 import { isIP } from 'node:net';
 import { type TLSSocket, checkServerIdentity, connect } from 'node:tls';
 import type { Logger } from '@flotilla/base';
@@ -13,7 +16,7 @@ const handshakeTimeoutMs = 10_000;
 export class CallerTls {
   readonly #credentials: CredentialSource;
   readonly #check: NonNullable<ChannelContext['checkServerIdentity']>;
-  /** Members that sign their own certificates take each other's as they are. */
+  /** False when members sign their own certificates: those are not verified. */
   readonly #verifies: boolean;
 
   /** @throws OperatingError `TLS_FILES` for files that are missing, or do not fit each other. */
@@ -37,7 +40,10 @@ export class CallerTls {
     return { context, checkServerIdentity: this.#check, verifies: this.#verifies };
   }
 
-  /** A connection to a member whose certificate is in order, where they are verified: nothing is said to any other one. Rejects with the reason. */
+  /**
+   * Connects to a member. If certificates are verified, nothing is sent before the member's certificate has passed.
+   * Rejects with the reason.
+   */
   connect({ host, port }: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<TLSSocket> {
     return new Promise((resolve, reject) => {
       const socket = connect({
@@ -45,7 +51,7 @@ export class CallerTls {
         port,
         secureContext: this.credentials.context,
         ALPNProtocols: ['h2'],
-        // No name of a server may be an address.
+        // A TLS server name (SNI) must not be an IP address.
         ...(isIP(host) === 0 && { servername: host }),
         checkServerIdentity: (_, certificate) => this.#check(host, certificate),
         rejectUnauthorized: this.#verifies,

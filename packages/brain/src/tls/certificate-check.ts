@@ -72,7 +72,7 @@ async function addressesOf(name: string): Promise<readonly string[]> {
   return found.map(({ address }) => address);
 }
 
-/** A resolver that does not know is no reason to let anybody in. */
+/** A failed lookup gives no results, so it lets nobody in. */
 async function orNone<T>(asked: Promise<readonly T[]>): Promise<readonly T[]> {
   try {
     return await asked;

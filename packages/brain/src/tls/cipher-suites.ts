@@ -1,6 +1,6 @@
 /**
- * Cipher suites by the names that etcd's `--cipher-suites` takes (IANA's), and what OpenSSL calls them. Those that Go knows and
- * the OpenSSL of Node does not (RC4, 3DES) are no choice.
+ * Cipher suites by the names that etcd's `--cipher-suites` takes (IANA's), and what OpenSSL calls them. Those that Go
+ * knows and the OpenSSL of Node does not (RC4, 3DES) cannot be chosen.
  */
 
 const openSslNames: Readonly<Record<string, string>> = {

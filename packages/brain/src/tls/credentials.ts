@@ -9,7 +9,7 @@ import { RenewedFiles } from './renewed-files.ts';
 /** The credentials for a handshake. Each renewal makes a new object. */
 export interface Credentials {
   readonly context: SecureContext;
-  /** The same, to make a context of. */
+  /** The same credentials as raw data, from which a TLS context can be made. */
   readonly material: Material;
 }
 
@@ -37,7 +37,7 @@ export function openCredentials({ pair, ca, protocol }: CredentialFiles, logger:
     logger,
     parse([cert, key, caBytes]) {
       if (!cert || !key) throw new Error('no files');
-      // Half of a renewed pair is no pair.
+      // During a renewal the certificate may be new while the key is still old.
       if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
         throw new Error(`the key in ${pair.key} is not that of the certificate in ${pair.cert}`);
       }

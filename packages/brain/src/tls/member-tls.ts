@@ -1,4 +1,4 @@
-/** All that a member speaks TLS with. */
+/** All TLS settings and credentials of a member. */
 import type { Logger } from '@flotilla/base';
 import { CallerTls } from './caller-tls.ts';
 import type { MemberTlsSettings } from './options.ts';

@@ -27,21 +27,21 @@ export interface AllowedNames {
 
 /** The inputs for a certificate that a member makes for itself. */
 export interface SelfSigned {
-  /** That it listens on. */
+  /** The hosts on which the member listens. */
   readonly hosts: readonly string[];
   readonly validityYears: number;
-  /** Above the pair's own directory. */
+  /** The data directory, which contains the pair's own directory. */
   readonly dataDir: string;
 }
 
 /** How one kind of ports speaks TLS. */
 export interface TlsSettings {
   readonly pair: PairFiles;
-  /** The pair is made when it is not there; absent: it was given. */
+  /** If set, a missing pair is created. Absent when the user gave the pair. */
   readonly selfSigned: SelfSigned | undefined;
-  /** With it, who connects needs a certificate. */
+  /** If a CA is set, every client needs a certificate. */
   readonly ca: string | undefined;
-  /** A list of revoked certificates; it counts for those who connect. */
+  /** A list of revoked certificates. It applies to incoming connections. */
   readonly crl: string | undefined;
   readonly allowed: AllowedNames;
   readonly protocol: TlsProtocol;
@@ -59,7 +59,7 @@ export interface PeerTlsSettings extends TlsSettings {
 export interface TlsSurroundings {
   /** Whether URLs ask for TLS: flags for ports that speak none are never looked at. */
   readonly wanted: { readonly clients: boolean; readonly peers: boolean };
-  /** That are listened on. */
+  /** The hosts on which the member listens. */
   readonly hosts: { readonly clients: readonly string[]; readonly peers: readonly string[] };
   readonly dataDir: string;
 }
@@ -115,7 +115,7 @@ const peerFlags = [
   'peer-auto-tls',
 ] as const;
 
-/** They say which members are taken, and what is shown to them. */
+/** These flags say which members are trusted, and which certificate is shown to them. */
 const flagsOfTrust = [
   'peer-trusted-ca-file',
   'peer-client-cert-auth',
@@ -132,7 +132,7 @@ function givenOf(values: TlsOptionValues, flags: readonly (keyof TlsOptionValues
   return flags.filter((flag) => isGiven(values[flag]));
 }
 
-/** Whether the member makes the certificates of these ports: a part of a pair that is given counts for more. */
+/** Whether the member makes its own certificates for these ports. It does not if a certificate or key was given. */
 function isAuto(values: TlsOptionValues, whose: 'client' | 'peer'): boolean {
   if (whose === 'client') return values['auto-tls'] && givenOf(values, ['cert-file', 'key-file']).length === 0;
   return values['peer-auto-tls'] && givenOf(values, ['peer-cert-file', 'peer-key-file']).length === 0;

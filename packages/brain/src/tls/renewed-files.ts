@@ -1,16 +1,16 @@
 /**
- * A value made from a few files, read again when one of them has changed. Looked at when it is needed, by whoever begins a
- * connection: no timer, no watcher.
+ * A value made from a few files, read again when one of them has changed. The files are checked when a connection
+ * begins: no timer, no watcher.
  *
- * Invariant: `current` is always whole. While files are being replaced, or are no good, the last good content stays, and the
- * reason is logged once for each state of the files.
+ * Invariant: `current` is always whole. While files are being replaced, or are no good, the last good content stays,
+ * and the reason is logged once for each state of the files.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { type Logger, OperatingError, messageOf } from '@flotilla/base';
 
 export interface RenewedFilesOptions<T> {
   readonly files: readonly string[];
-  /** Makes something of the files' bytes, in their order; what it throws says that they are no good. */
+  /** Builds the value from the files' contents, in their order. It throws if they are invalid. */
   readonly parse: (contents: readonly Buffer[]) => T;
   readonly logger: Logger;
 }
@@ -35,7 +35,7 @@ export class RenewedFiles<T> {
   get current(): T {
     const stamp = this.#look();
     if (stamp === this.#stamp) return this.#content;
-    // From before the reading: what changes meanwhile is found by the next look.
+    // Use the stamp from before the read, so that the next check finds a change made during the read.
     this.#stamp = stamp;
     const { files, logger } = this.#options;
     try {
@@ -47,7 +47,7 @@ export class RenewedFiles<T> {
     return this.#content;
   }
 
-  /** Differs whenever a file was written, replaced or removed. */
+  /** Returns a stamp that changes whenever a file is written, replaced or removed. */
   #look(): string {
     return this.#options.files.map(stampOf).join();
   }

@@ -1,6 +1,6 @@
 /**
- * Certificates that their CA has taken back: the serial numbers of a revocation list, PEM or DER, as etcd reads one. Whether the
- * list has run out is not asked, as in etcd: an old list is better than none.
+ * Revoked certificates: the serial numbers of a revocation list, PEM or DER, as etcd reads one. As in etcd, the list's
+ * expiry is not checked: an old list is better than none.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { Logger } from '@flotilla/base';
@@ -13,7 +13,7 @@ export class RevocationList {
     this.#files = files;
   }
 
-  /** Why a certificate is not taken, if it or one that it was shown with is on the list. */
+  /** Says why a certificate is refused, if it or a certificate in its chain is on the list. */
   problem(certificate: X509Certificate): string | undefined {
     const revoked = this.#files.current;
     for (let link: X509Certificate | undefined = certificate; link; link = issuerOf(link)) {
@@ -40,13 +40,13 @@ export async function openRevocationList(file: string, logger: Logger): Promise<
   return new RevocationList(new RenewedFiles({ files: [file], parse, logger }));
 }
 
-/** A root names itself. */
+/** Returns the issuer. A root certificate names itself as its issuer. */
 function issuerOf(certificate: X509Certificate): X509Certificate | undefined {
   const { issuerCertificate } = certificate as { readonly issuerCertificate?: X509Certificate };
   return issuerCertificate?.fingerprint256 === certificate.fingerprint256 ? undefined : issuerCertificate;
 }
 
-/** Written with zeros before it, or not. */
+/** Parses a serial number, so that leading zeros make no difference. */
 function serialOf(hex: string): bigint {
   return BigInt(`0x${hex}`);
 }

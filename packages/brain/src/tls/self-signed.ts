@@ -1,7 +1,7 @@
 /**
- * Certificates that a member makes for itself (`--auto-tls`, `--peer-auto-tls`), as etcd makes them: no CA vouches for them, so
- * they keep secrets from an eavesdropper, and say nothing of who is at the other end. They lie in the data directory and are used
- * again by later starts, whatever became of them: a client may trust the certificate itself.
+ * Certificates that a member makes for itself (`--auto-tls`, `--peer-auto-tls`), as etcd makes them: no CA vouches for
+ * them, so they encrypt the connection but do not identify the other end. They lie in the data directory and are used
+ * again by later starts, even after they have expired: a client may trust the certificate itself.
  *
  * Invariant: the two files of a pair are there together only when both are whole and belong to each other.
  */
@@ -31,7 +31,8 @@ export interface SelfSignedPair {
 }
 
 /**
- * Makes a pair unless it is there. One file without the other is what a start left behind that died: both are made anew.
+ * Makes a pair unless it is there. If only one of the two files exists, an earlier start has crashed, and both are made
+ * again.
  * @throws OperatingError `TLS_FILES` for a pair that is there and no good, or can't be made.
  */
 export async function ensureSelfSigned({ pair, selfSigned }: SelfSignedPair, logger: Logger): Promise<void> {

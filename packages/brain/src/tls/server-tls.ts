@@ -50,7 +50,7 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
   const server = createServer({
     ...used.material,
     requestCert: settings.ca !== undefined,
-    // Refused below, where it is known why.
+    // Bad certificates are refused below, where the reason is known.
     rejectUnauthorized: false,
     handshakeTimeout: handshakeTimeoutMs,
     ALPNProtocols: [...protocols],

@@ -8,7 +8,7 @@ import { Packr, Unpackr } from 'msgpackr';
 import { assert } from '@flotilla/base';
 import type { Entry, EntryId, Message, NodeId, SnapshotMeta } from '@flotilla/raft';
 
-// A frame stands for itself: no structures that earlier frames would have had to define.
+// Each frame is self-contained: it uses no record structures that earlier frames defined.
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 const unpackr = new Unpackr({ useRecords: false });
 
@@ -76,7 +76,7 @@ function assemble(head: Uint8Array, data: readonly Uint8Array[]): Uint8Array {
   return frame;
 }
 
-/** @param data takes what travels behind the tuples */
+/** @param data collects the bytes that follow the tuples in the frame */
 function toTuple(message: Message, data: Uint8Array[]): unknown[] {
   const { type, term } = message;
   switch (type) {

@@ -1,4 +1,4 @@
-/** Opens connections to one other member, as its URL says: in clear text, or over TLS with the certificates of the moment. */
+/** Opens connections to one other member, as its URL says: in clear text, or over TLS with the current certificates. */
 import type { TLSSocket } from 'node:tls';
 import { OperatingError } from '@flotilla/base';
 import { type Channel, openChannel } from '@flotilla/wire';
@@ -18,7 +18,7 @@ export class PeerDialer {
     this.#tls = peer.tls === true ? tls : undefined;
   }
 
-  /** A connection that is ready; undefined where clear text is spoken, and nothing is to be got ready. */
+  /** Opens a TLS connection. Returns undefined for clear text, which needs no preparation. */
   async connect(signal: AbortSignal): Promise<TLSSocket | undefined> {
     this.#checkTls();
     return await this.#tls?.connect(this.#peer, signal);
@@ -31,7 +31,7 @@ export class PeerDialer {
   }
 
   /**
-   * The channel that is kept, which connects by itself, at any time: opened anew once certificates were renewed.
+   * The long-lived channel, which connects on demand. It is opened again after certificates were renewed.
    * @throws OperatingError `PEER_TLS`.
    */
   get channel(): Channel {

@@ -1,6 +1,6 @@
 /**
- * The way to one other member: a stream of frames that is opened again whenever it ends. While there is none, messages are
- * dropped. What a broken stream and a refusing port say together is passed on as evidence that the process is dead.
+ * The link to one other member: a stream of frames that is opened again whenever it ends. While there is none, messages
+ * are dropped. A broken stream together with a port that refuses connections is reported as a dead process.
  */
 import {
   type Backoff,
@@ -20,7 +20,7 @@ import { helloMetadata, peerService, removedText } from './peer-service.ts';
 import { probePort } from './port-probe.ts';
 import type { PeerReceiver, SnapshotTransfer } from './transport.ts';
 
-/** More may not wait for the other member: what goes beyond is dropped, which raft may always do. */
+/** The most bytes that may wait for the other member. Further messages are dropped, which raft always allows. */
 const maxWaitingBytes = 64 * 1024 * 1024;
 
 export interface PeerAddress {
@@ -48,7 +48,7 @@ export interface PeerLinkOptions {
   readonly onDisconnected: (how: Disconnection) => void;
 }
 
-/** `closed`: this member wanted it so. */
+/** `closed`: this member closed the connection on purpose. */
 export type Disconnection = 'lost' | 'closed';
 
 export class PeerLink {
@@ -72,7 +72,7 @@ export class PeerLink {
   /** False when something was dropped. */
   send(frames: readonly Uint8Array[]): boolean {
     const stream = this.#stream;
-    // Before the welcome nobody knows whether the other member's log is whole.
+    // Until the welcome has arrived, it is unknown whether the other member has lost part of its log.
     if (!stream || !this.#welcome) return false;
     for (const frame of frames) {
       const { waitingBytes } = stream;
@@ -171,7 +171,9 @@ export class PeerLink {
     receiver.alive(peer.id);
   }
 
-  /** A member whose log has lost something must hear nothing of what it had: it is told when it connects itself. */
+  /**
+   * Sends nothing to a member that has lost acknowledged entries. That member is told to stop when it connects to us.
+   */
   #check(welcome: Uint8Array): void {
     const { receiver, peer } = this.#options;
     const { lastIndex } = decodeValue(welcome);

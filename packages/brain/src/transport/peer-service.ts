@@ -26,7 +26,7 @@ export const peerService = {
   Snapshot: snapshot,
   /** A question that another member can answer, most of them only the leader. */
   Ask: ask,
-  /** Cluster and members, for one that has no id yet because it is about to join them. */
+  /** The cluster and its members, for a joining member that has no id yet. */
   Members: members,
 } as const;
 

@@ -1,6 +1,6 @@
 /**
- * Measures how long the way to each other member takes, there and back: for the metric that dashboards show. By a ping on the stream
- * to it, which costs next to nothing; a call would take milliseconds of each member's time, during which writes wait.
+ * Measures the round-trip time to each other member, for a metric. It uses a ping on the existing stream, which is
+ * nearly free. A call would take milliseconds on both members, and delay writes.
  */
 import type { Clock } from '@flotilla/base';
 import type { NodeId } from '@flotilla/raft';
@@ -11,13 +11,13 @@ const periodMs = 6_000;
 export interface RoundTripsOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Those that can be reached now. */
+  /** Returns the members that are reachable now. */
   readonly connected: () => readonly NodeId[];
   readonly ping: (to: NodeId, onAnswer: () => void) => void;
   readonly onRoundTrip: (to: NodeId, seconds: number) => void;
 }
 
-/** Goes on until the signal is aborted. Whoever can't be reached is reported by the link to it. */
+/** Runs until the signal is aborted. An unreachable member is reported by its link, not here. */
 export function measureRoundTrips({ clock, signal, connected, ping, onRoundTrip }: RoundTripsOptions): void {
   const measure = (to: NodeId): void => {
     const beganMs = clock.monotonicMs();

@@ -15,8 +15,8 @@ export interface Peer {
 
 export interface PeerTransport {
   /**
-   * From now on these are the others: ways to new ones are opened, those to others closed, and one to a member whose URLs
-   * changed begins anew. Nobody, before it is called.
+   * Sets the list of other members. Links to new members are opened, links to removed ones are closed, and a link whose
+   * URLs changed is reopened. The list is empty before the first call.
    */
   setPeers(peers: readonly Peer[]): void;
   /** Queues the messages of one turn. What can't be queued is dropped, and its receiver reported unreachable. */
@@ -51,17 +51,17 @@ export interface PeerReceiver {
   /** A member can be reached again. */
   alive(id: NodeId): void;
   /**
-   * Whether a member that connects may. One that is not known yet may, because who is behind must be told what it missed; one
-   * that was removed may not.
+   * Decides whether a member may connect. An unknown member may, because this member may be behind and need its
+   * entries. A removed member may not.
    */
   standing(peer: Peer): 'member' | 'removed';
-  /** A member that connects says how far its log goes; a text says why it must stop. */
+  /** Checks the log length that a connecting member reports. Returns a reason if that member must stop. */
   admit(from: NodeId, lastIndex: number): string | undefined;
   /** Another member found that this one must stop. */
   expelled(reason: string): void;
   /** Another member knows that this one was removed from the cluster. */
   removed(): void;
-  /** The members, for one that wants to join them; none before the state knows them: what flags say proves nothing. */
+  /** The members, for a joining member. Empty until the state knows them, because the flags may be out of date. */
   members(): readonly KnownMember[];
   /** Whether a change of the members is in the log, and not applied. */
   isChanging(): boolean;
