@@ -1,4 +1,4 @@
-/** Reads the files of configuration that flags name: YAML or JSON, held against a schema. */
+/** Reads the files of configuration that flags name: YAML or JSON, checked against a schema. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';

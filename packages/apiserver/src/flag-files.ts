@@ -1,10 +1,13 @@
-/** The files that flags name, read as text; all that is wrong with flags is gathered, to be told at once. */
+/** Reads the files that flags name, as text. Errors are collected, so that all can be reported at once. */
 import { readFile } from 'node:fs/promises';
 import { messageOf } from '@flotilla/base';
 
 export interface FlagFiles {
   readonly problems: string[];
-  /** Undefined when the flag is not given, and when its file can't be read, which is a problem. */
+  /**
+   * Returns undefined when the flag is not given. Also returns undefined when the file cannot be read, and records that
+   * problem.
+   */
   read(flag: string, path: string | undefined): Promise<string | undefined>;
 }
 

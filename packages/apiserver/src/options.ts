@@ -1,4 +1,4 @@
-/** The flags of the API server: kube-apiserver's own names, as far as we have what they are about. */
+/** The flags of the API server, under kube-apiserver's names, for the features that exist here. */
 import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
 import { readPluginSettings } from './admission/configuration.ts';
 import { readAuditPolicy } from './audit/policy.ts';

@@ -1,5 +1,6 @@
 /**
- * The API server as a component: composes store client, caches, registry and the two faces, and owns them all.
+ * The API server as a component: composes store client, caches, registry and the REST and gRPC servers, and owns them
+ * all.
  */
 import { setMaxListeners } from 'node:events';
 import {
@@ -99,12 +100,12 @@ export interface RunningApiServer extends Running {
 const webhookSeconds = 30;
 /** Streams are told to end when the server stops, and get this long to do so, milliseconds. */
 const closeGraceMs = 1_000;
-/** As long as the store itself remembers, at least: it is compacted that often. */
+/** Events are kept at least as long as the store keeps them: this is its compaction interval. */
 const windowMaxAgeMs = 300_000;
 /** The most bytes of objects that wait for one watcher. */
 const watcherMaxBytes = 16 * 1024 * 1024;
 const grpcMessageMaxBytes = 4 * 1024 * 1024;
-/** As long as connections of HTTP/1.1 are kept that are idle, half sent or not read. */
+/** The same limit as for HTTP/1.1 connections that are idle, half sent or not read. */
 const grpcStaleMs = 60_000;
 
 /**
@@ -347,7 +348,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   logger.info('serving', { address });
   return running;
 
-  /** A store that does not answer yet is waited for. */
+  /** Waits for the store if it does not answer yet. */
   async function bootstrap(): Promise<void> {
     const context = systemContext(AbortSignal.any([tasks.signal, ...(options.signal ? [options.signal] : [])]));
     // Many writes listen to this signal at the same time.
@@ -356,7 +357,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
     for (;;) {
       try {
         context.signal.throwIfAborted();
-        // A cache that waits for the store does not hear who gave up.
+        // A cache that waits for the store ignores the caller's signal.
         await unlessAborted(makeSystemObjects(context), context.signal);
         access.rolesAreReady();
         return;

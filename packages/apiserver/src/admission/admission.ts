@@ -1,8 +1,8 @@
 /**
- * Admission: what may be written, beyond who may ask (`auth/`) and what is a valid object (`@flotilla/api`). A list of plugins in
- * Kubernetes' order, all over the same attributes. Those that change an object run before it is validated, those that only
- * judge after it, so that each judges what will be stored. All run on each attempt of a write, right before the transaction: a
- * write that others overtake is judged anew.
+ * Admission: checks and changes a write, in addition to authorisation (`auth/`) and validation (`@flotilla/api`). It is
+ * a list of plugins in Kubernetes' order, which all get the same attributes. Mutating plugins run before the object is
+ * validated. Validating plugins run after that, so they see what will be stored. All run on each attempt of a write,
+ * right before the transaction, so a write that is retried after a conflict is checked again.
  */
 import { deepEqual, type GroupResource, type KubeObject } from '@flotilla/api';
 import {

@@ -1,9 +1,9 @@
 /**
- * Reads other kinds for admission, from the watch caches: without a question to the store, and without parsing an object twice. What
- * it returns is at least as new as the last write of the same kind through this server.
+ * Reads other kinds for admission, from the watch caches: without a request to the store, and without parsing an object
+ * twice. What it returns is at least as new as the last write of the same kind through this server.
  *
- * A cache may allow a request, but never refuse it. One plugin may refuse what another left out for want of a newer cache, so the whole
- * decision is made again, if anything that it has read turns out to be old.
+ * A cache may allow a request, but never refuse it. One plugin may refuse an object because another plugin read an
+ * outdated cache. So the whole decision is made again if anything that it read turns out to be outdated.
  */
 import { ApiError, type Kind, type KubeObject, type Resource, type Target } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
@@ -13,7 +13,7 @@ import { collectionPrefix, objectKey } from '../registry/request.ts';
 import type { ClusterReader } from './plugin.ts';
 
 export interface ClusterReaders {
-  /** A reader for questions that refuse nothing. */
+  /** Returns a reader for lookups that never lead to a refusal. */
   open(signal: AbortSignal): ClusterReader;
   /**
    * Calls `decision` once or twice.
@@ -39,16 +39,16 @@ export function clusterReaders(
 ): ClusterReaders {
   const written = new Map<Resource, number>();
 
-  /** The cache once it knows what this server itself has written. */
+  /** Resolves with the cache once it includes this server's own writes. */
   const current = async (kind: Kind, signal: AbortSignal): Promise<KindCache> => {
     const cache = cacheOf({ kind });
     const wanted = written.get(kind.resource) ?? 0;
-    // A request that is over must not be decided on what the cache lacks.
+    // A request that has ended must not be decided from an incomplete cache.
     if ((!cache.isReady || cache.revision < wanted) && !(await cache.reached(wanted, signal))) signal.throwIfAborted();
     return cache;
   };
 
-  /** The cache once it is newer than this call. */
+  /** Resolves with the cache once it includes every write from before this call. */
   const newest = async (kind: Kind, signal: AbortSignal): Promise<KindCache> => {
     const cache = cacheOf({ kind });
     await freshness.mustBeNewest(cache, { group: kind.group, resource: kind.plural }, signal);
@@ -96,7 +96,7 @@ export function clusterReaders(
         if (!(error instanceof ApiError)) throw error;
         const areOld = await Promise.all(readings.map((reading) => isOld(reading, signal)));
         if (!areOld.includes(true)) throw error;
-        // This time it may come to kinds that it has not read before.
+        // The second run may read kinds that the first did not.
         return await decision(readerOf((kind) => newest(kind, signal)));
       }
     },

@@ -37,7 +37,7 @@ export async function readPluginSettings(file: string): Promise<PluginSettings> 
         `the plugin ${JSON.stringify(name)} takes no configuration; only PodSecurity does`,
       );
     }
-    // As in Kubernetes, a path counts from the directory of the file that names it, and what stands in the file itself goes first.
+    // As in Kubernetes, a path is relative to the file that names it, and an inline configuration wins over a path.
     const podSecurity =
       configuration === undefined && path !== ''
         ? await readConfiguration(resolve(dirname(file), path), podSecuritySchema)

@@ -109,8 +109,8 @@ export function chosenPlugins(
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
   const { rights, kinds } = surroundings;
-  // These five can't be left out: Kubernetes has no plugins for them.
-  // The requester is written after all other changes, so that no webhook or policy can name another one.
+  // These five cannot be disabled: in Kubernetes they are not plugins. The requester is written after all other
+  // changes, so that no webhook or policy can name another one.
   return [
     creationRight(rights.allows),
     roleGrants(rights),

@@ -22,11 +22,14 @@ import type { Operation } from '@flotilla/etcd-client';
 /** The type of an object that webhooks and policies see. The options of a connection have no metadata. */
 export type ShownType = BodyType<Partial<KubeObject>>;
 
-/** The subject of a question to admission. */
+/** The kind of request that admission checks. */
 export type Subject =
   /** A client's write to a stored object. */
   | { readonly type: 'write' }
-  /** A body that is never stored: a Binding, an Eviction, a TokenRequest, or the options of a connection. `object` is that body. */
+  /**
+   * An _order_, which is a body that is never stored: a Binding, an Eviction, a TokenRequest, or the options of a
+   * connection. `object` is that body.
+   */
   | { readonly type: 'order'; readonly bodyType: ShownType }
   /** A write that carries out an admitted order. Webhooks and policies are not asked again. */
   | { readonly type: 'consequence' };
@@ -54,9 +57,9 @@ export interface AdmissionAttributes {
   readonly current: KubeObject | undefined;
   /** The state of the two rounds of mutating plugins; undefined for all other plugins. */
   readonly repeats?: Repeats;
-  /** Takes a text for the caller, for a `Warning` header. */
+  /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;
-  /** Takes a note for the request's event in the audit log. */
+  /** Adds an annotation to the request's event in the audit log. */
   readonly annotate: (key: string, text: string) => void;
 }
 
@@ -111,7 +114,8 @@ export interface AdmissionPlugin {
   /** Whether the plugin changes objects by webhooks or policies. After such a change, the built-in plugins run a second time. */
   readonly runsUserRules?: boolean;
   /**
-   * Judges an update by the stored object alone, before the body is looked at: errors about a patch quote what it has copied from there.
+   * Checks an update by the stored object alone, before the body is read. Otherwise an error about a patch could quote
+   * stored data to a caller who may not see it.
    * @throws ApiError
    */
   screen?(attributes: AdmissionAttributes): void;

@@ -1,6 +1,7 @@
 /**
- * `default/kubernetes`, the service at which pods find the API servers. Each server holds a key in the store for as long as it lives, and
- * keeps the service's endpoints as the keys say. A server that dies is gone from the endpoints when its key ends.
+ * `default/kubernetes`, the service at which pods find the API servers. Each server holds a key in the store for as
+ * long as it lives, and keeps the service's endpoints as the keys say. A server that dies is gone from the endpoints
+ * when its key's lease expires.
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
@@ -23,7 +24,7 @@ export interface AdvertiseOptions {
   readonly registry: Registry;
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
-  /** The service has its first address. */
+  /** The range of service addresses. This service gets the first one. */
   readonly range: AddressRange;
   readonly context: WriteContext;
   readonly clock: Clock;
@@ -63,7 +64,10 @@ export async function advertiseServer(options: AdvertiseOptions): Promise<void> 
 }
 
 interface Presence {
-  /** Puts the key that says that this server lives, if it is not there. Resolves with a signal of its loss. */
+  /**
+   * Creates the key that shows that this server is alive, if it is missing. Resolves with a signal that is aborted when
+   * the key is lost.
+   */
   ensure(): Promise<AbortSignal>;
   end(): Promise<void>;
 }
@@ -87,7 +91,7 @@ function keepPresence({ client, own }: AdvertiseOptions): Presence {
   };
 }
 
-/** In a fixed order, each once: several servers may share an address that passes connections on. */
+/** Returns each address once, in a fixed order. Several servers may share the address of a load balancer. */
 async function livingServers({ client, context: { signal } }: AdvertiseOptions): Promise<readonly AdvertisedAddress[]> {
   const { kvs } = await client.kv.range(prefixRange(keyPrefix), { signal });
   const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
@@ -98,7 +102,7 @@ async function writeService(options: AdvertiseOptions, servers: readonly Adverti
   const { own, range } = options;
   const clusterIP = range.at(0);
   await removeMisplaced(options, clusterIP);
-  // All endpoints of a slice have the same ports: those who listen elsewhere wait until this server is gone.
+  // All endpoints of a slice have the same ports, so servers on another port are left out while this server runs.
   const addresses = servers.filter(({ port }) => port === own.port).map(({ address }) => address);
   await apply(options, 'services', {
     apiVersion: 'v1',
@@ -127,7 +131,7 @@ async function writeService(options: AdvertiseOptions, servers: readonly Adverti
   } as KubeObject);
 }
 
-/** The address of a service can't be changed, and this one's follows from the range. */
+/** Deletes the service if its address is not the range's first one: a service's address cannot be changed. */
 async function removeMisplaced({ registry, context }: AdvertiseOptions, clusterIP: string): Promise<void> {
   const target = { kind: kindOf(registry, 'services'), namespace, name };
   try {

@@ -62,7 +62,7 @@ export interface AggregationOptions {
   readonly logger: Logger;
 }
 
-/** A server behind this one, from the moment when its APIService names it until that names another or is gone. */
+/** An aggregated server. It is tracked until its APIService names another server or is deleted. */
 interface Followed {
   api: APIService;
   readonly access: ServerAccess;
@@ -70,7 +70,7 @@ interface Followed {
   version: AggregatedVersion;
 }
 
-/** Changes come by themselves; this is for what went wrong. */
+/** The watch reports changes. This periodic list only recovers from errors. */
 const listEveryMs = 300_000;
 const examineEveryMs = 30_000;
 const retryMs = 1_000;
@@ -187,7 +187,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     try {
       await registry.write(patchOf(target, change, 'status'), context);
     } catch (error) {
-      // Another one of this name follows, or none.
+      // The APIService was deleted or replaced meanwhile.
       if (!isReason(error, 'NotFound') && !isReason(error, 'Conflict')) throw error;
     }
   };

@@ -33,7 +33,10 @@ export interface OwnApiServicesOptions extends Creating {
 }
 
 const mark = 'kube-aggregator.kubernetes.io/automanaged';
-/** The built-in ones are put right when a server starts, those of custom resources always. */
+/**
+ * `onstart`: a built-in APIService, repaired only when a server starts. `true`: that of a custom resource, repaired
+ * always.
+ */
 type Mark = 'onstart' | 'true';
 
 const lookEveryMs = 300_000;
@@ -47,7 +50,7 @@ export async function keepOwnApiServices(options: OwnApiServicesOptions): Promis
   const stored = changesBelow(storeWatch, [apiServices.resource.storagePrefix]);
   let redefined = new AbortController();
   kinds.onReplace(() => redefined.abort());
-  // Undefined at the first look, which puts everything right that has a mark.
+  // Undefined in the first round, which repairs every APIService that has the mark.
   let before: ReadonlyMap<string, APIService> | undefined;
   while (!signal.aborted) {
     redefined = new AbortController();
@@ -115,7 +118,8 @@ async function putRight(
     if (own) {
       if (!deepEqual(one.spec, own.spec))
         await registry.write(patchOf(target, { metadata: { uid }, spec: own.spec }), context);
-      // Another server may know a new definition earlier than this one: only what this server has served before is over.
+      // Another server may learn of a new definition first. So delete only APIServices that this server has served
+      // before.
     } else if (!before || before.has(name)) {
       await registry.delete(target, { preconditions: { uid } }, context);
     }

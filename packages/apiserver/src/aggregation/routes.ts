@@ -23,7 +23,10 @@ export interface AggregatedPath {
   readonly parts: readonly string[];
 }
 
-/** A server in Go takes `%2F` for a slash, so the path must be authorised that way. The URL resolves each `..` that comes to light. */
+/**
+ * A Go server reads `%2F` as a slash, so the path must be authorised that way. The URL then resolves any `..` that
+ * appears.
+ */
 function withPlainSlashes(path: string): string {
   const plain = path.replaceAll(/%2f/giu, '/');
   return plain === path ? path : new URL(`https://localhost${plain}`).pathname;

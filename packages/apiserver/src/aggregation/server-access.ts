@@ -12,7 +12,7 @@ import { secureAgent } from '../egress/secure-agent.ts';
 import { serviceAddress } from '../egress/service-address.ts';
 import { namesUser, userHeaders } from './user-headers.ts';
 
-/** PEM: what this server shows as a front proxy. */
+/** The certificate and key, as PEM, that this server shows as a front proxy. */
 export interface ProxyCertificate {
   readonly cert: string | undefined;
   readonly key: string | undefined;
@@ -27,7 +27,7 @@ export interface ServerAccess {
   readonly host: string;
   readonly port: number;
   readonly agent: Agent;
-  /** Whether the server takes a header as the word of its front proxy. */
+  /** Whether the aggregated server trusts this header when it comes from its front proxy. */
   readonly isBelieved: (header: string) => boolean;
   /** The JSON at a path, asked for with all rights. @throws OperatingError when there is no good answer in time. */
   ask(path: string): Promise<unknown>;

@@ -37,7 +37,7 @@ function escaped(key: string): string {
     .join('');
 }
 
-/** Node writes a header a byte a character. */
+/** Node writes each character of a header as one byte. */
 function inUtf8(value: string): string {
   return Buffer.from(value).toString('latin1');
 }

@@ -1,6 +1,6 @@
 /**
- * The audit log: a line an event. Events are gathered and written together, off the way of requests. A file that has become too large is
- * set aside under the time, and old ones are removed.
+ * The audit log: one line for each event. Events are collected and written together in the background. A file that
+ * grows too large is renamed with a timestamp (rotated), and old files are removed.
  */
 import { createReadStream, createWriteStream } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -13,13 +13,13 @@ import { type Clock, type Logger, OperatingError, type Timer, messageOf } from '
 export interface AuditLogOptions {
   /** `-`: standard output, which is not rotated. */
   readonly path: string;
-  /** A larger file is set aside; 0: never. */
+  /** A larger file is rotated; 0: never. */
   readonly maxSizeBytes: number;
-  /** Files that were set aside are removed after this time; 0: never. */
+  /** Rotated files are removed after this time; 0: never. */
   readonly maxAgeMs: number;
-  /** How many of them are kept; 0: all. */
+  /** How many rotated files are kept; 0: all. */
   readonly maxBackups: number;
-  /** Whether they are compressed. */
+  /** Whether rotated files are compressed. */
   readonly compress: boolean;
 }
 
@@ -30,7 +30,7 @@ export interface AuditLog {
 }
 
 const gatherMs = 100;
-/** Beyond this, events are lost rather than memory; the server's own log says how many. */
+/** Events beyond this many waiting bytes are dropped, to limit memory. The server's own log says how many. */
 const waitingMaxBytes = 64 * 1024 * 1024;
 const timeInName = /\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}/u;
 

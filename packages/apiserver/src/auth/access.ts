@@ -38,13 +38,13 @@ export interface AccessOptions {
   readonly serviceAccounts?: ServiceAccountSettings | undefined;
   /** The audiences of tokens that this server accepts. Default: the issuers of service accounts' tokens. */
   readonly apiAudiences?: readonly string[] | undefined;
-  /** Undefined: no webhook is asked whose a token is. */
+  /** Undefined: no webhook is asked to identify tokens. */
   readonly tokenWebhook?: TokenWebhookSettings | undefined;
   /** Whether requests without a credential are accepted, as `system:anonymous`. Default: true. */
   readonly anonymousAuth?: boolean;
-  /** The only paths of such requests. Default: all. */
+  /** The only paths that anonymous requests may use. Default: all. */
   readonly anonymousPaths?: readonly string[] | undefined;
-  /** Those that decide on access, in the order in which they are asked. Default: Node, RBAC. */
+  /** The authorisers, in the order in which they are asked. Default: Node, RBAC. */
   readonly authorizers?: readonly AuthorizerChoice[] | undefined;
 }
 
@@ -101,7 +101,7 @@ export function createAccess(options: AccessOptions, surroundings: AccessSurroun
         ...(tokenFile ? [forThisServer(audiences, staticTokens(tokenFile))] : []),
         ...(ofAccounts ? [accountTokens(ofAccounts)] : []),
         ...(options.bootstrapTokens === true ? [forThisServer(audiences, bootstrapTokens(objects, clock))] : []),
-        // After those of service accounts: an unknown signature makes the provider be asked for its keys.
+        // These come after service accounts, because an unknown signature causes a request for the provider's keys.
         ...(options.oidc ?? []).map((provider) => forThisServer(audiences, idTokens(provider, clock))),
         ...(options.tokenWebhook ? [reviewedTokens(options.tokenWebhook, audiences, { clock, randomness })] : []),
       ],

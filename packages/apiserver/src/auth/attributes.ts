@@ -38,7 +38,7 @@ export type Attributes = ResourceAttributes | PathAttributes;
 /** Elections as a whole: holding leases, asking who leads. The right to do so is a row of the policy like any other. */
 export const electionsPath = '/flotilla/elections';
 
-/** One election: standing in it. */
+/** The path that stands for the right to campaign in one election. */
 export function electionPath(name: string): string {
   return `${electionsPath}/${name}`;
 }

@@ -1,4 +1,4 @@
-/** Expressions in the files that say who is known, and what decides on access. */
+/** CEL expressions in the configuration files of authentication and authorisation. */
 import { type Program, type Scope, type Value, compileExpression, isProgram } from '@flotilla/api';
 import { type Schema, text } from '@flotilla/base/schema';
 

@@ -1,6 +1,6 @@
 /**
- * Objects by name, for decisions on who calls and what he may do. A cache may grant, never refuse: what the caches do not show is
- * looked for again when they are as new as the request.
+ * Objects by name, for authentication and authorisation. A cache may grant access, but never refuse it: a missing
+ * object is looked up again once the caches are as new as the request.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
 import type { KindCaches } from '../cache/kind-caches.ts';

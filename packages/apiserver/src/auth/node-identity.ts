@@ -10,7 +10,7 @@ export function nodeNameOf({ name, groups }: User): string | undefined {
   return name.slice(userPrefix.length) || undefined;
 }
 
-/** A kubelet's credential without a node's name: no rule for single nodes would hold it back. */
+/** Whether this is a kubelet's credential without a node name. The rules for single nodes could not restrict it. */
 export function isNamelessNode({ name, groups }: User): boolean {
   return name === userPrefix && groups.includes(nodesGroup);
 }

@@ -1,4 +1,4 @@
-/** The flags that say who is known, and what decides on access. */
+/** The flags of authentication and authorisation. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { FlagFiles } from '../flag-files.ts';
 import type { AccessOptions } from './access.ts';

@@ -37,7 +37,7 @@ export function requestAttributes(
     version: kind.version,
     resource: kind.plural,
     subresource,
-    // For authorization, a namespace lies within itself.
+    // For authorization, the namespace of a Namespace object is its own name.
     namespace: kind.resource.group === '' && kind.plural === 'namespaces' ? name : namespace,
     name: named,
     ...(fields.length > 0 && { fieldSelector: fields }),

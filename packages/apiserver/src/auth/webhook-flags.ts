@@ -11,7 +11,7 @@ export interface WebhookFlags {
   readonly role: string;
 }
 
-/** Undefined when something is wrong, which is a problem. */
+/** Returns undefined when the flags are wrong, and adds the error to the problems. */
 export async function webhookSettings(
   { file, version, role }: WebhookFlags,
   problems: string[],

@@ -8,7 +8,7 @@ import type { CacheEvent } from './cache-event.ts';
 export interface WindowLimits {
   /** The most events that are kept. */
   readonly capacity: number;
-  /** The most bytes that the events keep from being freed. */
+  /** The most bytes of memory that the events may hold on to. */
   readonly maxBytes: number;
   /** Older events are dropped with the next one, or when `expire` is called. */
   readonly maxAgeMs: number;
@@ -29,7 +29,7 @@ interface Entry {
   readonly sinceMs: number;
 }
 
-/** An event keeps the version before it alive; the newest one is the cache's anyway. */
+/** An event holds on to the previous version. The newest version is in the cache anyway, so it is not counted. */
 function bytesOf({ previous }: CacheEvent): number {
   return previous?.bytes.length ?? 0;
 }
@@ -46,7 +46,7 @@ export function createEventWindow(limits: WindowLimits, clock: Clock, start: num
     return entries.length - head > capacity || bytes > maxBytes || clock.monotonicMs() - sinceMs > maxAgeMs;
   };
 
-  /** Every event of a revision goes at once, else a watch from the one before would miss the rest. */
+  /** Drop all events of a revision together. Otherwise a watch from the revision before would miss some of them. */
   const dropOldest = ({ event: { revision } }: Entry): void => {
     start = revision;
     for (let entry = entries[head]; entry?.event.revision === revision; entry = entries[head]) {
@@ -57,7 +57,7 @@ export function createEventWindow(limits: WindowLimits, clock: Clock, start: num
 
   const trim = (): void => {
     for (let oldest = entries[head]; oldest && isOver(oldest); oldest = entries[head]) dropOldest(oldest);
-    // The array is cut when half of it is empty, so that an event costs no copy of all.
+    // The array is shortened only when half of it is empty, so that not every event causes a copy.
     if (head * 2 < entries.length) return;
     entries = entries.slice(head);
     head = 0;

@@ -1,6 +1,6 @@
 /**
- * Learns a revision of the store that was read after the question was asked. Questions share reads: one joins only a read
- * that starts after it, so its answer covers every write that was acknowledged before.
+ * Reads the store's current revision. Callers share reads, but a caller joins only a read that starts after its call.
+ * So the answer covers every write that was acknowledged before the call.
  */
 import type { EtcdClient } from '@flotilla/etcd-client';
 
@@ -29,7 +29,7 @@ export function createFreshRevision(client: EtcdClient): () => Promise<number> {
   return () => {
     if (next) return next;
     if (!running) {
-      // The rest of this turn's questions join: the read leaves at its end.
+      // The read is sent after the running code has finished, so that its other callers can share it.
       next = Promise.resolve().then(start);
       return next;
     }

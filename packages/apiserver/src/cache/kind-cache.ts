@@ -44,9 +44,9 @@ export interface WatchStart {
   readonly markInitialEnd?: boolean;
 }
 
-/** Hears of the cache's state at once: in the turn in which reads show it. */
+/** A listener that is told of each change in the same turn in which reads begin to show it. */
 export interface Follower {
-  /** All objects are other ones. */
+  /** The cache was loaded or reloaded: these versions replace all earlier ones. */
   onState(versions: Iterable<Version>): void;
   onEvent(event: CacheEvent): void;
 }
@@ -59,7 +59,7 @@ export class KindCache implements Subscriber {
   readonly #followers: Follower[] = [];
   readonly #recent: RecentEvents;
   #objects = new Map<string, Version>();
-  /** Keys whose present value is no object to us. */
+  /** Keys whose current value cannot be decoded as an object. */
   readonly #unreadable = new Set<string>();
   /** The objects that this server is writing, by key, until the store reports a change there. */
   readonly #drafts = new Map<string, Draft>();
@@ -173,7 +173,7 @@ export class KindCache implements Subscriber {
     this.#drafts.delete(key);
   }
 
-  /** Makes watches possible that begin at `revision`, if that can be: `windowStart` tells. */
+  /** Tries to extend the window back to `revision`. Check `windowStart` for the result. */
   reachBack(revision: number): Promise<void> {
     return this.#recent.reachBack(revision);
   }
@@ -291,7 +291,7 @@ export class KindCache implements Subscriber {
       const version = draft?.value.equals(value) ? draft.at(revision) : storedVersion(resource, key, value, revision);
       return isOutdated === true ? { ...version, isOutdated } : version;
     } catch (error) {
-      // A value that another writer left there in another format: it is no object to us, and must not hide the others.
+      // Another writer stored this value in another format. Skip it, so that the other objects stay visible.
       this.#options.logger.error('a stored value is not readable', { key, revision, error: messageOf(error) });
       return undefined;
     }

@@ -9,7 +9,7 @@ export interface KindCaches {
   close(): void;
 }
 
-/** How often caches drop events that have become too old, where no new ones do it. */
+/** How often caches drop old events. New events drop them too, but a kind may have none. */
 const expireEveryMs = 60_000;
 
 /** @param options everything that a cache needs but its resource. */
@@ -26,7 +26,7 @@ export function createKindCaches(kinds: LiveKinds, options: Omit<KindCacheOption
   };
   kinds.onReplace(dropUnserved);
   const expiring = options.clock.every(expireEveryMs, () => {
-    // A request may have made one anew for a resource that had just gone.
+    // A request may have created a new cache for a resource that had just been removed.
     dropUnserved();
     for (const cache of caches.values()) cache.expire();
   });

@@ -1,7 +1,7 @@
 /**
- * The recent events of a kind, for watches that begin in the past: a window that grows with each change, and is lengthened into
- * the past when a watch begins before it, by what the store remembers and the window can hold. So a server that has just
- * started takes up the watches of its predecessor.
+ * The recent events of a kind, for watches that begin in the past. The window grows with each change. When a watch
+ * begins before the window, older events are read from the store, as far as the store has them and the window has room.
+ * So a server that has just started can continue the watches of its predecessor.
  */
 import { type Clock, type Logger, messageOf, timeoutSignal } from '@flotilla/base';
 import { CompactedError, type EtcdClient, type KeyValue } from '@flotilla/etcd-client';
@@ -28,9 +28,9 @@ const historyTimeoutMs = 10_000;
 export class RecentEvents {
   readonly #options: RecentEventsOptions;
   #window: EventWindow;
-  /** Nothing before this revision can be had any more: the store forgot it, or the window can't hold it. */
+  /** Events before this revision cannot be fetched: the store has compacted them, or the window has no room. */
   #reachable = 0;
-  /** The oldest revision that somebody waits for, and has not been read for yet. */
+  /** The oldest revision that a watch waits for, and that no read covers yet. */
   #wanted = Infinity;
   #reading: Promise<void> | undefined;
 
@@ -64,7 +64,7 @@ export class RecentEvents {
     return this.#window.after(revision);
   }
 
-  /** Resolves when the window reaches back to `revision`, or can't: `start` tells. All who wait share one reading. */
+  /** Resolves when the window reaches back to `revision`, or cannot; check `start`. All callers share one read. */
   async reachBack(revision: number): Promise<void> {
     while (revision < this.start && revision >= Math.max(this.#reachable, this.start - historyRevisionsMax)) {
       this.#wanted = Math.min(this.#wanted, revision);
@@ -87,7 +87,7 @@ export class RecentEvents {
     const { start } = recent;
     try {
       const longer = await this.#read(after, start);
-      // A list was read meanwhile: whoever waits asks again.
+      // The cache was reloaded meanwhile. The waiting callers ask again.
       if (this.#window !== recent) return;
       // A full window has dropped events meanwhile: there would be a gap.
       if (recent.start === start) {

@@ -1,4 +1,4 @@
-/** Tells loops that something changed in the store. A loop takes the signal of the next change before it looks, and so misses none. */
+/** Tells loops that something changed in the store. A loop takes the signal before it reads, so it misses no change. */
 import type { StoreWatch } from './store-watch.ts';
 
 export interface StoreChanges {

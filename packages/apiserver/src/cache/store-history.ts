@@ -28,7 +28,8 @@ export async function* changesBetween(
   const isWanted = ({ kv: { key, modRevision } }: WatchEvent): boolean => {
     return modRevision > after && modRevision <= upTo && prefixBytes.equals(key.subarray(0, prefixBytes.length));
   };
-  // From `after` itself: a compaction at the revision behind it may have taken a deletion there along, without an error.
+  // Start at `after` itself: a compaction at the next revision may have removed a deletion there without causing an
+  // error.
   for await (const batch of client.watch({ ...allKeys, startRevision: after, prevKv: true, signal })) {
     if (batch.type !== 'events') continue;
     for (const event of batch.events) if (isWanted(event)) yield event;

@@ -1,7 +1,7 @@
 /**
  * The one watch on the store, over all its keys. Every change of any key passes here, in order of revision, so the
- * position of the watch is the store's own revision: whoever read a revision from the store and waits until the watch
- * has reached it has seen everything up to it. No progress request is needed, and no version of etcd has to be trusted
+ * position of the watch is the store's own revision: once the watch has reached a revision that was read from the
+ * store, the caches hold every change up to it. No progress request is needed, and no version of etcd has to be trusted
  * to answer one in order.
  *
  * Invariant: `revision` rises only after all changes up to it were handed to their subscribers, in the same turn.
@@ -32,7 +32,7 @@ export interface StoreWatch {
   subscribe(prefix: string, subscriber: Subscriber): () => void;
   /** Resolves true once `revision` is reached, false when the signal is aborted first. */
   reached(revision: number, signal: AbortSignal): Promise<boolean>;
-  /** Resolves when the watch stands for the first time. */
+  /** Resolves when the watch is first established. */
   readonly standing: Promise<void>;
 }
 

@@ -1,6 +1,6 @@
 /**
  * One version of an object as the cache holds it: its JSON once, as bytes outside the JavaScript heap, and beside them
- * only what selectors look at. Whoever needs more parses the bytes.
+ * only what selectors look at. Code that needs other fields parses the bytes.
  */
 import type { KubeObject, Resource } from '@flotilla/api';
 import { checkOpened } from '../store/opened.ts';
@@ -10,7 +10,7 @@ export interface Version {
   readonly key: string;
   /** The resourceVersion. */
   readonly revision: number;
-  /** In which the bytes speak. */
+  /** The API version of `bytes`. */
   readonly apiVersion: string;
   /** The object's JSON, resourceVersion included. */
   readonly bytes: Buffer;
@@ -40,7 +40,10 @@ export function parseVersion(version: Version): KubeObject {
 
 const parsed = new WeakMap<Version, KubeObject>();
 
-/** The object, parsed once for all who ask for this version. It stays in memory as long as the version, and nobody may change it. */
+/**
+ * The object, parsed once for all users of this version. It stays in memory as long as the version, and nobody may
+ * change it.
+ */
 export function objectOf(version: Version): KubeObject {
   const object = parsed.get(version) ?? parseVersion(version);
   parsed.set(version, object);
@@ -63,7 +66,7 @@ export function storedVersion(resource: Resource, key: string, value: Uint8Array
   return versionOfValue(resource, key, { value, object }, revision);
 }
 
-/** A custom resource may be read as another value than the stored one. */
+/** Reading a custom resource may change its stored value, for example by defaults. */
 const isReadOtherwise = ({ versions }: Resource): boolean => versions[0]?.conversion !== undefined;
 
 /** @param object the value, parsed. */

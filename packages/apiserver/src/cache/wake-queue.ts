@@ -1,7 +1,7 @@
 /**
- * The watchers that have something to send, in the order in which they got it. A write to a socket costs more than what is in it, and a
- * change may go to thousands of sockets. So each turn of the event loop wakes only a part of them: requests are served in between, and
- * the changes that they make join the batches of the watchers that still wait.
+ * The watchers that have something to send, in order of arrival. A write to a socket is expensive whatever its size,
+ * and one change may go to thousands of sockets. So each turn of the event loop wakes only some of the watchers.
+ * Requests are served in between, and their changes join the batches of the watchers that still wait.
  */
 import { atTurnEnd } from '@flotilla/base';
 

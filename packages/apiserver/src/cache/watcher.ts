@@ -15,7 +15,7 @@ export interface Bookmark {
 
 export type WatchOutput = WatchItem | Bookmark;
 
-/** When a watcher's queue is full. */
+/** The limits of a watcher's queue. */
 export interface QueueLimits {
   /** The most events. */
   readonly capacity: number;
@@ -23,7 +23,7 @@ export interface QueueLimits {
   readonly maxBytes: number;
 }
 
-/** The most that a batch holds: a message of the wire must stay moderate. */
+/** The most events in a batch, so that a message on the wire stays moderate in size. */
 const batchMax = 128;
 
 export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
@@ -31,7 +31,10 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
   readonly #after: number;
   readonly #limits: QueueLimits;
   readonly #onEnd: (() => void)[] = [];
-  /** The initial versions, and later the queue as it was when the reader last came. The reader has those before `#takenFrom`. */
+  /**
+   * The initial versions, and later the queue as of the reader's last visit. Items before `#takenFrom` were already
+   * delivered.
+   */
   #taken: readonly WatchOutput[];
   #takenFrom = 0;
   #queue: WatchOutput[] = [];
@@ -59,7 +62,7 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     if (item) this.#push(item);
   }
 
-  /** Tells that everything up to `revision` has been said. */
+  /** Queues a bookmark: the watcher has got every event up to `revision`. */
   bookmark(revision: number): void {
     if (revision < this.#after) return;
     this.#push({ type: 'BOOKMARK', revision, initialEventsEnd: false });
@@ -121,7 +124,7 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     const batch = this.#taken.slice(this.#takenFrom, this.#takenFrom + batchMax);
     this.#takenFrom += batch.length;
     if (this.#takenFrom === this.#taken.length) {
-      // A stream of hours must not keep the versions that it began with.
+      // A long-running watch must not keep its initial versions in memory.
       this.#taken = [];
       this.#takenFrom = 0;
     }

@@ -1,4 +1,7 @@
-/** No object is created of a custom resource whose definition is gone or ends: its end removes them all. */
+/**
+ * Refuses to create an object of a custom resource whose definition is deleted or being deleted. That deletion removes
+ * all objects.
+ */
 import { type Target, forbidden, isTerminating, resourceOf, unknownResource } from '@flotilla/api';
 import { type Holder, type Life, lifeOf } from '../registry/life-guard.ts';
 

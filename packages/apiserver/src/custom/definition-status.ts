@@ -1,6 +1,7 @@
 /**
- * Keeps the status of definitions: which names they have, whether they are served, and how far their end is. Every API server does so. They see the same
- * definitions in the same order, and each waits for the outcome of one decision before the next: so all give a name to the same definition.
+ * Keeps the status of definitions: their accepted names, whether they are served, and the progress of their deletion.
+ * Every API server does so. They see the same definitions in the same order, and each waits for the outcome of one
+ * decision before the next: so all give a name to the same definition.
  */
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
 import {
@@ -119,7 +120,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
   };
 }
 
-/** Somebody else may have been faster: then the newer version comes by the watch, and is judged in turn. */
+/** Another writer may have been faster. The watch then brings the newer version, which is handled next. */
 async function writeStatus(
   { registry, definitions, context }: StatusOptions,
   { metadata }: CustomResourceDefinition,
@@ -168,7 +169,7 @@ async function endDefinition(options: StatusOptions, definition: CustomResourceD
     await writeStatus(options, definition, { status });
     await removeAll(options, definition, kind);
   }
-  // No event starts this work again while it runs, so a write that was overtaken is repeated here.
+  // No event restarts this work while it runs, so a write that hit a conflict is repeated here.
   for (;;) {
     const newest = await stillEnding(options, definition);
     if (!newest) return;

@@ -68,7 +68,8 @@ const retryMs = 500;
 /** The settings that the kinds depend on. Other changes of a definition affect neither the kinds nor the watches on their objects. */
 function shapeOf(definition: CustomResourceDefinition): string {
   const { metadata, status } = definition;
-  // The start of a deletion raises the generation too. Watches must outlast it, to tell the end of each object.
+  // The start of a deletion raises the generation too. Watches must survive that, to report the deletion of each
+  // object.
   const generation = (metadata.generation ?? 0) - Number(isTerminating(definition));
   return JSON.stringify([metadata.uid, generation, status?.acceptedNames, isServed(definition)]);
 }
@@ -122,7 +123,7 @@ export function followDefinitions({
   const follow = async (context: RequestContext): Promise<void> => {
     let changed = new Set<string>();
     let isInitial = true;
-    // A cache that waits for the store does not hear who gave up.
+    // A cache that waits for the store ignores the caller's signal.
     const watch = await unlessAborted(registry.watch(everyDefinition, wholeWatch, context), context.signal);
     for await (const outputs of watch) {
       for (const output of outputs) {

@@ -1,6 +1,6 @@
 /**
- * Conversion by a webhook (`ConversionReview`). It gets the objects of a list together, up to 1 MiB in one question, and may change anything but what identifies an object: of the
- * metadata it has a say in labels and annotations alone.
+ * Conversion by a webhook (`ConversionReview`). It gets the objects of a list together, up to 1 MiB in one question,
+ * and may change anything but what identifies an object: in the metadata, it may change only labels and annotations.
  */
 import { randomUUID } from 'node:crypto';
 import { messageOf } from '@flotilla/base';
@@ -79,7 +79,7 @@ export function webhookConversion(
       const [stored] = versions;
       return (stored && (await converted([object], stored))[0]) ?? object;
     },
-    // It stays in the version in which it lies in the store: nobody can wait here.
+    // The object stays in its stored version, because this function cannot wait for the webhook.
     read: (object) => readStoredObject(object, versions),
     ...conversionsAtHand(converted, versions),
   };

@@ -1,4 +1,4 @@
-/** A published document: a body, and the tag by which clients keep it. */
+/** A published document: its body, and the ETag with which clients cache it. */
 import { createHash } from 'node:crypto';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 

@@ -1,4 +1,4 @@
-/** Discovery and OpenAPI: documents that follow from the kinds, made once, with tags by which clients keep them. */
+/** Discovery and OpenAPI: documents that follow from the kinds, made once, with ETags for the clients' caches. */
 import {
   type KindRegistry,
   type LiveKinds,

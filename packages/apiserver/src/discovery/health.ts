@@ -2,7 +2,7 @@
 import { messageOf, timeoutSignal } from '@flotilla/base';
 import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
 
-/** A check throws what is wrong. */
+/** A check throws if it fails. */
 export type HealthCheck = (signal: AbortSignal) => Promise<void> | void;
 
 export interface Health {

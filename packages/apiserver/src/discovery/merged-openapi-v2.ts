@@ -70,7 +70,7 @@ function renamed(
   return { definitions: Object.fromEntries(definitions) as Definitions, rewritten };
 }
 
-/** Lists that another server leaves out when they are empty stand in ours. */
+/** Adds the empty lists that another server leaves out, because our document always has them. */
 function pathItem(item: Json): OpenApiV2Document['paths'][string] {
   const empty = { tags: [], description: '', operationId: '', produces: [], consumes: [], schemes: [], parameters: [] };
   const methods = Object.entries(item).map(([method, operation]) => [

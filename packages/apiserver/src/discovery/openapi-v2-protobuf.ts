@@ -93,7 +93,7 @@ function response({ description, schema: body }: OpenApiV2Response): Message<typ
 /** protobufjs refuses messages that are nested 100 deep, and a level of a schema takes up to three. */
 const schemaDepthMax = 28;
 
-/** A schema that lies too deep takes any value: one definition must not spoil the document of all. */
+/** A schema that is nested too deeply accepts any value: one definition must not break the whole document. */
 function schema(words: OpenApiV2Schema, depth = 0): Message<typeof v2.Schema> {
   if (depth > schemaDepthMax) return {};
   const inner = (part: OpenApiV2Schema): Message<typeof v2.Schema> => schema(part, depth + 1);

@@ -8,7 +8,7 @@ import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
 import { type Document, documentAnswer, documentOf, jsonDocument } from './document.ts';
 import { type PublishedElsewhere, mergedOpenApiV2 } from './merged-openapi-v2.ts';
 
-/** Clients ask with `@`, which is no letter of a media type, or with a dot; kube-apiserver answers both with a dot. */
+/** Clients ask with `@`, which is not valid in a media type, or with a dot; kube-apiserver answers both with a dot. */
 const askedProtobufTypes = [
   'application/com.github.proto-openapi.spec.v2@v1.0+protobuf',
   'application/com.github.proto-openapi.spec.v2.v1.0+protobuf',

@@ -54,7 +54,7 @@ export function createOpenApiV3(kinds: readonly Kind[]): OpenApiV3 {
     if (path === '/openapi/v3') return documentAnswer(await fullIndex(aggregated), exchange);
     const document = await find(path);
     const hash = exchange.url.searchParams.get('hash');
-    // A tag that names this content may be kept for good; an outdated one leads to the present.
+    // A URL with the current hash may be cached for ever. An outdated hash is redirected to the current one.
     if (hash !== null && hash !== document.hash) {
       return { code: 301, headers: { location: `${path}?hash=${document.hash}` }, body: '' };
     }

@@ -1,4 +1,4 @@
-/** `/version`: which Kubernetes clients may take us for. */
+/** `/version`: the Kubernetes version that this server reports to clients. */
 import process from 'node:process';
 import { gitVersion, kubernetesVersion } from '@flotilla/api';
 

@@ -1,6 +1,6 @@
 /**
- * How the API server comes to what is in the cluster's network (kubelets): directly, or through a proxy that
- * stands with one foot in it, to which it says HTTP's CONNECT.
+ * How the API server connects to the cluster's network, for example to kubelets: directly, or through an HTTP CONNECT
+ * proxy.
  */
 import { type ClientRequest, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -10,7 +10,7 @@ import type { DialTarget } from '@flotilla/base';
 /** Rejects with why there is no connection. */
 export type ClusterDial = (target: DialTarget) => Promise<Duplex>;
 
-/** PEM; what is missing is the system's, or not shown. */
+/** PEM. Without a CA, the system's CAs are used. Without a certificate, none is sent. */
 export interface ProxyTls {
   readonly ca?: string;
   readonly cert?: string;

@@ -1,6 +1,7 @@
 /**
- * Which addresses clients may reach through the API server (`proxy`). Whoever writes the status of a node or pod could else let the server
- * ask programs on its own machine, or the metadata service of a cloud (CVE-2020-8562, CVE-2022-3294).
+ * Which addresses clients may reach through the API server (`proxy`). Without this check, a user who writes the status
+ * of a node or pod could make the server call programs on its own machine, or the metadata service of a cloud
+ * (CVE-2020-8562, CVE-2022-3294).
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';

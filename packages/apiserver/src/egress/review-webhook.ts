@@ -1,4 +1,4 @@
-/** A server outside of the cluster that answers reviews: the one of a kubeconfig. It is asked again while it is in trouble. */
+/** A webhook outside of the cluster that answers reviews. A kubeconfig names it. Temporary failures are retried. */
 import { type Clock, type Randomness, codeOf, createBackoff, sleep } from '@flotilla/base';
 import type { KubeconfigOptions } from '@flotilla/base/kubeconfig';
 import { askJson } from './ask-json.ts';

@@ -5,7 +5,7 @@ import { type ConnectionOptions, createSecureContext } from 'node:tls';
 import { underHttps } from '@flotilla/base';
 import type { ClusterDial } from './dial.ts';
 
-/** An idle connection is closed after this time, before the server closes it while a request is on its way. */
+/** An idle connection is closed after this time. Otherwise the server might close it just as a request is sent. */
 const idleMaxMs = 30_000;
 
 /** PEM. */

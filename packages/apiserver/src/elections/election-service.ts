@@ -1,7 +1,7 @@
 /**
  * `flotilla.v1.Election`: etcd's election calls, implemented on the store. A candidate's key lies below its election's
- * prefix and hangs on a lease of the caller; the oldest candidate leads. Beside it the store keeps that the identity
- * campaigns, so that its writes without a fence are refused (see fence.ts).
+ * prefix and is attached to a lease of the caller; the oldest candidate leads. A second key records that the identity
+ * is a candidate, so that its writes without a fence are refused (see fence.ts).
  */
 import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/etcd-client';
 import {
@@ -34,9 +34,9 @@ export interface ElectionOptions {
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
   readonly standing: StandingWatches;
-  /** Returns the caller, if he may stand in the election. */
+  /** Returns the caller's name, if the caller may campaign in the election. */
   readonly campaigner: IdentifyCandidate;
-  /** Returns the caller, if he may know the leader. */
+  /** Returns the caller's name, if the caller may see the leader. */
   readonly observer: Identify;
 }
 
@@ -49,7 +49,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
       const createRevision = await enter(client, candidate, request.value, context);
       const elected = await awaitElection(options, candidate, createRevision, context);
       if (!elected) {
-        // The caller went away while it waited: its candidacy must not come to lead for nobody.
+        // The caller left while waiting. Withdraw its key, so that an absent candidate cannot become leader.
         await withdraw(client, candidate, createRevision);
         throw new RpcError(StatusCode.CANCELLED, 'context canceled');
       }

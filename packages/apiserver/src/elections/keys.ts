@@ -1,5 +1,6 @@
 /**
- * The keys of elections in the store. All three kinds of key hang on the lease, so they vanish together with it.
+ * The keys of elections in the store. All three kinds of key are attached to the lease, so they vanish together with
+ * it.
  *
  * | key                                              | value    | says                                |
  * | ------------------------------------------------ | -------- | ----------------------------------- |

@@ -44,7 +44,7 @@ export function leaseHandlers(client: EtcdClient, leaseHolder: Identify): Handle
 
     async *LeaseKeepAlive(requests, context) {
       const identity = await leaseHolder(context);
-      // A lease never changes hands, and an id is not used again while its stream lives.
+      // A lease's owner never changes, and an id is not reused while its stream is open.
       const own = new Set<bigint>();
       for await (const request of requests) {
         const id = toId(request.ID);

@@ -1,4 +1,4 @@
-/** Wakes whoever waits for something below a prefix: once at the start, then after each change. */
+/** Notifies a reader of changes below a prefix: once at the start, then after each change. */
 import type { StoreWatch } from '../cache/store-watch.ts';
 
 /**

@@ -6,7 +6,7 @@ import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, secretbox } 
 export interface EncryptionRule {
   /** `secrets`, `deployments.apps`, `*.apps`, or `*.*` for all. */
   readonly resources: readonly string[];
-  /** The first one seals, all open. */
+  /** The first provider encrypts. All providers are tried for decryption. */
   readonly providers: readonly Provider[];
 }
 

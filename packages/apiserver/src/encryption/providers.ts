@@ -1,7 +1,7 @@
 /**
- * How values are sealed before they go to the store, and opened when they come back, in the formats of Kubernetes. A sealed value
- * begins with the name of its provider and key, `k8s:enc:aesgcm:v1:key1:`, and is bound to the place where it is stored: moved to
- * another key it does not open.
+ * How values are encrypted (_sealed_) before they go to the store, and decrypted (_opened_) when they come back, in the
+ * formats of Kubernetes. A sealed value begins with the name of its provider and key, `k8s:enc:aesgcm:v1:key1:`, and is
+ * bound to the place where it is stored: moved to another key it does not open.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa';

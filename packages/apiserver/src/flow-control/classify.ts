@@ -1,11 +1,14 @@
-/** Which flow a request belongs to: the first schema that matches says its priority level, and what tells it from others there. */
+/**
+ * Finds a request's flow. The first matching schema gives its priority level, and the value that separates its flow
+ * from others.
+ */
 import type { FlowSchema, flowcontrolV1 } from '@flotilla/api';
 import { type Attributes, type ResourceAttributes, qualifiedResource } from '../auth/attributes.ts';
 import type { User } from '../auth/user.ts';
 
 export interface Flow {
   readonly schema: FlowSchema;
-  /** Requests of one schema with another one wait in other queues. */
+  /** Separates the flows of one schema: requests with different values wait in different queues. */
   readonly distinguisher: string;
 }
 
@@ -69,7 +72,7 @@ function coversResource(rule: ResourceRule, attributes: ResourceAttributes): boo
   const { verb, group, resource, namespace } = attributes;
   if (!listed(rule.verbs, verb) || !listed(rule.apiGroups, group)) return false;
   if (!listed(rule.resources, qualifiedResource(attributes))) return false;
-  // To those who rule on access a namespace lies in itself; here it is an object of the cluster.
+  // For authorisation a Namespace object lies in its own namespace. For flow control it has cluster scope.
   if (namespace === '' || resource === 'namespaces') return rule.clusterScope === true;
   return listed(rule.namespaces, namespace);
 }

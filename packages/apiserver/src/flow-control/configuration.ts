@@ -1,6 +1,6 @@
 /**
- * Flow control as the stored objects say, and the stored objects as every cluster has them: what is missing is made, and what is marked
- * to be kept as it is here is put right. Until the objects were read, the defaults hold.
+ * Configures flow control from the stored objects, and maintains the default objects: missing ones are created, and
+ * those marked for automatic update are repaired. The defaults apply until the objects have been read.
  */
 import {
   type FlowSchema,
@@ -80,7 +80,7 @@ async function present<T extends KubeObject>(caches: KindCaches, { resource }: K
   return cache.list(resource.storagePrefix, () => true).map((version) => parseVersion(version) as T);
 }
 
-/** Other servers do the same: whoever comes later finds it done. */
+/** Other servers make the same writes, so a later server finds them already done. */
 async function keep({ registry, context }: FlowConfigurationOptions, writes: readonly Write[]): Promise<void> {
   await Promise.all(
     writes.map((write) =>
@@ -107,7 +107,7 @@ function repairs<T extends Configured>(kind: Kind<T>, wanted: readonly T[], stor
   });
 }
 
-/** Whether the priority level of a schema exists is told in its status. */
+/** A schema's status says whether its priority level exists. */
 function danglingMarks(
   schemas: readonly FlowSchema[],
   levels: readonly PriorityLevelConfiguration[],

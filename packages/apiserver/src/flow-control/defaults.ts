@@ -17,7 +17,7 @@ const metadataOf = (name: string) => ({ name, annotations: { [autoUpdateAnnotati
 interface Queueing {
   readonly shares: number;
   readonly lendable: number;
-  /** Absent: what has no seat is refused. */
+  /** Absent: a request that finds no free seat is refused. */
   readonly queues?: readonly [queues: number, handSize: number];
 }
 
@@ -97,7 +97,9 @@ function schema(name: string, { level: levelName, precedence, by, subjects, of =
 const manager = 'system:kube-controller-manager';
 const scheduler = 'system:kube-scheduler';
 
-/** These two are kept whatever their annotation says: without them some requests would have no place. */
+/**
+ * These two are maintained whatever their annotation says: without them some requests would match no priority level.
+ */
 export function isMandatory({ metadata }: PriorityLevelConfiguration | FlowSchema): boolean {
   return metadata.name === 'exempt' || metadata.name === 'catch-all';
 }

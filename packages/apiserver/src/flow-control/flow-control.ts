@@ -27,7 +27,7 @@ export interface FlowRequest {
 export interface FlowControl {
   /** Waits for a seat if there is none. @throws ApiError TooManyRequests. */
   enter(request: FlowRequest, signal: AbortSignal): Seat | Promise<Seat>;
-  /** Requests under way stay where they are. */
+  /** Applies a new configuration. Running and waiting requests keep their places. */
   configure(levels: readonly PriorityLevelConfiguration[], schemas: readonly FlowSchema[]): void;
   readonly levels: Iterable<PriorityLevel>;
   readonly reading: number;
@@ -169,8 +169,9 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
       if (!flow || !level) throw refused();
       if (level.isExempt) {
-        // Exempt levels have no limit of their own, but the server's memory is limited. Each user has that limit for himself, and health
-        // checks have none: anybody may send them, also under the name of those who need the answer.
+        // Exempt levels have no limit of their own, but the server's memory is limited. The limit applies to each user
+        // separately. Health checks have none: anybody may send them, even under the same name as the probes that need
+        // the answer.
         const own = level.takenBy.get(request.user.name) ?? 0;
         if (request.attributes.type === 'resource' && own >= seats) throw refused();
         return seatIn(level, flow, request);

@@ -1,12 +1,13 @@
 /**
- * How many gRPC requests may be on their way in. A request's flow is known once it has arrived; until then its sender, who may never
- * finish, keeps others from nothing: the nodes have places of their own, and nobody has more than a part of them.
+ * Limits the gRPC requests that are still being received. A request's flow is known only once it has arrived, and its
+ * sender may never finish. Such a sender must not block others: nodes have their own places, and each user gets only a
+ * part of the places.
  */
 import type { User } from '../auth/user.ts';
 import { tooMany } from './seat.ts';
 
 export interface Receiving {
-  /** @returns what gives the place back. @throws ApiError TooManyRequests. */
+  /** @returns a function that frees the place. @throws ApiError TooManyRequests. */
   take(user: User): () => void;
 }
 

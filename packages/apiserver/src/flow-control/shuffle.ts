@@ -1,6 +1,6 @@
 /**
- * Shuffle sharding: each flow has a small hand of queues that follows from its name. Two flows seldom have the same hand, so a busy one
- * fills its own queues, and the others nearly always find one that it has not.
+ * Shuffle sharding: each flow gets a small set of queues (its _hand_), computed from its name. Two flows seldom have
+ * the same hand, so a busy flow fills only its own queues, and other flows nearly always have a free one.
  */
 
 /** @returns `handSize` different numbers below `queues`, always the same for the same flow. */

@@ -1,11 +1,12 @@
 /**
- * The requests of one priority level that wait for a seat, in fair queues: the next one comes from the queue whose requests have had the
- * least work done. A queue that fills again begins no further back than where the others are, so nobody saves up.
+ * The requests of one priority level that wait for a seat, in fair queues: the next one comes from the queue whose
+ * requests have had the least work done. A queue that was empty restarts at the position of the others, so idle time
+ * earns no credit.
  */
 import { handOf } from './shuffle.ts';
 
 export interface Waiting {
-  /** Tells its flow from others. */
+  /** Identifies the request's flow. */
   readonly flow: string;
   /** Seats that it takes. */
   readonly width: number;
@@ -16,7 +17,7 @@ export interface Waiting {
 }
 
 export interface Queue {
-  /** Milliseconds of seats that its requests had. */
+  /** The work done for this queue's requests: seats times milliseconds. */
   work: number;
   readonly requests: Waiting[];
 }
@@ -24,7 +25,7 @@ export interface Queue {
 export interface QueueLimits {
   readonly queues: number;
   readonly handSize: number;
-  /** 0: nobody waits. */
+  /** 0: requests are never queued. */
   readonly queueLengthLimit: number;
 }
 
@@ -40,7 +41,10 @@ export class WaitingLine {
     this.limits = limits;
   }
 
-  /** Joins the shortest queue of the flow's hand. @returns what leaves it again; undefined when that queue is full. */
+  /**
+   * Joins the shortest queue of the flow's hand. @returns a function that leaves the queue; undefined when that queue
+   * is full.
+   */
   join(request: Waiting): (() => void) | undefined {
     const lengthOf = (index: number): number => this.#queues.get(index)?.requests.length ?? 0;
     const shortest = handOf(request.flow, this.limits).reduce((best, index) =>
@@ -60,7 +64,7 @@ export class WaitingLine {
     };
   }
 
-  /** Lets the next request that may do so begin. @returns false when there is none. */
+  /** Starts the next request that is allowed to start. @returns false when there is none. */
   beginNext(mayBegin: (request: Waiting) => boolean): boolean {
     let next: Queue | undefined;
     for (const queue of this.#queues.values()) {

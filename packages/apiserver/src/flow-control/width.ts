@@ -1,7 +1,7 @@
 /** How many seats a request is worth, if it is more work than others. */
 const most = 10;
 
-/** Kubernetes gives a list as many for the objects that must be looked through. */
+/** As in Kubernetes, a list takes one seat for this many objects that it must scan. */
 const objectsPerSeat = 100;
 const creationsPerSeat = 20;
 

@@ -27,7 +27,7 @@ const codeOfReason: Readonly<Record<StatusReason, StatusCode>> = {
   Timeout: StatusCode.DEADLINE_EXCEEDED,
 };
 
-/** The RpcError of a failed call. @param onBug told of what is nobody's mistake but ours. */
+/** The RpcError of a failed call. @param onBug called for errors that are bugs in this server. */
 export function rpcErrorOf(thrown: unknown, onBug: (error: unknown) => void): RpcError {
   if (thrown instanceof RpcError) return thrown;
   const { error, isBug } = failureOf(thrown);

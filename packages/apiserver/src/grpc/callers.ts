@@ -1,4 +1,4 @@
-/** Identifies the caller of a gRPC call, and checks what he may do. */
+/** Identifies the caller of a gRPC call, and checks its permissions. */
 import { badRequest, unauthorized } from '@flotilla/api';
 import type { CallContext } from '@flotilla/wire';
 import { type Attributes, electionPath, electionsPath } from '../auth/attributes.ts';
@@ -34,7 +34,7 @@ export interface CallersOptions {
 }
 
 export function createCallers({ authenticator, authorizer, onBug }: CallersOptions): Callers {
-  /** A call's credential is judged once, though several ask. */
+  /** A call's credential is checked once, even if several steps ask for the user. */
   const judged = new WeakMap<CallContext, User | Promise<User>>();
   const known = (context: CallContext): User | Promise<User> => {
     const user = judged.get(context) ?? authenticator.authenticate(callCredentials(context), context.signal);
@@ -47,7 +47,8 @@ export function createCallers({ authenticator, authorizer, onBug }: CallersOptio
   };
   const allowed = async (context: CallContext, attributes: Attributes): Promise<Allowed> => {
     const user = await known(context);
-    // The call would have the rights of its caller, who believes that it has those of another.
+    // Refuse impersonation: otherwise the call would run with the caller's own rights, although the caller expects
+    // those of another user.
     if (context.metadata('impersonate-user') !== undefined) throw badRequest('impersonation is served over REST only');
     return { user, reason: await authorize(authorizer, user, attributes, context.signal) };
   };

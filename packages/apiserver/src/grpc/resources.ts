@@ -260,7 +260,7 @@ export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<ty
           { user, signal: context.signal },
         );
         audited?.started(200);
-        // The head of the answer leaves now: a client then knows that its watch stands.
+        // Send the response headers now, so that the client knows that its watch is established.
         yield { events: [] };
         for await (const outputs of batches) yield watchResponse(located.target, outputs);
       } catch (error) {
@@ -367,7 +367,7 @@ function writeContext(request: WriteRequest, { user, signal, audited }: Caller):
     fence: fenceOf(request.fence),
     dryRun: request.dry_run ?? false,
     options: givenOptions({ fieldManager: request.field_manager, fieldValidation: request.field_validation }),
-    // Warnings are for people, and gRPC is for components. So nobody searches a body for something to warn of.
+    // Warnings are for people, and gRPC is for components. So the body is not checked for warnings.
     fieldValidation: fieldValidation === 'Warn' ? 'Ignore' : fieldValidation,
     warn: () => undefined,
     annotate: audited?.annotate,
@@ -388,7 +388,7 @@ function objectResponse(object: KubeObject | Status, { audited }: Caller, json?:
   return { object: json ?? Buffer.from(JSON.stringify(object)) };
 }
 
-/** Each event is encoded as a response of its own, for responses simply join into longer ones. */
+/** Each event is encoded as a response of its own: concatenated protobuf responses form one longer response. */
 function watchResponse({ kind }: Target, outputs: readonly WatchOutput[]): Encoded {
   return new Encoded(Buffer.concat(outputs.map((output) => encodedOutput(kind, output))));
 }

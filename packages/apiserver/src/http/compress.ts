@@ -1,4 +1,4 @@
-/** Large answers are sent compressed to those who take that, as kube-apiserver does. */
+/** Compresses large answers for clients that accept it, as kube-apiserver does. */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { HttpRequest } from '@flotilla/wire';

@@ -1,4 +1,4 @@
-/** From anything that was thrown to the Status that a client gets. */
+/** Converts anything that was thrown into the Status that a client gets. */
 import { OperatingError } from '@flotilla/base';
 import { ApiError, internalError, requestEntityTooLarge, serviceUnavailable, timeout } from '@flotilla/api';
 

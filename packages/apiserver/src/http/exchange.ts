@@ -18,7 +18,7 @@ export interface Exchange {
 
 export type Headers = Readonly<Record<string, string | readonly string[]>>;
 
-/** One in parts consists of bytes that are kept anyhow, such as those of cached objects. */
+/** A body in parts is made of bytes that are in memory anyway, such as those of cached objects. */
 export type Body = Buffer | string | readonly Buffer[];
 
 /** A whole answer. */
@@ -28,7 +28,7 @@ export interface Answer {
   readonly body: Body;
 }
 
-/** An answer that goes on: each chunk is sent at once. */
+/** A streamed answer: each chunk is sent at once. */
 export interface StreamAnswer {
   readonly code: number;
   readonly headers: Headers;

@@ -12,7 +12,7 @@ export interface Typed {
 
 export interface Format {
   readonly contentType: string;
-  /** That of a watch. */
+  /** The content type of a watch. */
   readonly streamType: string;
   /** Whether values of this type have such an encoding. */
   has(type: Typed): boolean;
@@ -29,7 +29,7 @@ export const json: Format = {
   frame: (type, object) => Buffer.from(`${JSON.stringify({ type, object })}\n`),
 };
 
-/** JSON is YAML. */
+/** YAML is served as JSON, which is valid YAML. */
 export const yaml: Format = { ...json, contentType: 'application/yaml' };
 
 export const protobuf: Format = {

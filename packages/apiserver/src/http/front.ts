@@ -55,7 +55,8 @@ export async function openFront(options: FrontOptions): Promise<Front> {
       noDelay: true,
       minVersion: 'TLSv1.2',
       secureOptions: oneHandshake,
-      // The first one that the client offers too: one connection then carries all that a client asks at a time. No callback chooses: what one returns wrongly ends the process before Node 20.20.
+      // The first protocol that the client also offers is chosen; with HTTP/2 one connection carries all of its
+      // requests. There is no ALPN callback: before Node 20.20 a wrong result from one ends the process.
       ALPNProtocols: ['h2', 'http/1.1'],
     },
     options.listener,
@@ -80,7 +81,7 @@ export async function openFront(options: FrontOptions): Promise<Front> {
   listenForUpgrades(server, upgrade, (socket) => {
     server.emit('secureConnection', socket);
   });
-  // A client that first asks whether its body is welcome gets the answer when the body is read: every refusal comes before.
+  // A client that sends `Expect: 100-continue` gets that answer only when the body is read, so any refusal comes first.
   server.on('checkContinue', options.listener);
   server.on('tlsClientError', (error) => options.logger.debug('a TLS handshake failed', { error: messageOf(error) }));
   server.requestTimeout = 60_000;

@@ -13,7 +13,7 @@ export function knownHosts(certificatePem: string | Uint8Array): KnownHosts {
   const certificate = new X509Certificate(certificatePem);
   const covers = (host: string): boolean =>
     (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
-  // Nearly all requests name the same one, and a certificate is slow to read.
+  // Nearly all requests name the same host, and checking the certificate is slow.
   let lastKnown: string | undefined;
   return {
     has(hostHeader = '') {

@@ -34,7 +34,7 @@ export interface ListenerOptions {
   readonly frontProxies: FrontProxies | undefined;
   readonly authorizer: Authorizer;
   readonly flow: FlowControl;
-  /** Absent: nothing is written down. */
+  /** Absent: there is no audit log. */
   readonly auditor: Auditor | undefined;
   readonly route: (asked: Asked) => Route;
   /** Time that a request other than a stream may take, milliseconds. */
@@ -50,21 +50,21 @@ export function createListener(options: ListenerOptions): HttpHandler {
   const { logger } = options;
   return (request, response) => {
     serve(options, request, response).catch((error: unknown) => {
-      // The answer had begun: all that is left to say is that it does not end well.
+      // The answer has already begun, so the only way to report the failure is to cut it off.
       logger.debug('an answer was cut off', { path: request.url, error: messageOf(error) });
       response.destroy();
     });
   };
 }
 
-/** Made once: a reason of its own for each request, with its stack, would cost more than many a request. */
+/** Shared by all requests: creating an error with a stack for each would cost more than many requests do. */
 const nobodyWaits = new DOMException('This operation was aborted', 'AbortError');
 
 async function serve(options: ListenerOptions, request: HttpRequest, response: HttpResponse): Promise<void> {
   const { clock, metrics } = options;
   const startedMs = clock.monotonicMs();
   const controller = new AbortController();
-  // When the answer has left, nobody is at work any more.
+  // Once the answer is sent, no work is left to abort.
   const abort = (): void => (response.writableFinished ? undefined : controller.abort(nobodyWaits));
   response.on('close', abort);
   response.on('error', abort);
@@ -88,7 +88,7 @@ interface Outcome {
   readonly answer: Answer | StreamAnswer;
   readonly verb: string;
   readonly resource: string;
-  /** A stream has none, and neither has a request that was refused before. */
+  /** Undefined for a stream, and for a request that was refused before it got a seat. */
   readonly seat: Seat | undefined;
   readonly audited: AuditedRequest | undefined;
   /** Why the request was refused. */
@@ -161,7 +161,9 @@ function auditedCall(user: User | undefined, { attributes, apiVersion }: Attempt
   };
 }
 
-/** A request that failed before its route was known. One that has no route counts as one for a plain path. */
+/**
+ * Describes a request that failed before its route was known. A request without a route counts as one for a plain path.
+ */
 function attempted({ route }: ListenerOptions, request: HttpRequest): Attempted {
   const { method = 'GET', url: path = '/' } = request;
   try {
@@ -200,7 +202,7 @@ function labelsOf({ attributes, isLongRunning }: Route): { verb: string; resourc
   return { verb: isStream ? 'CONNECT' : attributes.verb.toUpperCase(), resource: attributes.resource };
 }
 
-/** The work goes on when its time is over, but is told by its signal, and nobody waits for it. */
+/** Stops waiting for `work` when its time is over. The work is told through its signal, and may still continue. */
 async function inTime<T>(
   work: Promise<T>,
   {

@@ -84,7 +84,8 @@ export function fieldValidationOf(text: string | null): FieldValidation {
 const fieldManagerMaxLength = 128;
 
 /**
- * Under whose name a write is recorded: the query says it, or else the client's user agent up to its version. An apply must say it.
+ * Returns the field manager of a write: from the query, or else the user agent without its version. An apply must name
+ * it in the query.
  * @throws ApiError Invalid.
  */
 export function fieldManagementOf({ request, url }: Pick<Exchange, 'request' | 'url'>): {

@@ -1,4 +1,4 @@
-/** An answer in HTTP to a request for another protocol. */
+/** Refuses a protocol upgrade with a plain HTTP answer. */
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';

@@ -261,7 +261,9 @@ function isStatus(value: KubeObject | Status): value is Status {
   return value.kind === 'Status';
 }
 
-/** Kubernetes tells of a version that is too old within the stream, and some clients list again only when they read it there. */
+/**
+ * Kubernetes reports an expired version inside the stream, and some clients list again only when they read it there.
+ */
 function expiryInStream(error: unknown): AsyncIterable<never> {
   if (!isReason(error, 'Expired')) throw error;
   return { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(error) }) };

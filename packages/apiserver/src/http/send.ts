@@ -1,6 +1,6 @@
 /**
- * Sends answers in pieces, as fast as their clients take them: what waits in a socket is a piece, not the answer. A client that takes
- * nothing for a while is given up.
+ * Sends answers in pieces, as fast as the client reads them, so that a socket buffers only one piece. A client that
+ * reads nothing for a while is disconnected.
  */
 import type { Clock } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
@@ -33,7 +33,7 @@ export async function sendWhole(
     if (last !== undefined && !response.write(last)) await taken('drain');
     last = piece;
   }
-  // An end without a piece would be a write of its own.
+  // Pass the last piece to `end`: a separate `end` would cost another write.
   response.end(last);
   if (!response.writableFinished) await taken('finish');
 }

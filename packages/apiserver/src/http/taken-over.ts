@@ -1,7 +1,7 @@
 /**
- * Connections that go on in another protocol, which another server speaks: those into pods, and what is reached through a proxy. The request
- * passes like any other. An answer of 101 is the head of what follows, and its chunks are whatever the other server sends; what the client
- * sends is read from the request's socket.
+ * Connections that are upgraded to a protocol that another server speaks: connections into pods, and proxied ones. The
+ * request goes through the usual steps. An answer of 101 is the head of what follows, and its chunks are whatever the
+ * other server sends; what the client sends is read from the request's socket.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Duplex, Writable } from 'node:stream';
@@ -58,7 +58,7 @@ class TakenOverResponse extends Writable implements HttpResponse {
     this.#refusal?.flushHeaders();
   }
 
-  /** No client offers another protocol and a body. */
+  /** No client sends a body with an upgrade request. */
   writeContinue(): void {
     this.destroy();
   }

@@ -1,4 +1,7 @@
-/** Watches over a websocket, a message a change: how clients watch that can't read an answer while it goes on (Java's fabric8). */
+/**
+ * Watches over a websocket, with one message for each change. Clients that cannot read a streamed response use this
+ * (Java's fabric8).
+ */
 import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
 import { type HttpHandler, type HttpResponse, type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
@@ -7,7 +10,7 @@ import { protobuf } from './format.ts';
 import { isWatch } from './query.ts';
 import { type Upgrade, beginRefusal } from './refusal.ts';
 
-/** Clients have nothing to say. */
+/** Clients are not expected to send messages. */
 const maxPayload = 1024;
 const lengthBytes = 4;
 const oldWatchPath = /^\/(?:api|apis\/[^/]+)\/[^/]+\/watch\//u;
@@ -30,7 +33,7 @@ interface WebSocketUpgrade extends Upgrade {
 
 type Done = (error?: Error | null) => void;
 
-/** The websocket begins with the answer: a request that is refused hears so by HTTP. */
+/** The websocket opens when the answer begins, so a refused request gets a plain HTTP answer. */
 class WebSocketResponse extends Writable implements HttpResponse {
   readonly #server: WebSocketServer;
   readonly #upgrade: WebSocketUpgrade;
@@ -108,7 +111,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
   }
 
   override _destroy(error: Error | null, done: Done): void {
-    // One that was closed in good order waits for its client to agree.
+    // After a clean close, wait for the client to confirm it.
     if (!this.writableFinished) this.#upgrade.socket.destroy();
     done(error);
   }

@@ -40,7 +40,7 @@ function schemaOf({ CORE_SCHEMA, FAILSAFE_SCHEMA, Type }: typeof Yaml): Yaml.Sch
   return FAILSAFE_SCHEMA.extend({ implicit }).extend(CORE_SCHEMA as Yaml.SchemaDefinition);
 }
 
-/** Counts what JSON needs at least, and ends as soon as that is too much. */
+/** Counts the least number of characters that the JSON needs, and stops as soon as that exceeds the limit. */
 function checkWritten(value: unknown, room: { left: number }, depth: number): void {
   room.left -= typeof value === 'string' ? value.length : 1;
   if (room.left < 0) throw new RangeError('its aliases stand for too much');

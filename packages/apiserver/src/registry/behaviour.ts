@@ -1,12 +1,15 @@
 /**
- * The work that the store does beside writing an object, for the few kinds that need it: services take an address from the
- * range and give it back in the same transaction; events hang on a lease.
+ * The work that the store does beside writing an object, for the few kinds that need it: services take an address from
+ * the range and give it back in the same transaction; events are attached to a lease.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { Operation } from '@flotilla/etcd-client';
 import type { Guard } from '../store/guard.ts';
 
-/** An object completed with what the store allotted to it, and what the transaction must demand and do for that. */
+/**
+ * An object with the values that were allocated to it, and the conditions and operations that reserve them in the
+ * transaction.
+ */
 export interface Plan {
   readonly object: KubeObject;
   readonly guards: readonly Guard[];
@@ -18,7 +21,7 @@ export interface Behaviour {
   plan(object: KubeObject, old: KubeObject | undefined, signal: AbortSignal): Promise<Plan>;
   /** Returns further operations for the transaction that removes the object. */
   release(object: KubeObject): readonly Operation[];
-  /** The lease that a written object hangs on; 0n: none. */
+  /** The lease to which a written object is attached; 0n: none. */
   lease(): Promise<bigint>;
 }
 

@@ -20,7 +20,10 @@ export interface Creating {
 /** The most operations in one transaction of the store. */
 const operationsMax = 100;
 
-/** A transaction that finds one of its objects there does nothing: the caller has to look what is missing afterwards. */
+/**
+ * If one of a transaction's objects already exists, that transaction does nothing. The caller must then check what is
+ * missing.
+ */
 export async function createTogether(
   { client, clock, randomness }: Creating,
   all: readonly NewObject[],

@@ -1,11 +1,11 @@
 /**
- * Leases for kinds whose objects vanish by themselves. Objects that are written about the same time share one lease, as in
- * kube-apiserver: a lease is used for a while, or for a number of objects, and lives that while longer.
+ * Leases for kinds whose objects vanish by themselves. Objects that are written about the same time share one lease, as
+ * in kube-apiserver: a lease is used for a while, or for a number of objects, and its TTL is longer by that while.
  */
 import type { Clock } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
-/** The most objects that hang on one lease. */
+/** The most objects that are attached to one lease. */
 const objectsPerLease = 1_000;
 
 export interface SharedLeases {

@@ -1,4 +1,4 @@
-/** How new a read from the cache must be, and the waiting for it. */
+/** Decides how new a read from the cache must be, and waits until the cache is that new. */
 import { type GroupResource, resourceVersionTooLarge, serverTimeout } from '@flotilla/api';
 import { timeoutSignal } from '@flotilla/base';
 import type { KindCache } from '../cache/kind-cache.ts';

@@ -1,6 +1,6 @@
 /**
- * A condition of creations: that another object lives, such as the namespace. Its version is a compare of the creating transaction, so a creation can't slip
- * in behind the marking of what ends.
+ * A condition for creating an object: another object, such as its namespace, must exist and not be terminating. The
+ * creating transaction compares that object's version, so nothing can be created after its deletion has begun.
  */
 import type { Resource, Target } from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
@@ -19,7 +19,7 @@ export interface Holder {
   readonly resource: Resource;
   readonly cache: KindCache;
   readonly key: string;
-  /** @throws ApiError for a holder that is absent or ends. */
+  /** @throws ApiError when the holder is absent or terminating. */
   check(stored: StoredObject | undefined, target: Target): StoredObject;
 }
 

@@ -97,7 +97,7 @@ function cachedPage(
 ): ListResult {
   const prefix = collectionPrefix(target);
   const { revision } = cache;
-  // One more than the page holds tells where the next page begins.
+  // Read one more than the page holds: the extra object shows where the next page begins.
   const versions = isOneKey(target, name)
     ? present(cache, prefix + name, selects)
     : cache.list(prefix, selects, limit > 0 ? limit + 1 : Infinity);
@@ -132,7 +132,7 @@ async function continuedPage(
   try {
     return await storePage(sources, target, selected, token, limit, context);
   } catch (error) {
-    // A revision that is still to come is one of a store that was restored since.
+    // A revision in the future means that the store was restored from a backup since.
     if (!(error instanceof ApiError) || !['Expired', 'Timeout'].includes(error.reason)) throw error;
     throw expired(inconsistentPage, encodeContinue({ ...token, revision: anyRevision }));
   }

@@ -1,4 +1,4 @@
-/** Nothing is created in a namespace that is absent or ends. */
+/** Refuses to create objects in a namespace that is absent or terminating. */
 import {
   type KubeObject,
   type StatusDetails,

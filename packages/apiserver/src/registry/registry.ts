@@ -1,6 +1,6 @@
 /**
- * The registry: the one place that turns verbs on resources into transactions on the store. Both faces (REST and gRPC) call it
- * with authorised requests, and nothing else writes objects.
+ * The registry: the one place that turns verbs on resources into transactions on the store. The REST and gRPC servers
+ * call it with authorised requests, and nothing else writes objects.
  */
 import {
   type DeleteOptions,
@@ -65,7 +65,10 @@ export interface Order extends Pick<AdmissionAttributes, 'operation' | 'subresou
   readonly current?: KubeObject;
 }
 
-/** Objects go out in the version of the target's kind, but for the versions of lists and watches of built-in kinds, which are as stored. */
+/**
+ * Objects are returned in the version of the target's kind. The exception: lists and watches of built-in kinds return
+ * them as stored.
+ */
 export interface Registry {
   readonly kinds: LiveKinds;
   /** How many objects of a kind there are, as far as its cache knows. */
@@ -78,12 +81,15 @@ export interface Registry {
   watch(target: Target, options: WatchOptions, context: RequestContext): Promise<AsyncIterable<readonly WatchOutput[]>>;
   write(write: Write, context: WriteContext): Promise<Written>;
   /**
-   * Admits what is answered and not stored, such as an order for a token.
+   * Runs admission for an order: a body that is answered but not stored, such as a TokenRequest.
    * @param complete what the server adds and checks between the plugins that change the order and those that judge it.
    * @throws ApiError of whatever refuses it.
    */
   admit<T extends KubeObject>(order: Order, context: WriteContext, complete: (object: KubeObject) => T): Promise<T>;
-  /** Returns the object that is still ending. When nothing is left, the kind's strategy says whether a Status takes its place. */
+  /**
+   * Returns the object if it is still terminating. If it is gone, the kind's strategy says whether a Status takes its
+   * place.
+   */
   delete(
     target: Target,
     options: DeleteOptions,
@@ -171,7 +177,7 @@ export function createRegistry(options: RegistryOptions): Registry {
       const revision = parseResourceVersion(resourceVersion);
       const key = objectKey(target);
       const cache = cacheOf(target);
-      // Requests that come together share the question how new the cache must be.
+      // Concurrent requests share one read of the store's revision.
       if (revision === undefined && !(cache.isReady && (await freshness.newest(cache, signal)))) {
         const stored = await readStored(client, cachedResource(target.kind.resource), key, signal);
         if (stored) return part.view(await servedObject(target.kind, stored.object));
@@ -232,7 +238,7 @@ export function createRegistry(options: RegistryOptions): Registry {
   };
   return registry;
 
-  /** Undefined when somebody else was faster. */
+  /** Returns undefined when another writer removed the object first. */
   async function removeIfThere(
     target: Target,
     deleteOptions: DeleteOptions,

@@ -17,9 +17,9 @@ export interface WriteContext extends RequestContext {
   readonly options?: object;
   /** Whether the write carries out an order that was admitted already, such as an eviction. */
   readonly isConsequence?: boolean;
-  /** Takes a text for the caller, for a `Warning` header. */
+  /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;
-  /** Takes a note for the request's event in the audit log; absent where there is none. */
+  /** Adds an annotation to the request's audit event; absent when the request is not audited. */
   readonly annotate?: ((key: string, text: string) => void) | undefined;
 }
 

@@ -21,7 +21,10 @@ export interface Selection {
   readonly name: string | undefined;
 }
 
-/** Each object is held against the whole selector. No URL has room for a longer one; a gRPC message would. */
+/**
+ * Every object is tested against the whole selector, so its length is limited. A URL cannot hold a longer one, but a
+ * gRPC message could.
+ */
 const selectorMaxLength = 16 * 1024;
 
 /** @throws ApiError BadRequest on bad syntax, on field labels that the kind does not know, and on selectors that are too long. */

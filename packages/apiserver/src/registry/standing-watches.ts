@@ -1,6 +1,7 @@
 /**
- * The watches that can be given a bookmark on request, by their users. The winner of an election must bring each of its caches to the
- * revision of its victory. Without a bookmark it would have to open dozens of watches anew to learn that nothing has changed.
+ * The open watches of each user, so that they can be sent a bookmark on demand. The winner of an election must bring
+ * each of its caches to the revision of its victory. Without a bookmark it would have to open dozens of watches anew to
+ * learn that nothing has changed.
  */
 import { queueWake } from '../cache/wake-queue.ts';
 

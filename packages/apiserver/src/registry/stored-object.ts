@@ -8,7 +8,9 @@ import type { OpenedKeyValue } from '../store/opened.ts';
 export interface StoredObject {
   readonly object: KubeObject;
   readonly revision: number;
-  /** Whether it lies in the store in another form or sealed otherwise than it would be written now; undefined where that is not known. */
+  /**
+   * Whether the stored value has another format or encryption than a write would use now; undefined if that is unknown.
+   */
   readonly isOutdated: boolean | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The optimistic loop of every write: compute from the version at hand, commit if that is still the newest, else compute anew
- * from what the store answered. The first version may come from the cache; a refusal that was computed from it is only
- * believed after the store was asked.
+ * The optimistic loop of every write: compute the change from the known version, and commit if that version is still
+ * the newest. Otherwise compute again from the version that the store returned. The first version may come from the
+ * cache. A refusal that was computed from the cache is checked against the store before it is returned.
  */
 import { type KubeObject, type Target, conflict, deepEqual, objectModified, resourceOf } from '@flotilla/api';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
@@ -23,7 +23,7 @@ export interface Change {
   /** Further operations and conditions of the transaction. */
   readonly operations?: readonly Operation[];
   readonly guards?: readonly Guard[];
-  /** The lease that the written object hangs on; without one it lives until it is deleted. */
+  /** The lease to which the written object is attached; without one the object lives until it is deleted. */
   readonly lease?: bigint;
   /** Called once, when the transaction is over. @param revision that of the store after it; undefined when nothing was written. */
   readonly over?: (revision: number | undefined) => void;
@@ -33,7 +33,7 @@ export interface Transacted {
   readonly type: Change['type'];
   /** The object after the write; of a delete, the last state at the revision of the deletion. */
   readonly object: KubeObject;
-  /** The store's, at which this holds. */
+  /** The store's revision at which this result holds. */
   readonly revision: number;
   /** The JSON of `object`, where it is at hand. */
   readonly json?: Buffer | undefined;
@@ -48,7 +48,7 @@ export interface Attempt {
   compute(stored: KubeObject | undefined): Promise<Change>;
 }
 
-/** Attempts before a write that others keep overtaking is given up. */
+/** The most attempts of a write that keeps conflicting with other writes. */
 const attemptsMax = 100;
 
 /**
@@ -79,7 +79,7 @@ export async function transact(target: Target, context: WriteContext, attempt: A
       const stored = { ...change, object: await objectToStore(kind, change.object) };
       const isChange = changes(stored, current);
       if (current?.isOutdated === undefined && kind.conversion && !isChange) {
-        // Only the store tells whether there is nothing to do: the object may lie there in an old version.
+        // Only the store can show that there is nothing to do: the stored value may be in an old format.
         current = await read();
         isNewest = true;
         continue;

@@ -25,15 +25,15 @@ export interface Write {
 
 export type Outcome =
   | { readonly type: 'done'; readonly revision: number }
-  /** The object is another than expected, or a guard asks to compute anew. */
+  /** The object has changed, or a guard asks for the write to be computed again. */
   | { readonly type: 'stale'; readonly current: KeyValue | undefined };
 
-/** Attempts when the store leaves open whether a transaction happened. */
+/** The most attempts when the outcome of a transaction is unknown. */
 const attemptsMax = 5;
 
 /**
- * A transaction of unknown outcome is sent again: its compare lets it happen once at most, and when it fails because the
- * first one did happen, the object is what this write made of it.
+ * Commits a write. A transaction with an unknown outcome is sent again; its compare lets it happen at most once. If the
+ * retry fails and the object is exactly what this write stores, the first attempt succeeded.
  * @throws ApiError when a guard refuses the write; OperatingError when the store could not be asked.
  */
 export async function commit(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {

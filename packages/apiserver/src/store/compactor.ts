@@ -1,6 +1,7 @@
 /**
- * Compacts the store every five minutes, down to the revision of five minutes ago, as kube-apiserver does. Of several API
- * servers one does it: they race for `compact_rev_key`, whose version is the election and whose value the revision.
+ * Compacts the store every five minutes, down to the revision of five minutes ago, as kube-apiserver does. Of several
+ * API servers one does it: they race for `compact_rev_key`, whose version decides the race and whose value is the
+ * revision.
  */
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
@@ -31,7 +32,7 @@ export async function runCompactor(
   }
 }
 
-/** One round: whoever finds the key as it left it compacts; the others learn how it is. */
+/** One round. The server that finds the key at the expected version compacts; the others learn the key's new state. */
 async function compactRound(client: EtcdClient, last: Round, signal: AbortSignal): Promise<Round> {
   const { header, succeeded, responses } = await client.kv.txn(
     {

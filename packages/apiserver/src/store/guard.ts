@@ -7,9 +7,9 @@ import type { Compare, KeyValue, RangeRequest } from '@flotilla/etcd-client';
 
 /** The outcome of a guard in a failed transaction. */
 export type Verdict =
-  /** It held: something else failed. */
+  /** The guard held; something else failed. */
   | 'held'
-  /** It failed on outdated knowledge, which it has dropped: compute the write anew. */
+  /** The guard used outdated data, which it has now dropped. Compute the write again. */
   | 'retry';
 
 export interface Guard {

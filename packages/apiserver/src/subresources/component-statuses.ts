@@ -1,6 +1,7 @@
 /**
- * `componentstatuses`: whether the store answers, and whether there is a scheduler and a controller manager that leads. Kubernetes asks ports of
- * its own machine, which says nothing where the components run on others; whoever leads renews its Lease, wherever it runs.
+ * `componentstatuses`: whether the store answers, and whether there is a scheduler and a controller manager that leads.
+ * Kubernetes asks ports of its own machine, which fails when the components run elsewhere. Here the leader's Lease is
+ * checked, which works on any machine.
  */
 import { type Clock, OperatingError } from '@flotilla/base';
 import { type KubeObject, type Lease, isReason, leases } from '@flotilla/api';

@@ -1,6 +1,6 @@
 /**
- * Calls on single objects and their subresources, dispatched once for both faces. The object itself and its parts (status,
- * scale, …) are the registry's; for what is more than a part of the object there is a handler in the table.
+ * Calls on single objects and their subresources, dispatched once for REST and gRPC. The object itself and its parts
+ * (status, scale, …) are the registry's; for what is more than a part of the object there is a handler in the table.
  */
 import { type KubeObject, type Status, type Target, methodNotAllowed, notFound, resourceOf } from '@flotilla/api';
 import { answeredVersion } from '../cache/version.ts';

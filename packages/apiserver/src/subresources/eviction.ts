@@ -1,6 +1,6 @@
 /**
- * `pods/eviction`: deletes a pod if its disruption budget allows. The permission is taken off the budget's status before the pod goes, over the
- * version that was seen, so two evictions never share one.
+ * `pods/eviction`: deletes a pod if its disruption budget allows. One allowed disruption is first subtracted from the
+ * budget's status, in an update of the version that was read. So two evictions never use the same one.
  */
 import {
   type DeleteOptions,
@@ -45,7 +45,7 @@ const evicted = {
 
 type Preconditions = NonNullable<DeleteOptions['preconditions']>;
 
-/** How often a budget or a pod may change under an eviction before the caller is asked to come again. */
+/** How often an eviction retries after a conflict on the budget or the pod, before the caller is told to try later. */
 const maxAttempts = 20;
 /** Evictions that the disruption controller has not seen yet. */
 const maxUnconfirmed = 2000;
@@ -78,7 +78,10 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
     );
   };
 
-  /** @returns what the eviction must still find, so that a pod that got ready meanwhile is not taken for one that was not. */
+  /**
+   * @returns the preconditions of the deletion, so that a pod that became ready meanwhile is not evicted as an unready
+   * one.
+   */
   const permit = async (target: Target, pod: Pod, context: WriteContext): Promise<Preconditions> => {
     const { uid, resourceVersion } = pod.metadata;
     if (isFinished(pod) || isTerminating(pod) || pod.status?.phase === 'Pending') return { uid, resourceVersion };
@@ -154,7 +157,7 @@ function isReady({ status }: Pod): boolean {
   return status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
 }
 
-/** A pod that does not serve may go while the others are enough, or always if the budget says so. */
+/** Whether an unready pod may be evicted: when enough others are healthy, or always if the budget says so. */
 function mayLoseUnready({ spec, status }: PodDisruptionBudget): boolean {
   if (spec.unhealthyPodEvictionPolicy === 'AlwaysAllow') return true;
   const { currentHealthy = 0, desiredHealthy = 0 } = status ?? {};

@@ -18,7 +18,7 @@ export interface Destination extends Omit<RequestOptions, 'headers'> {
   readonly scheme: 'http' | 'https';
   readonly path: string;
   readonly headers?: Headers;
-  /** Whether the other server takes a header as this server's word. The client's header of that name is not forwarded. */
+  /** Whether the other server trusts this header as coming from us. A client's header of that name is not forwarded. */
   readonly isBelieved?: (header: string) => boolean;
   /** Default: only a request for another protocol may not be redirected. */
   readonly refusesRedirects?: boolean;
@@ -67,7 +67,8 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
   const { statusCode = 502 } = response;
   const mayNotLeadAway = isUpgrade || (refusesRedirects && response.headers.location !== undefined);
   if (mayNotLeadAway && statusCode >= 300 && statusCode < 400) {
-    // A client that followed it would show its credential to whomever the other server names (CVE-2020-8559, CVE-2022-3172).
+    // A client that followed the redirect would send its credential to any host that the other server names
+    // (CVE-2020-8559, CVE-2022-3172).
     response.destroy();
     throw serviceUnavailable('the backend attempted to redirect this request, which is not permitted');
   }

@@ -22,7 +22,7 @@ export interface KubeletAccess {
   addressOf(nodeName: string, context: RequestContext): Promise<KubeletAddress>;
   /** Rejects with ApiError ServiceUnavailable when the kubelet can't be asked. */
   get(address: KubeletAddress, request: KubeletRequest): Promise<IncomingMessage>;
-  /** Leaves a connection to the kubelet with the agent, so that the next request needs no handshake. */
+  /** Opens an idle connection to the kubelet, so that the next request needs no handshake. */
   prepare(address: KubeletAddress): void;
   close(): void;
 }
@@ -70,7 +70,7 @@ export function createKubeletAccess(
     prepare({ host, port }) {
       if (isClosed) return;
       const request = httpsRequest({ agent, host, port, path: '/healthz' }, (response) => response.resume());
-      // The next request finds out by itself what is wrong.
+      // Errors are ignored here. The next request will report them.
       request
         .on('error', () => request.destroy())
         .on('timeout', () => request.destroy())

@@ -8,7 +8,7 @@ import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
 import { forward } from './forward.ts';
 import { type KubeletAccess, containerOf } from './kubelet-access.ts';
 
-/** The client's word and the kubelet's word for each stream. */
+/** The parameter name of each stream: the client's, and the kubelet's. */
 const streams = [
   ['stdin', 'input'],
   ['stdout', 'output'],
@@ -30,7 +30,7 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
     if (!isTakenOver(exchange.request)) throw badRequest('Upgrade request required');
     const address = await kubelets.addressOf(nodeName, exchange);
     const answer = await forward(exchange, { scheme: 'https', ...address, agent: kubelets.agent, path });
-    // The change of protocol uses a connection up, and commands often come in a row.
+    // An upgraded connection cannot be reused, and commands often come one after another, so prepare a new one.
     if (answer.code === 101) exchange.request.socket.once('close', () => kubelets.prepare(address));
     return answer;
   };

@@ -1,6 +1,6 @@
 /**
- * `metrics.k8s.io`: what nodes and pods use, as their kubelets tell it when somebody asks. A node whose kubelet does not answer, and a
- * pod that has just started, have no metrics yet, and are left out.
+ * `metrics.k8s.io`: the resource usage of nodes and pods, fetched from their kubelets on request. A node whose kubelet
+ * does not answer, and a pod that has just started, have no metrics yet, and are left out.
  */
 import { text } from 'node:stream/consumers';
 import {
@@ -35,7 +35,7 @@ interface Sources {
   readonly logger: Logger;
 }
 
-/** Autoscalers ask for one namespace after the other: their questions to a kubelet within this time are one. */
+/** Autoscalers ask for one namespace after another. Requests within this time share one answer from a kubelet. */
 const freshMs = 2_000;
 /** A node that is down delays the answer for all nodes by this time at most. */
 const patienceMs = 5_000;
@@ -54,7 +54,7 @@ export function resourceMetricsHandlers(sources: Sources): SubresourceHandlers {
 function summaries({ kubelets, clock, logger }: Sources): Summaries {
   const answers = rememberedAnswers<StatsSummary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
   const ask = async (nodeName: string, context: RequestContext): Promise<StatsSummary | undefined> => {
-    // Others may wait for the same answer: it does not end with the request that asked first.
+    // Other requests may wait for the same answer, so it must not be aborted with the first one.
     const signal = timeoutSignal(patienceMs);
     try {
       const address = await kubelets.addressOf(nodeName, { ...context, signal });
@@ -101,7 +101,7 @@ function podMetricsHandler({ registry }: Sources, summaryOf: Summaries): Subreso
       return running.flatMap(({ metadata }): PodMetrics[] => {
         const stats = statsOf.get(metadata.uid ?? '');
         const containers = (stats?.containers ?? []).map((one) => ({ name: one.name, usage: usageOf(one) }));
-        // Half of a pod would look like one that uses little.
+        // With only some of its containers measured, a pod would seem to use too little.
         const measured = containers.flatMap(({ usage, ...named }) => (usage ? [{ ...named, usage }] : []));
         if (!stats || measured.length < containers.length) return [];
         const { labels } = metadata;
@@ -112,7 +112,7 @@ function podMetricsHandler({ registry }: Sources, summaryOf: Summaries): Subreso
   };
 }
 
-/** One that is named and absent is an empty list. */
+/** Returns an empty list when a named object does not exist. */
 async function read<T extends Node | Pod>(registry: Registry, target: Target, context: RequestContext): Promise<T[]> {
   const fieldSelector = target.name === '' ? '' : `metadata.name=${target.name}`;
   const { versions } = await registry.list({ ...target, name: '' }, { ...everything, fieldSelector }, context);

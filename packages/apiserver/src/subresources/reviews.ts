@@ -1,4 +1,4 @@
-/** Reviews: who somebody is and what they may do, answered by the authentication and authorisation that are in force. */
+/** Reviews ask who a user is and what it may do. The server's own authentication and authorisation answer them. */
 import {
   type KubeObject,
   type LocalSubjectAccessReview,

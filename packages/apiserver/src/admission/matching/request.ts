@@ -1,4 +1,4 @@
-/** A request as webhooks and expressions are told of it (`AdmissionRequest`). */
+/** A request as webhooks and expressions see it (`AdmissionRequest`). */
 import { randomUUID } from 'node:crypto';
 import { type GroupVersionKind, type GroupVersionResource, type Kind, parseApiVersion } from '@flotilla/api';
 import type { User } from '../../auth/user.ts';
@@ -10,7 +10,9 @@ export interface AdmissionRequest extends Omit<Shown, 'type'> {
   readonly kind: GroupVersionKind;
   readonly resource: GroupVersionResource;
   readonly subResource?: string;
-  /** As the request names them; `kind` and `resource` are as the receiver wants them. */
+  /**
+   * The kind and resource of the original request. `kind` and `resource` are in the version that the receiver wants.
+   */
   readonly requestKind: GroupVersionKind;
   readonly requestResource: GroupVersionResource;
   readonly requestSubResource?: string;
@@ -36,7 +38,7 @@ function optionsOf({ operation, options, dryRun }: AdmissionAttributes): object 
 /** @param kind the version that the receiver wants */
 export async function admissionRequest(attributes: AdmissionAttributes, kind: Kind): Promise<AdmissionRequest> {
   const { operation, subresource, name, dryRun } = attributes;
-  // A namespace lies within itself.
+  // For a Namespace object, the request's namespace is the object's own name.
   const namespace = qualifiedName(attributes.resource) === 'namespaces' ? name : attributes.namespace;
   const { name: username, ...user } = attributes.user;
   const { type, ...objects } = await shownIn(kind, attributes);

@@ -12,7 +12,7 @@ import { shownIn } from './shown.ts';
 
 export interface Matching {
   readonly rules: readonly v1.NamedRuleWithOperations[];
-  /** Requests that they are not for, whatever the rules say. */
+  /** Requests that never match, whatever `rules` say. */
   readonly excluded?: readonly v1.NamedRuleWithOperations[] | undefined;
   /** `Exact`: a rule must name the very version of the request. */
   readonly matchPolicy: string | undefined;
@@ -20,7 +20,7 @@ export interface Matching {
   readonly objectSelector: LabelSelector | undefined;
 }
 
-/** Webhooks and policies are not asked about these: one could make itself impossible to remove. */
+/** Webhooks and policies are never asked about these resources. Otherwise a policy could block its own removal. */
 const exempt = new Set([
   'validatingadmissionpolicies',
   'validatingadmissionpolicybindings',
@@ -75,7 +75,8 @@ async function namespaceFits(
   if (!selector || isEmpty(selector)) return true;
   const isNamespace = resource.group === '' && resource.resource === 'namespaces';
   if (!isNamespace && namespace === '') return true;
-  // A write to a subresource counts with the stored labels: its writer could otherwise drop the label that selects the webhook.
+  // A write to a subresource is matched by the stored labels. Otherwise its writer could drop the label that selects
+  // the webhook.
   const own = operation === 'DELETE' || subresource !== '' ? (current ?? object) : object;
   const found = isNamespace ? own : await existingNamespace(cluster, namespace);
   return matchesLabels(requirementsOf(selector), found.metadata.labels);

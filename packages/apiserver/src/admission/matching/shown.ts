@@ -1,6 +1,7 @@
 /**
- * The objects of a request as webhooks and policies see them, and the way back for their changes. They see what the endpoint speaks: a
- * Scale at `deployments/scale`, an Eviction at `pods/eviction`, PodExecOptions at `pods/exec`.
+ * The objects of a request as webhooks and policies see them, and the conversion of their changes back to the stored
+ * form. They see the type of the endpoint: a Scale at `deployments/scale`, an Eviction at `pods/eviction`,
+ * PodExecOptions at `pods/exec`.
  */
 import {
   type Kind,
@@ -63,7 +64,7 @@ export async function shownIn(kind: Kind, attributes: AdmissionAttributes): Prom
 
 /**
  * The `object` of the attributes, after a receiver has changed what it was shown.
- * @throws ApiError BadRequest when the result has another type, or lies at another place than the request names.
+ * @throws ApiError BadRequest when the result has another type, or another name or namespace than the request.
  */
 export async function withChange(kind: Kind, attributes: AdmissionAttributes, changed: unknown): Promise<KubeObject> {
   const { subject, object, current, namespace, name, isCreatedByUpdate = false } = attributes;

@@ -1,6 +1,7 @@
 /**
- * Checks who may approve a request for a certificate, and who may sign it: a user with the verb `approve` or `sign` on its signer. One
- * request is always refused: for a client certificate of the API server in the group `system:masters`, which may do everything.
+ * Checks who may approve a request for a certificate, and who may sign it: a user with the verb `approve` or `sign` on
+ * its signer. One request is always refused: that for a client certificate of the API server in the group
+ * `system:masters`, which may do everything.
  */
 import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
 import type { User } from '../../auth/user.ts';

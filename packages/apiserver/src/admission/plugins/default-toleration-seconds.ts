@@ -1,4 +1,4 @@
-/** How long pods that say nothing about it stay on a node that is not ready or can't be reached. */
+/** Sets how long a pod stays on a node that is not ready or unreachable, unless the pod has its own toleration. */
 import type { Pod, Toleration } from '@flotilla/api';
 import { type AdmissionPlugin, isCreation } from '../plugin.ts';
 
@@ -29,7 +29,7 @@ function toleration(key: string, tolerationSeconds: number): Toleration {
   return { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds };
 }
 
-/** A toleration without a key or an effect speaks of all. */
+/** Whether a toleration covers the taint. An empty key or effect matches all. */
 function speaksOf({ key = '', effect = '' }: Toleration, taint: string | undefined): boolean {
   return (key === '' || key === taint) && (effect === '' || effect === 'NoExecute');
 }

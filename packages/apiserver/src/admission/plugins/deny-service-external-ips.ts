@@ -1,6 +1,6 @@
 /**
- * Refuses new `externalIPs` of services: whoever may write a service could else draw the traffic to any address to pods of his own
- * (CVE-2020-8554). Addresses that a service has already may stay, and go.
+ * Refuses new `externalIPs` of services. Otherwise any user who may write a service could redirect the traffic for any
+ * address to their own pods (CVE-2020-8554). Existing addresses may stay or be removed.
  */
 import type { Service } from '@flotilla/api';
 import { type AdmissionPlugin, refusal } from '../plugin.ts';

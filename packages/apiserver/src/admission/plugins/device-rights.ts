@@ -1,7 +1,8 @@
 /**
- * Rights that a write to a claim of devices needs beyond the right to the write itself. Administrative access reaches devices that others
- * use, so the namespace must allow it. An allocation is the scheduler's to write, and the status of a device is its driver's. Kubernetes
- * checks this in the strategies of these kinds, and has no plugin for it.
+ * Rights that a write to a claim of devices needs beyond the right to the write itself. Administrative access reaches
+ * devices that others use, so the namespace must allow it. Only the scheduler may write an allocation, and only a
+ * device's driver may write the device's status. Kubernetes checks this in the strategies of these kinds, and has no
+ * plugin for it.
  */
 import { type FieldError, deepEqual, forbiddenField, invalidObject, type resourceV1 as v1 } from '@flotilla/api';
 import { accountOfUserName } from '../../auth/authentication/service-accounts/account-user.ts';

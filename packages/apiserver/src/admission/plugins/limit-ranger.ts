@@ -53,7 +53,7 @@ export const limitRanger: AdmissionPlugin = {
 /** Whether a request can change amounts. Those of a pod change only by a resize; a claim may grow at any time. */
 function concerns({ operation, resource, subresource, current }: AdmissionAttributes): boolean {
   if (operation === 'CREATE') return subresource === '';
-  // A claim that ends must be able to lose its finalizers, whatever the limits have become.
+  // A claim that is being deleted must be able to lose its finalizers, even if it breaks the current limits.
   if (operation === 'DELETE' || (current && isTerminating(current) && subresource === '')) return false;
   return subresource === (resource.resource === 'pods' ? 'resize' : '');
 }

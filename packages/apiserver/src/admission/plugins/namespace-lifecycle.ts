@@ -1,6 +1,6 @@
 /**
- * Three namespaces stay for ever. (That nothing is created in a namespace which is absent or ends is a condition of the
- * creating transaction: `registry/namespace-guard.ts`.)
+ * Refuses to delete three system namespaces. (Creating objects in an absent or terminating namespace is prevented by
+ * the creating transaction: see `registry/namespace-guard.ts`.)
  */
 import { forbidden } from '@flotilla/api';
 import type { AdmissionPlugin } from '../plugin.ts';

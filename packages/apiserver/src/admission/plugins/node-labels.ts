@@ -1,6 +1,7 @@
 /**
- * Labels of a Node object that its kubelet may set. Pods are steered by labels, so those of Kubernetes' own domains are the
- * administrator's, but for a few that a kubelet reports; `node-restriction.kubernetes.io/` is there for labels that a node can never have by itself.
+ * Labels of a Node object that its kubelet may set. Labels decide where pods run. So only an administrator may set
+ * labels in Kubernetes' own domains, except for a few that a kubelet reports. A node can never set a label below
+ * `node-restriction.kubernetes.io/`.
  */
 import type { KubeObject } from '@flotilla/api';
 
@@ -18,7 +19,7 @@ const reported = new Set([
   'failure-domain.beta.kubernetes.io/region',
 ]);
 
-/** The keys that one of two objects has alone or with another value, sorted. */
+/** Returns the sorted keys of the labels that were added, removed or changed. */
 export function changedLabels(next: KubeObject, old: KubeObject | undefined): string[] {
   const [after, before] = [next.metadata.labels ?? {}, old?.metadata.labels ?? {}];
   const keys = new Set([...Object.keys(after), ...Object.keys(before)]);

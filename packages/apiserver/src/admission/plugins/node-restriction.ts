@@ -1,7 +1,8 @@
 /**
- * Limits the writes of a kubelet's credential to its own node, lease and pods, and there to the fields that a kubelet reports. An attacker
- * an attacker who takes over a machine must not be able to move pods to it, nor to reach pods of other machines. The rules and their messages are those
- * of Kubernetes' plugin of this name. One rule is stricter: finalizers belong to controllers, so a kubelet can't change them.
+ * Limits the writes of a kubelet's credential to its own node, lease and pods, and there to the fields that a kubelet
+ * reports. An attacker who takes over a machine must not be able to move pods to it, nor to reach pods of other
+ * machines. The rules and their messages are those of Kubernetes' plugin of this name. One rule is stricter: finalizers
+ * belong to controllers, so a kubelet can't change them.
  */
 import {
   type CertificateSigningRequest,
@@ -40,7 +41,8 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
     ],
     seesOrders: true,
     seesBoundPods: true,
-    // An update that changes nothing is refused only for whose object it is.
+    // This checks the stored object as an unchanged update, which is refused only if the object is not the kubelet's
+    // own.
     screen(attributes) {
       const node = nodeNameOf(attributes.user);
       if (node !== undefined) refuse(attributes, ruleOf(attributes)?.(node, attributes));

@@ -40,7 +40,7 @@ export function parameterRights(allows: Allows, kinds: () => KindRegistry): Admi
         return;
       const { apiVersion = '', kind = '' } =
         paramKind ?? (await policyOf(object as Binding, cluster))?.spec.paramKind ?? {};
-      // A kind that is not known yet may become any.
+      // A kind that is not known yet could become any resource, so require the right to all.
       const { group = '*', plural: resource = '*' } = kinds().byType({ apiVersion, kind }) ?? {};
       const { namespace = '', name = '' } = paramRef ?? {};
       if (await allows(user, { verb: 'get', group, resource, namespace, name })) return;

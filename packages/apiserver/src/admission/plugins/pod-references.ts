@@ -23,7 +23,7 @@ const referencingProjections: Readonly<Partial<Record<keyof Projection, string>>
   podCertificate: 'podcertificates',
 };
 
-/** The resource, in Kubernetes' words; undefined for a pod that stands alone. */
+/** Returns the resource that the pod refers to, in Kubernetes' words; undefined if it refers to none. */
 export function apiReferenceOf(spec: PodSpec): string | undefined {
   const { serviceAccountName = '', imagePullSecrets = [], resourceClaims = [], volumes = [] } = spec;
   if (serviceAccountName !== '') return 'serviceaccounts';

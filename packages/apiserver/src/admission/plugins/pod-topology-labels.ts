@@ -1,4 +1,4 @@
-/** A pod learns where its node stands: with the binding, the node's zone and region become labels of the pod. */
+/** Copies the node's zone and region into the pod's labels when the pod is bound. */
 import { type Pod, nodes } from '@flotilla/api';
 import { type AdmissionPlugin, isCreation } from '../plugin.ts';
 

@@ -1,6 +1,6 @@
 /**
- * How urgent a pod is: the number that its class stands for, written into the pod when it is made. Pods without a class get that of
- * the class which is marked as default, or 0.
+ * Sets a new pod's priority from its priority class. A pod without a class gets the priority of the default class, or
+ * 0.
  */
 import { type Pod, type PriorityClass, priorityClasses } from '@flotilla/api';
 import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, refusal } from '../plugin.ts';
@@ -41,7 +41,7 @@ export const priority: AdmissionPlugin = {
   },
 };
 
-/** A client that sends its manifest again does not know what was added to it. */
+/** Keeps the fields that admission added. A client that sends its manifest again does not know them. */
 function withKeptUrgency(pod: Pod, { spec: old }: Pod): Pod {
   const { priority: value = old.priority, preemptionPolicy = old.preemptionPolicy } = pod.spec;
   const kept = { ...(value !== undefined && { priority: value }), ...(preemptionPolicy && { preemptionPolicy }) };
@@ -59,7 +59,7 @@ async function urgencyOf({ spec }: Pod, attributes: AdmissionAttributes, cluster
   };
 }
 
-/** A client may repeat what follows from the class, and nothing else. */
+/** A client may set these fields only to the values that the class gives. */
 function checkGiven(
   attributes: AdmissionAttributes,
   { spec }: Pod,
@@ -78,7 +78,9 @@ function checkGiven(
   }
 }
 
-/** Two servers may each have made one at the same moment: then the least urgent counts. */
+/**
+ * Two servers may each have created a default class at the same moment. The one with the lowest priority is then used.
+ */
 async function defaultClass(cluster: ClusterReader): Promise<PriorityClass | undefined> {
   const defaults = (await cluster.list(priorityClasses)).filter(({ globalDefault }) => globalDefault === true);
   return defaults.toSorted((a, b) => a.value - b.value)[0];

@@ -1,6 +1,7 @@
 /**
- * Nobody gives away more than he has: whoever writes a role must have all of its rules, or the verb `escalate` on it; whoever binds
- * one must have all of its rules, or the verb `bind` on it. Kubernetes checks this where it stores roles, and has no plugin for it.
+ * Prevents privilege escalation. To write a role, a user needs all of its rules, or the verb `escalate` on it. To bind
+ * a role, a user needs all of its rules, or the verb `bind` on it. Kubernetes checks this where it stores roles, and
+ * has no plugin for it.
  */
 import {
   type ClusterRole,
@@ -29,7 +30,10 @@ const everything: readonly Rule[] = [
   { verbs: ['*'], nonResourceURLs: ['*'] },
 ];
 
-/** Comparisons for one role, some tenths of a second: enough to hold 1,000 rules against 1,000 others. */
+/**
+ * The most comparisons for one role. They take some tenths of a second, and are enough to compare 1,000 rules with
+ * 1,000 others.
+ */
 const stepsMax = 10_000_000;
 /** A refusal names missing actions until their text is about this long. */
 const namedMaxLength = 50_000;
@@ -48,7 +52,7 @@ export function roleGrants(rights: RoleRights): AdmissionPlugin {
   };
 }
 
-/** Owners and finalizers are how an object ends: they give nothing to anybody. */
+/** Leaves out owner references and finalizers. They only affect the object's deletion, and grant no rights. */
 function withoutEnding({ metadata, ...content }: KubeObject): unknown {
   const { ownerReferences: _, finalizers: __, managedFields: ___, resourceVersion: ____, ...rest } = metadata;
   return { ...content, metadata: rest };
@@ -56,7 +60,7 @@ function withoutEnding({ metadata, ...content }: KubeObject): unknown {
 
 async function checkRole({ allows, rulesFor }: RoleRights, attributes: AdmissionAttributes): Promise<void> {
   const { user, operation, resource, namespace, name, object, current, isCreatedByUpdate } = attributes;
-  // A right to one name counts only where the path of the request has that name.
+  // A right to one object name applies only if that name is in the request's path.
   const at = { namespace, name: operation === 'CREATE' && isCreatedByUpdate !== true ? '' : name };
   if (await allows(user, { verb: 'escalate', ...resource, ...at })) return;
   const own = await rulesFor(user, namespace);

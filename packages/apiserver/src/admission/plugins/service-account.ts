@@ -56,7 +56,7 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountSurrou
       const { serviceAccountName = '', volumes = [] } = pod.spec;
       if (isMirrorPod(pod)) {
         if (serviceAccountName !== '') throw refusal(attributes, 'a mirror pod may not reference service accounts');
-        // As a mirror pod it names nothing.
+        // Leave out the metadata, because a mirror pod would count as naming no objects.
         const { secrets } = namedObjects({ ...pod, metadata: { name: pod.metadata.name } });
         if (secrets.size > 0) throw refusal(attributes, 'a mirror pod may not reference secrets');
         const hasToken = volumes.some(({ projected }) => projected?.sources?.some((one) => one.serviceAccountToken));

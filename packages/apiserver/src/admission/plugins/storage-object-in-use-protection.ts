@@ -1,4 +1,7 @@
-/** Claims, volumes and classes of volume attributes that are in use outlive their deletion: controllers take these finalizers away once nobody needs the object. */
+/**
+ * Adds finalizers to claims, volumes and volume attributes classes, so that they are not deleted while in use.
+ * Controllers remove the finalizer once nothing uses the object.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { type AdmissionPlugin, isCreation } from '../plugin.ts';
 

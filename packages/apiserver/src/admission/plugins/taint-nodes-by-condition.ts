@@ -1,4 +1,4 @@
-/** A new node takes no pods until the controller of nodes has seen it ready, and takes the taint away. */
+/** Taints a new node, so that it gets no pods until the node controller has seen it ready and removed the taint. */
 import type { Node } from '@flotilla/api';
 import { type AdmissionPlugin, isCreation } from '../plugin.ts';
 

@@ -1,4 +1,4 @@
-/** Notes for the audit log that a policy works out, whether or not an object breaks one of its rules. */
+/** Computes a policy's audit annotations, whether or not the object breaks one of its rules. */
 import type { ValidatingAdmissionPolicy } from '@flotilla/api';
 import type { Evaluation } from '../matching/expressions.ts';
 import type { AdmissionAttributes } from '../plugin.ts';
@@ -6,7 +6,7 @@ import { policyBudget, programsOf } from './programs.ts';
 
 const valueMaxLength = 10 * 1024;
 
-/** @throws Error when a note can't be worked out and the policy may not be passed over. */
+/** @throws Error when an annotation cannot be computed and the policy's failures may not be ignored. */
 export async function publishAnnotations(
   policy: ValidatingAdmissionPolicy,
   evaluation: Evaluation,

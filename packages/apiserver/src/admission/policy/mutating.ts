@@ -63,7 +63,7 @@ function refused({ policy, binding }: Changing, problem: string, attributes: Adm
   return new ApiError({ ...status, message, reason: 'Invalid', details: { ...status.details, causes: [{ message }] } });
 }
 
-/** @throws ApiError when a change fails and the policy may not be passed over. */
+/** @throws ApiError when a change fails and the policy's failures may not be ignored. */
 async function changedByPolicy(invocation: Changing, param: KubeObject | undefined, where: Where): Promise<KubeObject> {
   const { mutations = [], failurePolicy } = invocation.policy.spec;
   let { object } = where.attributes;

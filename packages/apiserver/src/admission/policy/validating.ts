@@ -1,4 +1,7 @@
-/** Policies that judge an object: each rule that it breaks is a refusal, a warning or a note in the audit log, as their bindings say. */
+/**
+ * Validating policies. Each rule that an object breaks causes a refusal, a warning or a note in the audit log, as their
+ * bindings say.
+ */
 import {
   ApiError,
   type KindRegistry,

@@ -31,7 +31,7 @@ const isObject = (value: unknown): value is Json =>
 const isText = (value: unknown): value is string => typeof value === 'string';
 const textOf = (value: unknown): string => (isText(value) ? value : '');
 
-/** Only answers in v1 have to say what they are. @throws Error */
+/** Only v1 answers must state their kind, version and uid. @throws Error */
 function checkLabelled(review: Json, response: Json, uid: string): void {
   const got = `${textOf(review['apiVersion'])}, Kind=${textOf(review['kind'])}`;
   const wanted = 'admission.k8s.io/v1, Kind=AdmissionReview';

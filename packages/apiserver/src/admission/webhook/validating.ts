@@ -1,4 +1,7 @@
-/** Webhooks that judge an object. All are asked at the same time; the first one in their order that refuses is told. */
+/**
+ * Calls the validating webhooks, all at the same time. If several refuse, the caller gets the refusal of the first in
+ * their order.
+ */
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
 import type { ClusterDial } from '../../egress/dial.ts';
 import type { AdmissionAttributes, AdmissionPlugin, ClusterReader } from '../plugin.ts';

@@ -51,7 +51,7 @@ export async function wantedBy(
   attributes: AdmissionAttributes,
   { cluster, allows }: { readonly cluster: ClusterReader; readonly allows: Allows },
 ): Promise<Kind | undefined> {
-  // No webhook is asked about webhooks: a broken one could not be removed. Policies are.
+  // No webhook is asked about webhook configurations, or a broken webhook could not be removed. Policies are asked.
   if (attributes.resource.group === 'admissionregistration.k8s.io') return undefined;
   const { rules = [], matchPolicy, namespaceSelector, objectSelector, matchConditions, failurePolicy } = webhook;
   const kind = await matchedVersion({ rules, matchPolicy, namespaceSelector, objectSelector }, attributes, cluster);

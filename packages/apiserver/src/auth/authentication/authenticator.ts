@@ -31,7 +31,7 @@ export type TokenAuthenticator = (
   question: TokenQuestion,
 ) => TokenVerdict | undefined | Promise<TokenVerdict | undefined>;
 
-/** Takes tokens that say nothing of audiences: they are for this API server alone. */
+/** Wraps an authenticator whose tokens name no audiences. Such tokens are valid for this API server only. */
 export function forThisServer(own: readonly string[], authenticator: TokenAuthenticator): TokenAuthenticator {
   return (question) => {
     if (question.audiences.length === 0) return authenticator(question);

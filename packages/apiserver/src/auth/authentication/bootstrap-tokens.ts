@@ -46,7 +46,7 @@ function secretUser(secret: Secret, shown: ShownToken, nowMs: number): User | un
   return authenticated(`system:bootstrap:${token.id}`, [...new Set([defaultGroup, ...extraGroups])].sort());
 }
 
-/** Takes as long for any secret of the right length. */
+/** Compares in constant time, for secrets of the same length. */
 function isSame(own: string, shown: string): boolean {
   const [left, right] = [Buffer.from(own), Buffer.from(shown)];
   return left.length === right.length && timingSafeEqual(left, right);

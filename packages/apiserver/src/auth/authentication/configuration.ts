@@ -118,7 +118,7 @@ export async function readAuthentication(file: string): Promise<AuthenticationFi
   };
 }
 
-/** Returns the problems that more than one field shows. */
+/** Returns the problems that involve more than one field. */
 function problemsOf({ claimMappings, claimValidationRules }: ProviderWords): readonly string[] {
   const { username, groups, uid, extra } = claimMappings;
   const problems = Object.entries({ username, groups, uid }).flatMap(([name, mapping]) => {
@@ -129,7 +129,7 @@ function problemsOf({ claimMappings, claimValidationRules }: ProviderWords): rea
     const needsPrefix = 'prefix' in mapping && mapping.claim !== '' && mapping.prefix === undefined;
     return needsPrefix ? [`${field}.prefix: required when claim is set; it may be empty`] : [];
   });
-  // A user who can choose his address at the provider could otherwise pose as anybody.
+  // A user who can choose their email address at the provider could otherwise pose as anybody.
   const sources = [
     username.expression,
     ...extra.map(({ valueExpression }) => valueExpression),
@@ -184,7 +184,7 @@ function textOf(value: Value, what: string): string {
   throw new Error(`oidc: the ${what} is not a string`);
 }
 
-/** One text may stand without a list around it; an empty one, and null, are none. */
+/** Accepts a list of strings or a single string. An empty string and null give an empty list. */
 function textsOf(value: Value, what: string): readonly string[] {
   if (value === null || value === '') return [];
   if (typeof value !== 'object' || !('kind' in value) || value.kind !== 'list') return [textOf(value, what)];

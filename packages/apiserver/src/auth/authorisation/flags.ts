@@ -46,7 +46,7 @@ export const authorizationOptionTable = {
 
 type Flags = OptionValues<typeof authorizationOptionTable>;
 
-/** All that is wrong is a problem. */
+/** Adds every error in the flags to `problems`. */
 export async function authorizerChoices(flags: Flags, problems: string[]): Promise<readonly AuthorizerChoice[]> {
   const file = flags['authorization-config'];
   if (file !== undefined) {

@@ -13,7 +13,7 @@ import { type AccessWebhookSettings, webhookMode } from './webhook/index.ts';
 export const modeNames = ['Node', 'RBAC', 'Webhook', 'AlwaysAllow', 'AlwaysDeny'] as const;
 export type ModeName = (typeof modeNames)[number];
 
-/** One of those that decide. */
+/** One authoriser and its settings. */
 export type AuthorizerChoice =
   | { readonly mode: Exclude<ModeName, 'Webhook'> }
   | { readonly mode: 'Webhook'; readonly webhook: AccessWebhookSettings };

@@ -40,9 +40,9 @@ function coversPath(rule: string, path: string): boolean {
 }
 
 /**
- * The actions that `wanted` allows and `own` does not, as rules with one verb on one thing each. Their number is the product of the
- * lengths of a rule's lists, so they come one by one.
- * @param spend is told of the comparisons before they are made, and may throw.
+ * The actions that `wanted` allows and `own` does not, as rules with one verb on one thing each. Their number is the
+ * product of the lengths of a rule's lists, so they come one by one.
+ * @param spend is called with the number of comparisons before they are made, and may throw.
  */
 export function* missingRules(
   own: readonly Rule[],

@@ -8,7 +8,10 @@ export interface AddressRange extends Candidates {
   contains(address: string): boolean;
 }
 
-/** The first addresses are for services that ask for one: others get them only when all above are taken. */
+/**
+ * The first addresses are kept for services that ask for a specific one. Other services get them only when all higher
+ * ones are taken.
+ */
 function keptForRequests(size: number): number {
   return size < 16 ? 0 : Math.min(Math.max(16, Math.floor(size / 16)), 256);
 }

@@ -1,4 +1,7 @@
-/** Addresses of services in the cluster. Each that is taken is an IPAddress object, which the service's own transaction writes. */
+/**
+ * Addresses of services in the cluster. Each allocated address is an IPAddress object, which the service's own
+ * transaction writes.
+ */
 import {
   type IPAddress,
   type Service,
@@ -107,7 +110,7 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
   }
 }
 
-/** One address, and what the transaction does to have it. */
+/** One address, and the conditions and operations that reserve it. */
 interface Part extends Omit<Plan, 'object'> {
   readonly address: string;
 }

@@ -1,6 +1,7 @@
 /**
- * The IP families of a service: what its policy, its families and its addresses say together is completed, or refused in Kubernetes' words.
- * A service becomes dual-stack, or single-stack again, only when its policy asks for it, never because the cluster changed.
+ * Completes the IP families of a service from its policy, families and addresses, or refuses them with Kubernetes'
+ * message. A service becomes dual-stack, or single-stack again, only when its policy asks for it, never because the
+ * cluster changed.
  */
 import {
   type FieldError,
@@ -19,7 +20,7 @@ const headless = 'None';
 
 export interface FamiliesInput {
   readonly old: Service | undefined;
-  /** Those that services can have here, the default one first. */
+  /** The families that this cluster offers, the default one first. */
   readonly configured: readonly IpFamily[];
 }
 
@@ -27,7 +28,7 @@ export interface FamiliesInput {
 export function withFamilies(service: Service, { old, configured }: FamiliesInput): Service {
   const { spec } = service;
   if (old && isUnchanged(spec, old.spec)) return service;
-  // Without a selector nobody but the user says where a headless service leads: any family will do.
+  // The user writes the endpoints of a headless service without a selector, so any family is allowed.
   const isFree = spec.clusterIP === headless && Object.keys(spec.selector ?? {}).length === 0;
   const ipFamilyPolicy = spec.ipFamilyPolicy ?? old?.spec.ipFamilyPolicy ?? (isFree ? requireDualStack : singleStack);
   const isSingle = ipFamilyPolicy === singleStack;
@@ -45,7 +46,7 @@ export function withFamilies(service: Service, { old, configured }: FamiliesInpu
   return { ...service, spec: { ...spec, clusterIPs, ipFamilies: families, ipFamilyPolicy } };
 }
 
-/** A service that takes what there is stays as it is while the cluster changes. */
+/** A service that accepts whatever families are available keeps its own when the cluster's families change. */
 function isUnchanged(spec: ServiceSpec, old: ServiceSpec): boolean {
   return (
     spec.ipFamilyPolicy === 'PreferDualStack' &&
@@ -64,7 +65,7 @@ function withoutSecond(spec: ServiceSpec, old: ServiceSpec): Lists {
   return { clusterIPs: cut('clusterIPs'), ipFamilies: cut('ipFamilies') };
 }
 
-/** Those that are named, and those of addresses that are asked for. */
+/** The families that the service names, and those of the addresses that it asks for. */
 function familiesOf(clusterIPs: readonly string[], ipFamilies: readonly string[]): readonly IpFamily[] {
   const asked = clusterIPs.filter((address) => address !== headless).map(ipFamilyOf);
   return [...ipFamilies, ...asked.slice(ipFamilies.length)] as IpFamily[];

@@ -1,6 +1,6 @@
 /**
- * The life of ServiceCIDRs. The server's own range is the one named `kubernetes`. Each is ready from the start, and one that is deleted
- * stays until no service has an address of it alone: a finalizer holds it.
+ * Maintains the ServiceCIDRs. The server's own range is the one named `kubernetes`. Each is ready from the start. A
+ * finalizer keeps a deleted one until no service has an address that only this range covers.
  */
 import {
   type IPAddress,
@@ -64,7 +64,7 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
   const { context, storeWatch, clock, logger } = options;
   const { signal } = context;
   let changed = new AbortController();
-  /** Whether a range ends whose addresses are in use. */
+  /** Whether a terminating range still has addresses in use. */
   let isWaiting = false;
   const wake = (): void => changed.abort();
   const wakeIfWaiting = (): void => {
@@ -93,7 +93,7 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
   for (const unsubscribe of subscriptions) unsubscribe();
 }
 
-/** @returns whether one ends whose addresses are in use */
+/** @returns whether a terminating range still has addresses in use */
 async function settleRanges(options: KeepRangesOptions): Promise<boolean> {
   const { registry, client, context, clock } = options;
   const { kvs } = await client.kv.range(prefixRange(serviceCidrs.resource.storagePrefix), { signal: context.signal });

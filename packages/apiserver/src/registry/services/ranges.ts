@@ -6,9 +6,11 @@ import type { Guard } from '../../store/guard.ts';
 import { type AddressRange, parseAddressRange } from './address-range.ts';
 
 export interface ServiceRange extends AddressRange {
-  /** Whether services still get addresses from it. */
+  /** Whether the range is being deleted. Services then get no new addresses from it. */
   readonly isEnding: boolean;
-  /** Holds while the ServiceCIDR is as it was read: no address is taken from one that ends meanwhile. */
+  /**
+   * Holds while the ServiceCIDR is unchanged, so that no address is taken from a range whose deletion has just begun.
+   */
   readonly guard: Guard;
 }
 

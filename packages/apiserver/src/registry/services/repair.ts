@@ -47,7 +47,8 @@ export async function repairAllotments(options: RepairOptions): Promise<void> {
   const { client, context } = options;
   const { signal } = context;
   const addressPrefix = ipAddresses.resource.storagePrefix;
-  // The services come last: each that is found here was written before them, together with its service.
+  // Read the services last: every address or port found here was written together with its service, so that service is
+  // found too.
   const found = await Promise.all(
     [addressPrefix, nodePortsPrefix].map((prefix) => client.kv.range(prefixRange(prefix), { signal })),
   );

@@ -62,7 +62,7 @@ export function reservations({ client, prefix, randomness }: ReservationsOptions
       const { kvs } = await client.kv.range({ ...prefixRange(prefix), keysOnly: true }, { signal });
       const taken = new Set(kvs.map(({ key }) => Buffer.from(key).toString().slice(prefix.length)));
       const start = drawn();
-      // Round the drawn ones first, then through those that are kept for requests.
+      // Try the candidates that may be drawn first, then those that are kept for explicit requests.
       for (let step = 0; step < size; step++) {
         const isRound = step < size - drawnFrom;
         const index = isRound ? drawnFrom + ((start - drawnFrom + step) % (size - drawnFrom)) : size - 1 - step;

@@ -1,4 +1,7 @@
-/** The rules of the level `baseline`: nothing by which a pod gets hold of its node, as far as that is known. In the order in which they are told. */
+/**
+ * The rules of the level `baseline`, which block the known ways for a pod to take over its node. Their order is that of
+ * the messages.
+ */
 import type { LifecycleHandler, PodSpec, Probe } from '@flotilla/api';
 import {
   type AnyContainer,
@@ -89,7 +92,7 @@ const hostPorts: Find = (pod) => {
   return { reason: 'hostPort', detail: `${counted('container', bad)} ${uses} ${ports.join(', ')}` };
 };
 
-/** A probe that names a host is a request of the node to wherever the pod's author likes. */
+/** A probe with a host makes the node send a request to any address that the pod's author chooses. */
 const probedHosts: Find = (pod) => {
   const hostsOf = (container: AnyContainer): readonly string[] => {
     const { livenessProbe, readinessProbe, startupProbe, lifecycle } = container;

@@ -1,9 +1,10 @@
 /**
- * Exact quotas on any number of servers: the transaction that writes an object also writes the new usage to the quotas of its namespace,
- * and fails if one of them has changed since it was read. So at each revision of the store, `status.used` is the exact usage of the objects
- * of that revision. A deletion lowers the usage in the same way.
+ * Exact quotas on any number of servers: the transaction that writes an object also writes the new usage to the quotas
+ * of its namespace, and fails if one of them has changed since it was read. So at each revision of the store,
+ * `status.used` is the exact usage of the objects of that revision. A deletion lowers the usage in the same way.
  *
- * One server changes the quotas of a namespace in turns; only other servers can then make a compare fail.
+ * Within one server, the writes to a namespace's quotas run one after another. So only other servers can make a compare
+ * fail.
  */
 import { type ResourceQuota, isCounted, resourceQuotas } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -38,7 +39,7 @@ export function resourceQuota(clock: Clock): AdmissionPlugin {
     const { resource, namespace, name } = attributes;
     const cached = await cluster.list(resourceQuotas, namespace);
     return cached.flatMap((quota) => {
-      // A quota does not count itself: its own write can't write it once more.
+      // A quota is not charged for its own write: one transaction cannot write the same key twice.
       if (resource.resource === 'resourcequotas' && quota.metadata.name === name) return [];
       const known = { quota, revision: Number(quota.metadata.resourceVersion) };
       const learned = newest.get(keyOf(quota));

@@ -1,6 +1,9 @@
-/** Those who want to change the same thing, one after the other: a compare then fails only for what other servers do. */
+/**
+ * A lock for each key: writers of the same key run one after another. A compare then fails only because of other
+ * servers.
+ */
 export interface Turns {
-  /** Waits until all who came before have left. @returns what ends the turn; it must be called. */
+  /** Waits for all earlier holders of the key. @returns a function that releases the key; it must be called. */
   enter(key: string): Promise<() => void>;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The connections of front proxies, and the users that they name. Proxies and clients come to one port with certificates of different
- * authorities. TLS accepts both, so the authority is looked up here, once a connection: whoever has a certificate of the one kind must never
- * pass for the other.
+ * The connections of front proxies, and the users that they name. Proxies and clients come to one port with
+ * certificates of different authorities. TLS accepts both, so the authority is looked up here, once for each
+ * connection. A client's certificate must never count as a proxy's, nor the other way round.
  */
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -18,7 +18,7 @@ export interface FrontProxies {
   userOf(request: HttpRequest): User | undefined;
 }
 
-/** More certificates than that do not stand between a client's and its authority's. */
+/** The most certificates between a client's certificate and its authority. */
 const longestChain = 10;
 
 /** @param clientCa PEM: the authorities of clients. @throws OperatingError `INVALID_OPTIONS` */
@@ -75,7 +75,7 @@ function namedUser(headers: DistinctHeaders, settings: FrontProxySettings): User
   const groups = values(settings.groupHeaders);
   const extra = headerExtra(headers, settings.extraHeaderPrefixes);
   const more = { ...(uid !== undefined && { uid }), ...(Object.keys(extra).length > 0 && { extra }) };
-  // A proxy may hand on requests of nobody known.
+  // A proxy may also forward anonymous requests.
   const isKnown = name !== anonymous.name && !groups.some((group) => anonymous.groups.includes(group));
   return isKnown ? authenticated(name, groups, more) : { name, groups, ...more };
 }

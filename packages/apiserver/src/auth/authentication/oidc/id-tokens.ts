@@ -7,10 +7,10 @@ import type { TokenAuthenticator } from '../authenticator.ts';
 import { type KeySet, type Provider, openIdProvider } from './provider.ts';
 import type { OidcSettings } from './settings.ts';
 
-/** A token may be so much younger than this server's clock says, seconds. */
+/** A token may be issued this many seconds ahead of this server's clock. */
 const leewaySeconds = 60;
 
-/** Google's tokens name it in two ways. */
+/** Google's tokens name their issuer in two ways. */
 const issuerNames: Readonly<Record<string, string>> = { 'accounts.google.com': 'https://accounts.google.com' };
 
 export function idTokens(settings: OidcSettings, clock: Clock): TokenAuthenticator {

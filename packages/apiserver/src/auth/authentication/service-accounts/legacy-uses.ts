@@ -1,6 +1,6 @@
 /**
- * Notes the day of each use of a token in a label of the token's Secret, so that a controller can clean away tokens that nobody uses. A request
- * only leaves a note in memory: it never waits for the write, and never fails with it.
+ * Notes the day of each use of a token in a label of the token's Secret, so that a controller can delete tokens that
+ * nobody uses. A request only leaves a note in memory: it never waits for the write, and never fails with it.
  */
 import { type Kind, type Secret, dayOf, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
 import { type Clock, createBoundedMap, messageOf, sleep } from '@flotilla/base';

@@ -1,4 +1,7 @@
-/** A token is valid only while its account exists, and the pod, node or Secret that it is bound to: each with the uid in the token. */
+/**
+ * A token is valid only while its account exists, and the pod, node or Secret that it is bound to: each must have the
+ * uid that the token names.
+ */
 import {
   type Kind,
   type KubeObject,

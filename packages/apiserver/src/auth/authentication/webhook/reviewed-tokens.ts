@@ -30,7 +30,7 @@ export function reviewedTokens(
   const answers = rememberedAnswers<Status>({
     clock: waiting.clock,
     capacity: rememberedMax,
-    // A problem that the webhook tells may soon be over.
+    // An error that the webhook reports may be temporary, so it is not cached.
     ttlMs: ({ error = '' }) => (error === '' ? settings.cacheTtlMs : 0),
   });
   return async ({ token, audiences }) => {

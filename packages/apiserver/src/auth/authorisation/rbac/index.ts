@@ -30,7 +30,7 @@ export function rbacMode(book: RoleBook): AuthorizationMode {
   };
 }
 
-/** The reason takes longer to write than the decision to make, so each grant keeps it. */
+/** Building the reason's text takes longer than the decision, so the decision is cached for each grant. */
 const decisions = new WeakMap<Grant, Decision>();
 
 function allowedBy(grant: Grant): Decision {

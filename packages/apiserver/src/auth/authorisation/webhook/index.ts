@@ -1,4 +1,7 @@
-/** The mode `Webhook`: a server outside of the cluster decides. It has no say in what it can't be asked about. */
+/**
+ * The mode `Webhook`: a server outside of the cluster decides. If it cannot be asked, the other modes decide by
+ * default.
+ */
 import { type Logger, messageOf, rememberedAnswers } from '@flotilla/base';
 import type { Program } from '@flotilla/api';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../../egress/review-webhook.ts';
@@ -24,7 +27,7 @@ interface Status {
 }
 
 const rememberedMax = 8_192;
-/** Longer questions are asked each time: their length is up to the client, and so would be the memory that they take. */
+/** Longer questions are not cached. The client controls their length, and so could fill the memory. */
 const rememberedMaxLength = 10_000;
 
 export function webhookMode(
@@ -53,7 +56,7 @@ export function webhookMode(
       const spec = {
         ...question,
         user: name,
-        // The versions have different names for it.
+        // The API versions have different names for this field.
         [settings.version === 'v1' ? 'groups' : 'group']: groups,
         ...(extra && { extra }),
         ...(uid !== undefined && { uid }),
