@@ -1,4 +1,4 @@
-/** Every controller there is. Adding one is a folder beside these and a line here. */
+/** The list of all controllers. To add one, add a folder beside this file and a line here. */
 import { admissionPolicyStatusController } from './admission-policy-status/index.ts';
 import { attachDetachController } from './attach-detach/index.ts';
 import { bootstrapSigner } from './bootstrap-signer/index.ts';
@@ -101,7 +101,7 @@ export const allControllers: readonly ControllerDefinition[] = [
 
 const runsByDefault = ({ isOffByDefault = false }: ControllerDefinition): boolean => !isOffByDefault;
 
-/** The words with the names that controllers have today. */
+/** Replaces earlier names of controllers with their current names. */
 function today(words: readonly string[]): readonly string[] {
   return words.map((word) => {
     const [sign, name] = word.startsWith('-') ? ['-', word.slice(1)] : ['', word];

@@ -1,6 +1,7 @@
 /**
- * Tells what a deletion waits for: in an event, and in the condition `DeletionBlocked` for the kinds in `withConditions`. Most deletions end soon
- * by themselves, so nothing is told in the first 10 s. Later a new cause is told at most once a minute for each object.
+ * Reports what a deletion waits for: in an event, and in the condition `DeletionBlocked` for the kinds in
+ * `withConditions`. Most deletions finish soon, so nothing is reported in the first 10 s. After that, a new cause is
+ * reported at most once a minute for each object.
  */
 import {
   ApiError,
@@ -24,7 +25,7 @@ const maxRemembered = 4096;
 const maxNamed = 3;
 const type = 'DeletionBlocked';
 
-/** The kinds whose other writers of the status keep a condition that is not their own. Nobody knows that of a custom resource. */
+/** The kinds whose status writers keep conditions of other types. For a custom resource that is unknown. */
 const withConditions = [
   persistentVolumeClaims,
   deployments,
@@ -44,7 +45,7 @@ interface Condition {
 type Conditioned = KubeObject & { readonly status?: { readonly conditions?: readonly Condition[] } };
 
 export interface BlockedDeletions {
-  /** @returns when to call again, if it is too early to tell. */
+  /** @returns when to call again, if it is too early to report. */
   tell(dying: KubeObject, message: string, signal: AbortSignal): Promise<Requeue | undefined>;
   /** Takes the condition off before the caller removes its finalizer, if other finalizers will keep the object. @returns the newest version. */
   end<T extends KubeObject>(dying: T, signal: AbortSignal): Promise<T>;

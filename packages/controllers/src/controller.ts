@@ -1,9 +1,10 @@
 /**
- * The shape that all controllers have. A controller is a folder whose `index.ts` exports a `ControllerDefinition`: its name, how
- * many workers it has, what it reads, and `register`, which says whom a change concerns and gives back how one key is reconciled.
+ * The shape that all controllers have. A controller is a folder whose `index.ts` exports a `ControllerDefinition`: its
+ * name, how many workers it has, what it reads, and `register`, which maps changes to keys and returns the function
+ * that reconciles one key.
  *
- * Rules for a reconcile: it reads the caches and its key alone, computes the difference, writes it and forgets. It may run
- * twice, late, or for the first time after a crash. Whatever it must remember of its own writes lives no longer than a term.
+ * Rules for a reconcile: it reads only its key and the caches, computes the difference, and writes it. It may run
+ * twice, late, or for the first time after a crash. Any memory of its own writes lasts only for one leader's term.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { ApiClient, EventRecorder, Reconcile, ResourceType, WorkQueue } from '@flotilla/api-client';
@@ -12,10 +13,10 @@ import type { Caches } from './caches/caches.ts';
 import type { EveryResource } from './caches/every-resource.ts';
 import type { ControllerSettings } from './settings.ts';
 
-/** `outdated` is the state that an update replaced: whom that concerned must look again too. */
+/** `outdated` is the state before an update. The keys that it concerned must be reconciled too. */
 export type Change = 'added' | 'updated' | 'outdated' | 'deleted';
 
-/** The keys of whoever must be reconciled after a change of the object. */
+/** Returns the keys to reconcile after a change of the object. */
 export type Concerns<T extends KubeObject> = (object: T, change: Change) => Iterable<string>;
 
 export interface ControllerContext {
@@ -23,18 +24,21 @@ export interface ControllerContext {
   readonly client: ApiClient;
   /** Shared by all controllers; they show the store as of the term's beginning or later. */
   readonly caches: Caches;
-  /** All that the server serves, for the few who look after everything. */
+  /** The caches of all served resources, for the few controllers that need them all. */
   readonly everyResource: EveryResource;
   readonly recorder: EventRecorder;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
   readonly settings: ControllerSettings;
-  /** For keys that follow from something else than a change. */
+  /** The controller's queue, for adding keys that do not come from a change. */
   readonly queue: WorkQueue;
-  /** Puts on the queue whom a change of such an object concerns, until the term ends; what is there already counts as added. */
+  /**
+   * Queues the keys that `concerns` returns for each change of this type, until the term ends. Existing objects count
+   * as added.
+   */
   enqueueOn<T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>): void;
-  /** Undoes something when the term ends. */
+  /** Registers a cleanup function that runs when the term ends. */
   atEnd(undo: () => void): void;
 }
 

@@ -1,4 +1,4 @@
-/** The controllers: what keeps a cluster as its objects say. */
+/** The controllers: they make the cluster match what its objects describe. */
 export type { ControllerSettings } from './settings.ts';
 export { unknownControllers } from './all-controllers.ts';
 export { controllersOptions } from './options.ts';

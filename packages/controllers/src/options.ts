@@ -9,7 +9,7 @@ export const defaults = {
   certificateLifeMs: 365 * 24 * 60 * 60 * 1000,
 } as const;
 
-/** Refuses what is none of the words. */
+/** Returns a check that refuses any value other than these words. */
 function oneOf(words: readonly string[]): (value: string) => string | undefined {
   return (value) => (words.includes(value) ? undefined : `"${value}" is none of ${words.join(', ')}`);
 }

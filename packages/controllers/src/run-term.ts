@@ -34,7 +34,7 @@ export async function runTerm(
   const { caches, everyResource, health, logger } = context;
   const failed = new AbortController();
   const signal = AbortSignal.any([term.signal, failed.signal]);
-  // Every cache that is not new enough listens to it.
+  // Every cache that is not new enough adds a listener to this signal.
   setMaxListeners(0, signal);
   const catchUp = async (some: Pick<Caches, 'waitForRevision'>): Promise<void> => {
     try {
@@ -65,8 +65,9 @@ export async function runTerm(
 }
 
 /**
- * Lets its callers go on one after the other, with a new turn of the event loop now and then. The start of all controllers takes some
- * 40 ms, and no call leaves the process within a turn: the Lease and the writes of the first controllers would wait for the last one.
+ * Lets its callers continue one after another, and yields to the event loop now and then. Starting all controllers
+ * takes about 40 ms, and no request is sent within a turn. Without yielding, the Lease and the first controllers'
+ * writes would wait for the last controller.
  */
 function createTurns(clock: Clock): () => Promise<void> {
   let beganMs = clock.monotonicMs();

@@ -26,9 +26,11 @@ export interface ControllerSettings {
   readonly terminatedPodThreshold: number;
   /** Undefined: another program looks after machines, routes and load balancers. */
   readonly cloud: CloudProvider | undefined;
-  /** The ranges of all pods' addresses, one for each family at most; none: nodes get their ranges from somebody else. */
+  /**
+   * The ranges of all pods' addresses, one for each family at most; empty: another program gives nodes their ranges.
+   */
   readonly clusterCidrs: readonly ClusterCidr[];
-  /** Undefined: somebody else provides volumes. */
+  /** Undefined: another program provides volumes. */
   readonly localVolumes: LocalVolumes | undefined;
   /** The authority by which pods verify the API server, PEM; undefined: namespaces get no ConfigMap with it. */
   readonly rootCa: string | undefined;

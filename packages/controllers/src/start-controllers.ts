@@ -20,7 +20,7 @@ import { runTerm } from './run-term.ts';
 import type { ControllerSettings } from './settings.ts';
 
 export interface ControllersOptions extends Partial<ControllerSettings> {
-  /** The caller's: it is not closed here. */
+  /** The caller owns the client, and must close it. */
   readonly client: ApiClient;
   /** The candidate's name; differs from process to process. */
   readonly identity: string;
@@ -38,7 +38,7 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
 
 export interface RunningControllers extends Running {
   readonly isLeader: boolean;
-  /** How each controller fares; empty while another process leads. */
+  /** The health of each controller; empty while another process leads. */
   health(): readonly ControllerHealth[];
 }
 

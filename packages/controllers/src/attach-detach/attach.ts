@@ -1,4 +1,4 @@
-/** Brings a volume to the nodes whose pods need it, and tells those pods in events how that goes. */
+/** Attaches a volume to the nodes whose pods need it, and reports the progress in the pods' events. */
 import { type Node, type VolumeAttachment, isTerminating, nodes, volumeAttachments } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 import { readLive } from '../caches/live-read.ts';
@@ -28,7 +28,7 @@ export function createAttacher(
   writer: AttachmentWriter,
 ): (needed: Needed, signal: AbortSignal) => Promise<void> {
   const { caches, client, recorder } = context;
-  /** A pod's uid and its PersistentVolume → the last event's message. Each message is told once. */
+  /** A pod's uid and its PersistentVolume → the last event's message. Each message is recorded only once. */
   const told = createBoundedMap<string, string>(maxRemembered);
   const tell = ({ pod, source }: Use, event: Parameters<typeof recorder.record>[1]): void => {
     const key = `${pod.metadata.uid} ${source.metadata.name}`;
@@ -43,7 +43,8 @@ export function createAttacher(
     { node, attachment }: { readonly node: Node; readonly attachment: VolumeAttachment },
     signal: AbortSignal,
   ): Promise<void> => {
-    // The cache may not show yet that this controller has deleted the attachment. A kubelet would then mount a volume that is leaving.
+    // The cache may not show yet that this controller has deleted the attachment. A kubelet would then mount a volume
+    // that is being detached.
     if (!isAttached(await readLive(client.resource(volumeAttachments), attachment.metadata, signal))) return;
     await writeListing(client, { node, volume, isAttached: true }, signal);
     for (const use of uses.filter(({ nodeName }) => nodeName === node.metadata.name)) {
@@ -84,7 +85,7 @@ export function createAttacher(
   };
 }
 
-/** Pods of other namespaces are only counted: the reader of the event may have no right to know them. */
+/** Pods of other namespaces are counted but not named: the reader of the event may not be allowed to see them. */
 function multiAttachText({ pod, source }: Use, rivals: readonly Use[]): string {
   const start = `Multi-Attach error for volume "${source.metadata.name}" Volume is already`;
   if (rivals.length === 0) return `${start} exclusively attached to one node and can't be attached to another`;

@@ -1,4 +1,7 @@
-/** Takes a volume off a node where no pod needs it. A volume that is still mounted stays, unless its node is given up. */
+/**
+ * Detaches a volume from a node where no pod needs it. A mounted volume stays attached, unless its node is considered
+ * lost.
+ */
 import { type Node, type VolumeAttachment, nodes, volumeAttachments } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
@@ -27,11 +30,11 @@ export async function detach(
   const { nodeName } = attachment.spec;
   const cachedMs = waitMs(caches.of(nodes).get(nodeName), unneeded);
   if (cachedMs > 0) return cachedMs;
-  // To detach a mounted volume destroys data, so the cache alone must not decide.
+  // Detaching a mounted volume destroys data, so ask the server and not only the cache.
   const node = await readLive(client.resource(nodes), { name: nodeName }, signal);
   const liveMs = waitMs(node, unneeded);
   if (liveMs > 0) return liveMs;
-  // The listing goes first: without it the kubelet begins no new mount.
+  // Remove the volume from the node's status first: the kubelet then starts no new mount.
   if (node) await writeListing(client, { node, volume, isAttached: false }, signal);
   const { name, uid = '' } = attachment.metadata;
   try {

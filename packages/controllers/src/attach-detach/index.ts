@@ -1,9 +1,10 @@
 /**
- * Attach and detach: a CSI volume has a VolumeAttachment for each node on which a pod needs it. The driver's own attacher does the work and
- * reports in the attachment's status; then the node's status lists the volume, and the kubelet may mount it.
+ * Attach and detach: a CSI volume has a VolumeAttachment for each node on which a pod needs it. The driver's own
+ * attacher does the work and reports in the attachment's status; then the node's status lists the volume, and the
+ * kubelet may mount it.
  *
- * A key is one volume on all nodes, so one reconcile sees to it that a volume for one node is never attached to two. Only nodes whose kubelet
- * asks for it get attachments.
+ * A key is one volume on all nodes, so one reconcile makes sure that a volume for one node is never attached to two.
+ * Only nodes whose kubelet asks for it get attachments.
  */
 import {
   type Pod,
@@ -33,7 +34,7 @@ import {
   volumesOfSource,
 } from './volume.ts';
 
-/** A key that was written for is seen again after this long, even if no event brings it back. */
+/** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
 
 const attachmentsByNode: Index<VolumeAttachment> = { name: 'node', valuesOf: ({ spec }) => [spec.nodeName] };

@@ -11,7 +11,9 @@ export function isListed({ status }: Node, volume: string): boolean {
   return status?.volumesAttached?.some(({ name }) => name === volume) === true;
 }
 
-/** Writes over the given version of the node, so the write fails if the kubelet has begun to use the volume since. */
+/**
+ * Updates exactly the given version of the node, so the write fails if the kubelet has begun to use the volume since.
+ */
 export async function writeListing(
   client: ApiClient,
   { node, volume, isAttached }: { readonly node: Node; readonly volume: string; readonly isAttached: boolean },

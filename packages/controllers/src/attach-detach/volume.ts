@@ -1,6 +1,7 @@
 /**
- * The caches tell of one CSI volume which pods need it, and its attachments. A volume is known by the name that it has in the status
- * of nodes, `kubernetes.io/csi/DRIVER^HANDLE`. Several PersistentVolumes may stand for the same volume.
+ * Finds in the caches the attachments of one CSI volume, and the pods that need it. A volume is known by the name that
+ * it has in the status of nodes, `kubernetes.io/csi/DRIVER^HANDLE`. Several PersistentVolumes may stand for the same
+ * volume.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -84,7 +85,7 @@ export function attachmentFor(volume: string, { nodeName, source }: Use): Volume
   };
 }
 
-/** An attachment under any other name than the usual one is somebody else's, and is left out. */
+/** An attachment with any other name than the usual one belongs to another program, and is left out. */
 export function attachmentsOf(caches: Caches, volume: string): readonly VolumeAttachment[] {
   const sources = caches.of(persistentVolumes).find(sourcesByVolume, volume);
   return [volume, ...sources.map(keyOf)]

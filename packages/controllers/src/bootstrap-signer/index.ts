@@ -1,6 +1,7 @@
 /**
- * The public description of a cluster, the kubeconfig in the ConfigMap `kube-public/cluster-info`, is signed with each bootstrap token
- * that may sign: a machine that knows the token, and nothing else, knows by it that this is the right cluster.
+ * The public description of a cluster, the kubeconfig in the ConfigMap `kube-public/cluster-info`, is signed with each
+ * bootstrap token that may sign: a machine that knows the token, and nothing else, can verify with the signature that
+ * this is the right cluster.
  */
 import { createHmac } from 'node:crypto';
 import { type BootstrapToken, type Secret, bootstrapTokenOf, configMaps, deepEqual, secrets } from '@flotilla/api';

@@ -1,6 +1,6 @@
 /**
- * The caches that all controllers share: one list and one watch for each resource. They run as long as the process, so a standby
- * that becomes the leader has warm caches.
+ * The caches that all controllers share: one list and one watch for each resource. They run as long as the process, so
+ * the caches are already filled when a standby becomes the leader.
  */
 import type { KubeObject } from '@flotilla/api';
 import {
@@ -54,7 +54,7 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
     of<T extends KubeObject>(type: ResourceType<T>) {
       const cache = caches.get(wordOf(type));
       assert(cache !== undefined, `a controller reads ${wordOf(type)} and does not say so`);
-      // Each word belongs to one resource, so the type `T` is always the same for it.
+      // Each key belongs to one resource, so its type `T` is always the same.
       return cache as unknown as Cache<T>;
     },
     start: (group) => factory.start(group),
@@ -62,7 +62,7 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
   };
 }
 
-/** Names a resource among all: `deployments.apps`. */
+/** A unique name for a resource, such as `deployments.apps`. */
 export function wordOf({ group, plural }: Pick<ResourceType, 'group' | 'plural'>): string {
   return group === '' ? plural : `${plural}.${group}`;
 }

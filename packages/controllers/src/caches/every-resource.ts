@@ -140,7 +140,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
       await unlessAborted(firstDiscovery, signal);
       const patience = new AbortController();
       const either = AbortSignal.any([signal, patience.signal]);
-      // Every cache that is not there yet listens to it.
+      // Every cache that is not synced yet adds a listener to this signal.
       setMaxListeners(0, either);
       const timer = clock.after(patienceMs, () => patience.abort());
       const outcomes = await Promise.allSettled([...waits.values()].map((wait) => wait(revision, either)));

@@ -1,6 +1,6 @@
 /**
- * Kubelets get certificates to come to the API server with, and nobody has to approve them by hand: whoever may create
- * `certificatesigningrequests/nodeclient` has one for any node, `…/selfnodeclient` is for a node that renews its own.
+ * Approves kubelets' requests for client certificates automatically. A user who may create
+ * `certificatesigningrequests/nodeclient` gets one for any node. `…/selfnodeclient` lets a node renew its own.
  */
 import {
   type CertificateSigningRequest,
@@ -13,7 +13,7 @@ import { keyOf } from '@flotilla/api-client';
 import { kubeletClientProblem, kubeletClientSigner } from '../certificate-signing/signers.ts';
 import type { ControllerDefinition } from '../controller.ts';
 
-/** Somebody may get the right later. */
+/** The time until a request is checked again: its requester may get the right later. */
 const askAgainMs = 60_000;
 
 const messages = {
@@ -27,7 +27,7 @@ function isPending({ spec, status }: CertificateSigningRequest): boolean {
   return spec.signerName === kubeletClientSigner && !isDecided && (status?.certificate ?? '') === '';
 }
 
-/** The rights of which one is enough; none for what no kubelet asks for. */
+/** The rights that allow the request; one is enough. Empty for a request that no kubelet would make. */
 function rightsFor({ spec }: CertificateSigningRequest): readonly Right[] {
   const asked = requestedCertificate(spec.request);
   if (!asked || kubeletClientProblem(asked, spec.usages ?? []) !== undefined) return [];

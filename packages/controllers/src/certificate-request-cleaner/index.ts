@@ -1,4 +1,4 @@
-/** Requests for certificates go some time after they are decided, or when nobody has decided them for a day. */
+/** Deletes certificate requests some time after they are decided, or after a day without a decision. */
 import { X509Certificate } from 'node:crypto';
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
@@ -8,7 +8,7 @@ const hourMs = 60 * 60 * 1000;
 const doneMs = hourMs;
 const waitingMs = 24 * hourMs;
 
-/** When a request is to go, milliseconds since the epoch. */
+/** When a request is to be deleted, in milliseconds since the epoch. */
 function endMs({ metadata, status }: CertificateSigningRequest): number {
   const { conditions = [], certificate = '' } = status ?? {};
   if (conditions.length === 0) return Date.parse(metadata.creationTimestamp ?? '') + waitingMs;
@@ -41,7 +41,7 @@ export const certificateRequestCleaner: ControllerDefinition = {
         const options = { preconditions: { uid, resourceVersion } };
         await client.resource(certificateSigningRequests).delete(request.metadata, options, { signal });
       } catch (error) {
-        // The cache will tell who was faster.
+        // Another writer was faster. The cache will show the result.
         if (!isNotFound(error) && !isConflict(error)) throw error;
       }
       return undefined;

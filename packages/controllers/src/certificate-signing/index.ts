@@ -1,6 +1,6 @@
 /**
- * Approved requests to Kubernetes' own signers get their certificates, from the authority that `--cluster-signing-cert-file` names. One that
- * a signer does not take gets the condition Failed.
+ * Approved requests to Kubernetes' own signers get their certificates, from the authority that
+ * `--cluster-signing-cert-file` names. A request that its signer refuses gets the condition Failed.
  */
 import {
   type CertificateSigningRequest,

@@ -1,4 +1,7 @@
-/** The signers of Kubernetes itself, each with what it asks of a request. Messages are Kubernetes' own: they stand in conditions. */
+/**
+ * The signers of Kubernetes itself, each with its rules for a request. Messages are Kubernetes' own: they stand in
+ * conditions.
+ */
 import type { RequestedCertificate } from '@flotilla/api';
 
 /** @returns the reason why a signer refuses a request; undefined when it takes it */
@@ -6,7 +9,7 @@ type Check = (asked: RequestedCertificate, usages: readonly string[]) => string 
 
 export const kubeletClientSigner = 'kubernetes.io/kube-apiserver-client-kubelet';
 
-/** Whether these are the usages, where that for RSA keys may be left out. */
+/** Whether the usages are the wanted ones. The usage for RSA keys is optional. */
 function areUsages(usages: readonly string[], wanted: readonly string[]): boolean {
   const without = wanted.filter((usage) => usage !== 'key encipherment');
   const given = new Set(usages);

@@ -1,10 +1,10 @@
-/** From when until when a certificate is good. */
+/** The period in which a certificate is valid. */
 import { X509Certificate } from 'node:crypto';
 
 const minuteMs = 60_000;
 /** Clocks of other machines may be behind. */
 const backdateMs = 5 * minuteMs;
-/** A shorter life is not counted from the earlier beginning. */
+/** A certificate with a shorter life than this gets its whole life from now, not from the backdated start. */
 const shortLifeMs = 8 * 60 * minuteMs;
 const shortestLifeMs = 10 * minuteMs;
 
@@ -16,7 +16,7 @@ export interface ValidityRequest {
   readonly authority: string;
 }
 
-/** @throws Error when the authority is over. */
+/** @throws Error when the authority's certificate has expired. */
 export function validityOf(request: ValidityRequest): { readonly notBefore: Date; readonly notAfter: Date } {
   const { nowMs, longestLifeMs, authority } = request;
   const askedMs = request.expirationSeconds === undefined ? longestLifeMs : request.expirationSeconds * 1000;

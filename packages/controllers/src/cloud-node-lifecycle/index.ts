@@ -37,7 +37,7 @@ export const cloudNodeLifecycleController: ControllerDefinition = {
   },
 };
 
-/** A node without a provider's id is no machine of the provider. */
+/** A node without a provider id is not one of the provider's machines. */
 function isInDoubt(node: Node): boolean {
   return node.spec.providerID !== undefined && readyOf(node)?.status !== 'True';
 }

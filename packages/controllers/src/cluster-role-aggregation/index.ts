@@ -1,4 +1,7 @@
-/** ClusterRoles with an `aggregationRule` have the rules of all ClusterRoles that its selectors select. `view`, `edit` and `admin` are such. */
+/**
+ * ClusterRoles with an `aggregationRule` have the rules of all ClusterRoles that its selectors select. `view`, `edit`
+ * and `admin` are examples.
+ */
 import {
   type ClusterRole,
   type PolicyRule,
@@ -32,7 +35,7 @@ export const clusterRoleAggregationController: ControllerDefinition = {
   reads: [clusterRoles],
   register({ caches, client, enqueueOn }) {
     const roles = caches.of(clusterRoles);
-    // Any role may be selected by any aggregated one, itself by another.
+    // Any change of a role may affect any aggregated role, and aggregated roles may select each other.
     enqueueOn(clusterRoles, () =>
       roles
         .list()

@@ -1,4 +1,4 @@
-/** The jobs that a cron job has made: what became of them, and which of the finished ones may go. */
+/** The jobs of a cron job: their results, and which finished ones may be deleted. */
 import { type CronJob, type CronJobStatus, type Job, type ObjectReference, jobs } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../controller.ts';
@@ -43,7 +43,7 @@ export function referenceTo({ apiVersion, kind, metadata }: Job): ObjectReferenc
   return { apiVersion, kind, namespace, name, uid, resourceVersion };
 }
 
-/** Removes finished jobs beyond the two limits, those that began first. */
+/** Deletes the finished jobs beyond the two history limits, oldest first. */
 export async function removeOldJobs(
   context: ControllerContext,
   cronJob: CronJob,

@@ -1,5 +1,6 @@
 /**
- * CronJob: one job for each time of a schedule. A job's name follows from its time, so that making it twice makes it once.
+ * CronJob: one job for each time of a schedule. A job's name is computed from its time, so a repeated create cannot
+ * make a second job.
  */
 import {
   type CronJob,
@@ -23,7 +24,7 @@ import { nothingSelected, ownersOf } from '../ownership/owner-kind.ts';
 import { referenceTo, removeJob, removeOldJobs, statusFrom } from './history.ts';
 import { type Schedule, dueSince, manyMissed, scheduleOf } from './schedule.ts';
 
-/** A little late is better than a little early. */
+/** The reconcile is scheduled this much after the due time, so that it never runs too early. */
 const slackMs = 100;
 
 export const cronJobController: ControllerDefinition = {
@@ -72,7 +73,7 @@ interface State {
   readonly nowMs: number;
 }
 
-/** Undefined while it is suspended, or can't be read. */
+/** Returns undefined while the cron job is suspended, or its schedule is invalid. */
 function readSchedule({ context, cronJob }: State): Schedule | undefined {
   const { schedule, timeZone, suspend } = cronJob.spec;
   if (suspend === true) return undefined;
@@ -111,7 +112,8 @@ async function startDue(
     recorder.record(cronJob, { type: 'Warning', reason: 'MissSchedule', message });
     return unchanged;
   }
-  // The job of this very time exists if the status could not be written after it was made. That job is no earlier run.
+  // The job for this very time may exist already, if the status write failed after its creation. It does not count as
+  // an earlier run.
   const running = children.filter((job) => !isOver(job) && job.metadata.name !== jobName(cronJob, dueMs));
   if (concurrencyPolicy === 'Forbid' && running.length > 0) {
     const message = 'Not starting job because prior execution is running and concurrency policy is Forbid';
@@ -131,7 +133,7 @@ function jobName({ metadata }: CronJob, dueMs: number): string {
   return `${metadata.name}-${Math.floor(dueMs / 60_000)}`;
 }
 
-/** Undefined when there can be none. */
+/** Returns undefined when the job cannot be created. */
 async function createJob(
   { client, recorder }: ControllerContext,
   { cronJob, dueMs }: { readonly cronJob: CronJob; readonly dueMs: number },
@@ -154,7 +156,7 @@ async function createJob(
   } catch (error) {
     if (isNamespaceTerminating(error)) return undefined;
     if (isAlreadyExists(error)) {
-      // Made before, by a leader that could not note it.
+      // An earlier leader created the job, but did not get to record it.
       const found = await client.resource(jobs).get(at, { signal }).catch(undefinedIfGone);
       return found && isControlledBy(found, cronJob) ? found : undefined;
     }

@@ -15,7 +15,7 @@ export const templateGenerationAnnotation = 'deprecated.daemonset.template.gener
 
 const exists = (key: string, effect: string): Toleration => ({ key, operator: 'Exists', effect });
 
-/** Daemons serve the node itself: they stay when others must go. */
+/** Daemons serve the node itself, so they tolerate taints that evict other pods. */
 const daemonTolerations: readonly Toleration[] = [
   exists('node.kubernetes.io/not-ready', 'NoExecute'),
   exists('node.kubernetes.io/unreachable', 'NoExecute'),
@@ -36,7 +36,7 @@ function tolerationsOf({ spec }: DaemonSet): readonly Toleration[] {
   return [...tolerations.filter((one) => !added.some((other) => isSame(one, other))), ...added];
 }
 
-/** The pod for one node: the scheduler places it, and there is but one place. */
+/** The pod for one node. The scheduler binds it, but its affinity allows only that node. */
 export function daemonPod(
   set: DaemonSet,
   { name, node, hash }: { readonly name: string; readonly node: string; readonly hash: string },
@@ -59,9 +59,9 @@ export function daemonPod(
 }
 
 export interface Eligibility {
-  /** Whether a pod is to be made there. */
+  /** Whether a pod should be created on the node. */
   readonly shouldRun: boolean;
-  /** Whether one that is there may stay. */
+  /** Whether an existing pod may stay on the node. */
   readonly mayStay: boolean;
 }
 

@@ -45,7 +45,7 @@ export const daemonSetController: ControllerDefinition = {
     enqueueOn(pods, ownersOf(caches, ownerKind));
     const seen = new Map<string, readonly unknown[]>();
     enqueueOn(nodes, ({ metadata, spec }, change) => {
-      // A heartbeat concerns nobody: only what decides over eligibility does.
+      // Ignore heartbeats: only changes that affect a node's eligibility matter.
       if (change === 'outdated') return [];
       const facts = change === 'deleted' ? [] : [metadata.uid, metadata.labels, spec.taints];
       if (deepEqual(seen.get(metadata.name), facts)) return [];
@@ -128,7 +128,7 @@ function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
       return place;
     });
   const nowhere = { shouldRun: false, mayStay: false };
-  // Pods that are bound to a node that is gone are the pod garbage collector's.
+  // The pod garbage collector removes pods that are bound to a deleted node.
   const waiting = [...byNode].map(([node, all]) => ({
     node,
     eligibility: nowhere,

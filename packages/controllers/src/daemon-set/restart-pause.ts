@@ -1,4 +1,7 @@
-/** A daemon that fails again and again is replaced ever more slowly: 1 s, 2 s, 4 s, … up to 15 min, each node for itself. */
+/**
+ * A daemon that fails again and again is replaced with a growing delay: 1 s, 2 s, 4 s, … up to 15 min, counted for each
+ * node.
+ */
 import { type DaemonSet, type Pod, isFinished } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 

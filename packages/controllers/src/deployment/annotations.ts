@@ -1,4 +1,4 @@
-/** The annotations by which kubectl and later reconciles know a ReplicaSet's revision and size of the rollout it stands in. */
+/** The annotations that tell kubectl and later reconciles a ReplicaSet's revision, and the size of its rollout. */
 import type { Deployment, ReplicaSet } from '@flotilla/api';
 import { boundsOf, replicasOf } from './bounds.ts';
 
@@ -44,7 +44,7 @@ function copiedAnnotations({ metadata }: Deployment): Annotations {
 }
 
 /**
- * The annotations of the newest ReplicaSet. One that was rolled back to gets the next revision, and remembers those it had.
+ * The annotations of the newest ReplicaSet. After a rollback it gets the next revision, and records its earlier ones.
  */
 export function newestAnnotations(
   deployment: Deployment,

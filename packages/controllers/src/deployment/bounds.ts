@@ -1,4 +1,4 @@
-/** How many pods a rollout may have too many, and too few. */
+/** The limits of a rollout: how many extra pods it may have, and how many may be unavailable. */
 import type { Deployment } from '@flotilla/api';
 
 export interface Bounds {
@@ -7,8 +7,7 @@ export interface Bounds {
 }
 
 /**
- * Percentages of the wanted replicas: surge rounded up, unavailability down. A rollout that could move neither way may do
- * without one pod.
+ * Percentages of the wanted replicas: surge rounded up, unavailability down. If both are 0, one pod may be unavailable.
  */
 export function boundsOf({ spec }: Deployment): Bounds {
   if (spec.strategy.type === 'Recreate') return { maxSurge: 0, maxUnavailable: 0 };

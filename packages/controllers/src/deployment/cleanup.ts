@@ -1,4 +1,4 @@
-/** Removes ReplicaSets that nobody will roll back to: empty ones beyond `revisionHistoryLimit`, oldest revision first. */
+/** Deletes empty old ReplicaSets beyond `revisionHistoryLimit`, oldest revision first. */
 import { type ReplicaSet, replicaSets } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { revisionOf } from './annotations.ts';

@@ -1,4 +1,4 @@
-/** Deployment: rolls its ReplicaSets from template to template, within the bounds it sets. */
+/** Deployment: moves the pods from the old template's ReplicaSets to the new one's, within the Deployment's limits. */
 import { deployments, pods, replicaSets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
@@ -15,7 +15,7 @@ import { rollOn } from './rolling.ts';
 import type { Step } from './sizing.ts';
 import { statusOf } from './status.ts';
 
-/** A key that was written for is seen again after this long, even if no event brings it back. */
+/** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
 const ownerKind = selectingOwner(deployments);
 
@@ -41,7 +41,7 @@ export const deploymentController: ControllerDefinition = {
       if (!statuses.isSeen(key)) return { requeueAfterMs: recheckMs };
       const deployment = caches.of(deployments).get(key);
       if (!deployment) return undefined;
-      // Decisions weigh one ReplicaSet against another, so all must be as new as our own last write.
+      // Decisions compare the ReplicaSets with each other, so the cache must show our own last write.
       if (!written.areSeen(key, caches.of(replicaSets).revision)) return { requeueAfterMs: recheckMs };
       const owned = await dependentsOf(context, { owner: deployment, ownerKind, type: replicaSets }, signal);
       const rollout = rolloutOf(deployment, owned);

@@ -1,6 +1,7 @@
 /**
- * Finds, corrects or makes the ReplicaSet of the current template. Its name follows from the deployment and the template, so
- * that making it twice makes it once; a name taken by another template counts as a collision and changes the hash.
+ * Finds, corrects or makes the ReplicaSet of the current template. Its name is computed from the deployment and the
+ * template, so a repeated create cannot make a second one. A name taken by another template counts as a collision and
+ * changes the hash.
  */
 import {
   type Deployment,

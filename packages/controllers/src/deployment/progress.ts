@@ -1,10 +1,10 @@
-/** The Progressing condition: whether a rollout moves, is complete, stands still by wish, or has exceeded its deadline. */
+/** The Progressing condition: whether a rollout moves, is complete, is paused, or has exceeded its deadline. */
 import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } from '@flotilla/api';
 import { replicasOf } from './bounds.ts';
 
 export type Condition = Pick<DeploymentCondition, 'type' | 'status' | 'reason' | 'message'>;
 
-/** No deadline at all. */
+/** This value of `progressDeadlineSeconds` means no deadline. */
 const noDeadline = 2_147_483_647;
 
 export const available = 'NewReplicaSetAvailable';
@@ -86,12 +86,15 @@ export function progressOf(
   return { condition: progressing('False', deadlineExceeded, message), touched: false };
 }
 
-/** Whether the condition tells of another rollout than that of the newest ReplicaSet, which it would name. */
+/** Whether the condition describes an earlier rollout, that is, whether it does not name the newest ReplicaSet. */
 function isOfAnother({ reason, message }: DeploymentCondition, { metadata }: ReplicaSet): boolean {
   return reason !== 'DeploymentResumed' && message?.includes(`"${metadata.name}"`) !== true;
 }
 
-/** A rollout that has begun: its deadline counts from now, whatever became of the one before. */
+/**
+ * The condition of a rollout that has just begun. Its deadline counts from now, whatever happened to the previous
+ * rollout.
+ */
 function begun({ metadata }: ReplicaSet, last: DeploymentCondition): Condition {
   const { name, creationTimestamp = '' } = metadata;
   const isNew = Date.parse(creationTimestamp) >= Date.parse(last.lastUpdateTime ?? '');

@@ -1,6 +1,6 @@
 /**
- * A deployment that is resized in the middle of a rollout, or while it is paused: each ReplicaSet gets its share of the change,
- * so that the risk of the rollout stays what it was.
+ * Scales a deployment that is resized in the middle of a rollout, or while it is paused: each ReplicaSet gets its share
+ * of the change, so that the risk of the rollout stays what it was.
  */
 import type { ReplicaSet } from '@flotilla/api';
 import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, revisionOf } from './annotations.ts';
@@ -40,7 +40,7 @@ function latestOf(replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
   return [...replicaSets].sort((a, b) => revisionOf(b) - revisionOf(a))[0];
 }
 
-/** The rollout is over but for what is left of the old pods. */
+/** Whether the newest ReplicaSet is complete, so that only old pods remain to be removed. */
 function isSaturated(newest: ReplicaSet, wanted: number): boolean {
   const desired = numberIn(newest, desiredReplicasAnnotation);
   return replicasOf(newest.spec) === wanted && desired === wanted && newest.status?.availableReplicas === wanted;
@@ -75,7 +75,7 @@ function shareOf(size: number, factor: number): number {
   return Math.round(size * factor) - size;
 }
 
-/** Among equals the newer grows first and the older shrinks first. */
+/** Among ReplicaSets of equal size, the newer grows first and the older shrinks first. */
 function tieBreak(change: number, a: ReplicaSet, b: ReplicaSet): number {
   return change > 0 ? olderFirst(b, a) : olderFirst(a, b);
 }

@@ -36,7 +36,7 @@ export function replace(rollout: Rollout, replicaSet: ReplicaSet): void {
   rollout.old = rollout.old.map((one) => (one.metadata.uid === uid ? replicaSet : one));
 }
 
-/** Those that want pods. */
+/** The ReplicaSets that want at least one pod. */
 export function activeOf(replicaSets: readonly ReplicaSet[]): readonly ReplicaSet[] {
   return replicaSets.filter(({ spec }) => replicasOf(spec) > 0);
 }

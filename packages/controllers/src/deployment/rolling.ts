@@ -1,6 +1,7 @@
 /**
- * One step of a rolling update: first up, as far as maxSurge lets the newest ReplicaSet grow; when it cannot grow, down, as far
- * as maxUnavailable lets the old ones shrink. Pods that are not available go first: they cost nothing.
+ * One step of a rolling update. It first scales the newest ReplicaSet up, as far as maxSurge allows. If that cannot
+ * grow, it scales the old ones down, as far as maxUnavailable allows. Unavailable pods are removed first, because that
+ * does not lower availability.
  */
 import { type ReplicaSet } from '@flotilla/api';
 import { boundsOf, replicasOf } from './bounds.ts';

@@ -1,4 +1,7 @@
-/** The one way in which a ReplicaSet gets another size: over the version seen, with its annotations, told as an event. */
+/**
+ * The only place that resizes a ReplicaSet. It updates the version that was read, sets the annotations, and records an
+ * event.
+ */
 import { type Deployment, type ReplicaSet, deepEqual, replicaSets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext } from '../controller.ts';

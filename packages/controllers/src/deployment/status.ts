@@ -4,7 +4,7 @@ import { boundsOf, replicasOf } from './bounds.ts';
 import { type Condition, conditionOf, progressOf } from './progress.ts';
 import { type Rollout, allOf, availableOf, sum, wantedBy } from './replica-sets.ts';
 
-/** Conditions of other types are somebody else's, and are kept. */
+/** Conditions of other types belong to other writers, and are kept. */
 const ownTypes = new Set(['Available', 'Progressing', 'ReplicaFailure']);
 
 export function statusOf(rollout: Rollout, nowMs: number): DeploymentStatus {

@@ -5,7 +5,7 @@ import { resourceOfKind } from '../caches/every-resource.ts';
 import type { ControllerContext } from '../controller.ts';
 import { controllerAmong } from '../ownership/owner-kind.ts';
 
-/** @throws when an owner has no size: the budget can't be kept then. */
+/** @throws when an owner has no size, because the budget cannot be computed then. */
 export async function expectedPods(
   context: ControllerContext,
   selected: readonly Pod[],

@@ -1,6 +1,6 @@
 /**
- * Disruption: tells in each budget's status how many of its pods may be evicted now. An eviction takes its permission off that status; the pod
- * counts as gone from then on, for two minutes at most if nothing deletes it.
+ * Disruption: writes into each budget's status how many of its pods may be evicted now. An eviction subtracts one from
+ * that number. The pod then counts as gone, but for at most two minutes if it is not deleted.
  */
 import {
   type KubeObject,
@@ -49,7 +49,8 @@ export const disruptionController: ControllerDefinition = {
         .filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), pod.metadata.labels))
         .map(keyOf),
     );
-    // A new size changes what a share of the pods means, and the pods may be as many as that already. So everything that has a size counts.
+    // A budget's percentage depends on the size of the pods' owner, which can change without any pod changing. So watch
+    // everything that has a size.
     const followSizes = ({ cache }: CachedResource): void => {
       const enqueue = (owner: KubeObject): void => {
         for (const budget of budgetsBeside(owner)) queue.add(keyOf(budget));
@@ -82,7 +83,7 @@ export const disruptionController: ControllerDefinition = {
 
 type Disrupted = Readonly<Record<string, string>>;
 
-/** Evictions that were permitted and whose pod is still there as if nothing had happened. */
+/** The permitted evictions whose pod still exists and is not being deleted. */
 function stillDisrupted({ status }: PodDisruptionBudget, selected: readonly Pod[], nowMs: number): Disrupted {
   const entries = Object.entries(status?.disruptedPods ?? {}).filter(([name, since]) => {
     const pod = selected.find(({ metadata }) => metadata.name === name);
@@ -99,7 +100,7 @@ interface Selection {
 
 type Counts = Pick<PodDisruptionBudgetStatus, 'currentHealthy' | 'desiredHealthy' | 'expectedPods'> | Error;
 
-/** An Error tells why there is nothing to count. */
+/** Returns an Error that says why, if the pods cannot be counted. */
 async function countsOf(
   context: ControllerContext,
   { budget, selected, disrupted }: Selection,

@@ -22,7 +22,7 @@ import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabe
 import { type PlacedSlice, hasPorts, place } from './placement.ts';
 import { sliceName } from './slice-name.ts';
 
-/** A key that was written for is seen again after this long, even if no event brings it back. */
+/** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
 
 const byService: Index<EndpointSlice> = { name: 'service', valuesOf: (slice) => serviceOf(slice) };
@@ -71,7 +71,7 @@ export const endpointSliceController: ControllerDefinition = {
         for (const slice of slices) await remove(slice, signal);
         return undefined;
       }
-      // Without a selector the slices are somebody else's.
+      // For a service without a selector, the user or another controller writes the slices.
       if (Object.keys(service.spec.selector ?? {}).length === 0) return undefined;
       const wanted = wantedSlices(caches, service, slices);
       const used = new Set(wanted.map(({ metadata }) => metadata.uid));

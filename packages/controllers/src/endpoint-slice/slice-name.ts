@@ -1,4 +1,7 @@
-/** Names of slices: the service's, and a hash of what the slice is for, so that making a slice twice makes it once. */
+/**
+ * Names of slices: the service's name and a hash of the slice's purpose, so a repeated create cannot make a second
+ * slice.
+ */
 import { createHash } from 'node:crypto';
 import type { EndpointPort, KubeObject } from '@flotilla/api';
 import type { AddressFamily } from './endpoints.ts';

@@ -1,4 +1,4 @@
-/** Endpoints: the older list of a service's pods, in one object. Kept for whoever still reads it; slices are what proxies use. */
+/** Endpoints: the older list of a service's pods, in one object. It is kept for old clients; proxies use slices. */
 import {
   type Endpoint,
   type EndpointAddress,
@@ -44,7 +44,7 @@ export const endpointsController: ControllerDefinition = {
         await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }).catch(undefinedIfGone);
         return;
       }
-      // Without a selector they are written by hand.
+      // The Endpoints of a service without a selector are written by hand.
       if (Object.keys(service.spec.selector ?? {}).length === 0) return;
       const wanted = endpointsOf(caches, service, known);
       if (known && sameWhenStored(endpoints, wanted, known)) return;
@@ -52,7 +52,7 @@ export const endpointsController: ControllerDefinition = {
         if (known) await resource.update(wanted, { signal });
         else await resource.create(wanted, { signal });
       } catch (error) {
-        // One that the cache does not show yet brings the key back.
+        // If the object exists but is not in the cache yet, its event will queue the key again.
         if (!isAlreadyExists(error) && !isNamespaceTerminating(error)) throw error;
       }
     };

@@ -1,4 +1,7 @@
-/** How the collector writes: each write goes over the version that the cache shows, and an object that is gone is fine. */
+/**
+ * The collector's writes. Each applies only to the version that the cache shows. An object that is already gone is no
+ * error.
+ */
 import { type KubeObject } from '@flotilla/api';
 import { type ApiClient, isConflict, isNotFound } from '@flotilla/api-client';
 import { withoutOwners } from '../ownership/owner-references.ts';

@@ -50,7 +50,7 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
   const { all } = everyResource;
   return {
     find(key) {
-      // Only the first space divides: the name of a role may have spaces.
+      // Split at the first space only: the name of a role may contain spaces.
       const space = key.indexOf(' ');
       const found = all.get(key.slice(0, space));
       const object = found?.cache.get(key.slice(space + 1));
@@ -72,7 +72,7 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
       if (!found) return { state: 'unknown' };
       const { type, cache } = found;
       const { name, uid } = reference;
-      // An object within a namespace can't own one outside: as in Kubernetes, such a dependent is never collected.
+      // A namespaced object cannot own a cluster-scoped one. As in Kubernetes, such a dependent is never collected.
       if (type.namespaced && !dependentType.namespaced) return { state: 'unknown' };
       const at = nameKey(type.namespaced ? { namespace: object.metadata.namespace, name } : { name });
       const cached = cache.get(at);
@@ -83,7 +83,8 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
         return live.metadata.uid === uid ? { state: 'exists', object: live } : { state: 'absent' };
       } catch (error) {
         if (!isNotFound(error)) throw error;
-        // An answer that names no object is about the path: the owner may live on in another version, which the caches will follow.
+        // A NotFound that names no object means that the path is not served. The owner may still exist in another API
+        // version.
         if (error.status.details?.name === undefined && (await hasMoved(client, type, signal))) throw error;
         return { state: 'absent' };
       }

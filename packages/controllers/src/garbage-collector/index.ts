@@ -1,6 +1,7 @@
 /**
- * Garbage collection by owner references. An object whose owners are all gone goes too; one that is deleted in the foreground
- * waits for the dependents that block it; one that is deleted as an orphan lets its dependents go first.
+ * Garbage collection by owner references. An object is deleted when all its owners are gone. An owner that is deleted
+ * in the foreground waits for its blocking dependents. An owner that is deleted with `Orphan` first releases its
+ * dependents.
  */
 import { type KubeObject, deepEqual, namespaces } from '@flotilla/api';
 import type { Requeue } from '@flotilla/api-client';
@@ -55,7 +56,7 @@ function hasFinalizer({ metadata }: KubeObject, finalizer: string): boolean {
   return metadata.finalizers?.includes(finalizer) === true;
 }
 
-/** Dying in the foreground: it waits for its dependents. */
+/** Whether the object is being deleted in the foreground, and so waits for its dependents. */
 function isWaiting(object: KubeObject): boolean {
   return isDying(object) && hasFinalizer(object, foregroundFinalizer);
 }
@@ -79,7 +80,7 @@ async function collectIfOwnerless(placed: Placed, { graph, collector, signal }: 
   await collector.delete(placed, foreground ? 'Foreground' : propagationOf(placed.object), signal);
 }
 
-/** As its finalizers say, where somebody put them there before. */
+/** Returns the propagation policy that the object's existing finalizers ask for. */
 function propagationOf(object: KubeObject): 'Background' | 'Foreground' | 'Orphan' {
   if (hasFinalizer(object, orphanFinalizer)) return 'Orphan';
   return hasFinalizer(object, foregroundFinalizer) ? 'Foreground' : 'Background';
@@ -90,7 +91,8 @@ async function untilCachesAreNew(
   { client, caches, everyResource }: ControllerContext,
   signal: AbortSignal,
 ): Promise<void> {
-  // The version of an object may come from the store of an aggregated server. That of this list comes from the cluster's store.
+  // An object's resourceVersion may come from the store of an aggregated server. This list's version comes from the
+  // cluster's store.
   const { resourceVersion } = await client.resource(namespaces).list({ limit: 1, signal });
   const revision = Number(resourceVersion);
   await Promise.all([caches.waitForRevision(revision, signal), everyResource.waitForRevision(revision, signal)]);
@@ -139,7 +141,7 @@ function waitingFor(object: KubeObject, graph: Graph): ReadonlySet<string> {
   return uids;
 }
 
-/** A change concerns the object, and its end concerns those that it owned and those that waited for it. */
+/** Queues a changed object. When it is deleted, also queues its dependents and the owners that waited for it. */
 function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, graph: Graph): void {
   const enqueue = (placed: Placed): void => queue.add(graphKey(placed));
   const concerns = ({ metadata }: KubeObject): boolean =>

@@ -1,10 +1,10 @@
 /**
- * The health of each controller: the number of waiting keys, the age of the oldest one, and the time of the last success. A controller is
- * stuck when a key has waited or been worked on for two minutes in which no reconcile ended. A new leader whose caches have not caught up
- * for that long is stuck too.
+ * The health of each controller: the number of waiting keys, the age of the oldest one, and the time of the last
+ * success. A controller is stuck when a key has waited or been worked on for two minutes in which no reconcile ended. A
+ * new leader whose caches have not caught up for that long is stuck too.
  *
- * A reconcile that fails has ended, so a controller in which all fail is not stuck: one object that the server refuses is enough for
- * that, and any user can make one. `failingMs` tells it instead.
+ * A failed reconcile counts as ended, so a controller whose reconciles all fail is not stuck. One object that the
+ * server refuses is enough to cause that, and any user can create one. `failingMs` reports it instead.
  */
 import type { Reconcile, WorkQueue } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';

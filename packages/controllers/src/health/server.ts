@@ -13,7 +13,7 @@ export async function serveControllersHealth({
   address,
   controllers,
 }: ControllersHealthOptions): Promise<HealthServer> {
-  // Most managers serve none, and need not load the library.
+  // Loaded only here, because most controller managers serve no metrics.
   const library = await import('@flotilla/base/metrics');
   return library.startHealthServer({
     address,

@@ -1,4 +1,4 @@
-/** The size that an autoscaler wants now, and what it says of that in its conditions. */
+/** The size that an autoscaler wants now, and the conditions that explain it. */
 import type { autoscalingV2 } from '@flotilla/api';
 import type { Proposal, Unmeasured } from './proposals.ts';
 import { type Scaling, rateLimit, stabilized } from './scaling-rules.ts';
@@ -16,7 +16,7 @@ export interface Decision {
 /** The recommendation of the load, before any window or limit. */
 export type Recommendation = Decision & { readonly recommended: number };
 
-/** Nothing can be decided. */
+/** The reason why no size can be decided. */
 export interface Undecided {
   readonly problem: string;
   readonly conditions: readonly Condition[];
@@ -28,7 +28,7 @@ function condition(type: string, status: 'True' | 'False', reason: string, messa
   return { type, status, reason, message };
 }
 
-/** The decisions for which no load matters. */
+/** The decisions that follow from the bounds alone, whatever the load is. */
 export function decisionByBounds({ minReplicas = 1, maxReplicas }: Spec, current: number): Decision | undefined {
   if (current === 0 && minReplicas !== 0) {
     const message = 'scaling is disabled since the replica count of the target is zero';
@@ -42,7 +42,8 @@ export function decisionByBounds({ minReplicas = 1, maxReplicas }: Spec, current
 }
 
 /**
- * The largest proposal wins. A metric that says nothing might want more than the others, so without it pods are added and never removed.
+ * The largest proposal wins. A missing metric might have asked for more than the others, so while one is missing pods
+ * are added and never removed.
  */
 export function decisionByLoad(
   proposals: readonly (Proposal | Unmeasured)[],

@@ -37,7 +37,7 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
       if (!found) throw new Error(noMatch(object));
       return wordOf(found.type);
     });
-    // Its own status is no news: the next look is due in its time.
+    // Ignore changes of the autoscaler's own status: the next check is already scheduled.
     enqueueOn(horizontalPodAutoscalers, (autoscaler, change) => {
       const isSeen = autoscaler.status?.observedGeneration === autoscaler.metadata.generation;
       return isSeen && (change === 'updated' || change === 'outdated') ? [] : [keyOf(autoscaler)];
@@ -56,7 +56,7 @@ function noMatch({ apiVersion = '', kind }: autoscalingV2.CrossVersionObjectRefe
   return `no matches for kind "${kind}" in version "${apiVersion}"`;
 }
 
-/** Something that has a size, as it is now. */
+/** The scaled object, in its current state. */
 interface Target {
   readonly type: ServedResource;
   readonly scale: Scale;
@@ -128,7 +128,7 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
   try {
     await writeScale(context.client, type, { ...scale, spec: { replicas } }, { signal });
   } catch (error) {
-    // It may have happened, and counts towards the limits.
+    // The resize may have happened, so it counts towards the rate limits.
     if (isUnreachable(error)) rememberChange(round, replicas - current);
     if (isUnreachable(error) || isLeaderFenced(error) || isConflict(error)) throw error;
     warn(round, 'FailedRescale', `${size}; error: ${messageOf(error)}`);

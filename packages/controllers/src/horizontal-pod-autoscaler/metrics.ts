@@ -1,6 +1,7 @@
 /**
- * Reads measurements from the three metrics APIs: `metrics.k8s.io` for what pods use, `custom.metrics.k8s.io` for numbers about objects of the
- * cluster, and `external.metrics.k8s.io` for all others. Amounts are thousandths, because loads are often fractions.
+ * Reads measurements from the three metrics APIs: `metrics.k8s.io` for what pods use, `custom.metrics.k8s.io` for
+ * numbers about objects of the cluster, and `external.metrics.k8s.io` for all others. Amounts are in thousandths,
+ * because loads are often fractions.
  */
 import {
   type LabelSelector,
@@ -102,7 +103,7 @@ export function createMetricsReader(
     async ofObject({ metric, describedObject }, namespace, signal) {
       const { apiVersion = '', kind, name } = describedObject;
       const isNamespace = kind === 'Namespace' && parseApiVersion(apiVersion).group === '';
-      // Numbers about a namespace as a whole have a place of their own.
+      // Metrics of a whole namespace have their own path.
       const ref = isNamespace
         ? { ...custom, resource: 'metrics', namespace: name, name: metric.name }
         : { ...custom, resource: pluralOf(describedObject), namespace, name, subresource: metric.name };
@@ -137,7 +138,7 @@ async function asked<T>(api: string, answer: Promise<T>): Promise<T> {
   }
 }
 
-/** Undefined when a container has no number: half of a pod would look like one that uses little. */
+/** Returns undefined when a container has no measurement, because the pod would then seem to use too little. */
 function usageOf({ containers }: PodMetrics, resource: string, container: string | undefined): number | undefined {
   const measured = containers.filter(({ name }) => container === undefined || name === container);
   const amounts = measured.flatMap(({ usage }) =>

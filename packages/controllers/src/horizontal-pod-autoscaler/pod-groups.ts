@@ -1,4 +1,7 @@
-/** Which pods a load is measured by. A pod that starts uses much or nothing, and says little about the load. */
+/**
+ * Chooses the pods whose measurements count. A starting pod uses very much or nothing, so it says little about the
+ * load.
+ */
 import { type Pod, isTerminating } from '@flotilla/api';
 import { conditionOf } from '../pod/state.ts';
 import type { Sample, Samples } from './metrics.ts';

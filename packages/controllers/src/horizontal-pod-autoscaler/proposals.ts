@@ -27,12 +27,12 @@ export interface Proposal {
   readonly status: MetricStatus;
 }
 
-/** Why a metric says nothing now. */
+/** Why a metric is not available now. */
 export interface Unmeasured {
   /** One CamelCase word, for the condition and the event. */
   readonly reason: string;
   readonly message: string;
-  /** The missing metric, which stands before the message. */
+  /** Names the missing metric. It is put in front of the message. */
   readonly what: string;
 }
 

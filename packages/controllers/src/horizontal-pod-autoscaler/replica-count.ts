@@ -1,6 +1,6 @@
 /**
- * How many pods a load needs: as many as bring it to its target. While some pods have no numbers, the count changes no further than it
- * would if these pods spoke against the change.
+ * Computes how many pods bring a load to its target. Pods without measurements are assumed to argue against a change,
+ * which makes the change smaller.
  */
 import type { PodGroups } from './pod-groups.ts';
 

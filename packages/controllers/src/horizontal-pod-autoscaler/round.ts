@@ -1,4 +1,4 @@
-/** One look at an autoscaler, and what it writes of that: its status, and events for people. */
+/** One check of an autoscaler, and what it writes: the status, and events. */
 import { type autoscalingV2, horizontalPodAutoscalers, sameWhenStored, timestamp } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../controller.ts';

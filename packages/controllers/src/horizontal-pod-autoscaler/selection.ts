@@ -45,7 +45,10 @@ export async function proposalsOf(
   return proposals;
 }
 
-/** Pods that nobody selects can't be measured, and pods that two autoscalers count would be scaled by both. */
+/**
+ * Checks the selector. Without one the pods cannot be measured, and pods that two autoscalers select would be scaled by
+ * both.
+ */
 export function selectorProblem(round: Round, selector: string): Undecided | undefined {
   const { memories, autoscaler, context } = round;
   const { namespace } = autoscaler.metadata;

@@ -1,8 +1,9 @@
 /**
- * Counts each finished pod of a job exactly once, even if a controller dies. Each pod has a finalizer. When the pod has ended, its uid is
- * written to `uncountedTerminatedPods` in the job's status. Then the finalizer is removed. When the cache shows that, the uid is replaced
- * by a higher count. Each step writes over the version that it has read, and can be repeated. A success of an indexed job needs no uid: its
- * index is written to `completedIndexes`, where it counts once.
+ * Counts each finished pod of a job exactly once, even if a controller dies. Each pod has a finalizer. When the pod has
+ * ended, its uid is written to `uncountedTerminatedPods` in the job's status. Then the finalizer is removed. When the
+ * cache shows that, the uid is replaced by a higher count. Each step updates only the version that it has read, and can
+ * be repeated. A success of an indexed job needs no uid: its index is written to `completedIndexes`, where it counts
+ * once.
  */
 import { type Job, type JobStatus, type Pod } from '@flotilla/api';
 import { indexesText, parseIndexes } from './indexes.ts';

@@ -55,7 +55,8 @@ export const jobController: ControllerDefinition = {
     enqueueOn(pods, (pod, change) => [...concernedBy(pod, change), ...byTrackingJob.valuesOf(pod)]);
 
     return async (key, signal) => {
-      // A pod whose finalizer is gone counts in the last status alone. An older job would get one more pod for it.
+      // A pod without its finalizer is counted only in the newest status. From an older status the controller would
+      // create one pod too many.
       if (!statuses.areSeen(key, caches.of(jobs).revision)) return { requeueAfterMs: recheckMs };
       const job = caches.of(jobs).get(key);
       const tracking = caches.of(pods).find(byTrackingJob, key);

@@ -16,7 +16,7 @@ export function indexesText(indexes: Iterable<number>): string {
   let last = -1;
   const close = (): void => {
     if (first === undefined) return;
-    // Two neighbours are written as two.
+    // Two consecutive indexes are written as `1,2`, not as a range.
     if (last - first === 0) parts.push(String(first));
     else if (last - first === 1) parts.push(String(first), String(last));
     else parts.push(`${first}-${last}`);

@@ -1,8 +1,8 @@
 /**
- * Which pods a job that goes on needs now. Pure.
+ * Plans which pods a running job needs now. A pure function.
  *
- * As many run as `parallelism` allows and `completions` still needs. After a failure the next pod waits 10 s, then 20 s, 40 s, … up to 10 min; a
- * success starts anew. With `backoffLimitPerIndex` each index waits for itself.
+ * As many run as `parallelism` allows and `completions` still needs. After a failure the next pod waits 10 s, then 20
+ * s, 40 s, … up to 10 min; a success starts anew. With `backoffLimitPerIndex` each index has its own delay.
  */
 import { type Job, type Pod, isFinished, isTerminating } from '@flotilla/api';
 import { burstMax } from '../ownership/slow-start.ts';
@@ -69,12 +69,12 @@ export function planPods(
   return { ...newIndexes(job, { pods, occupying, count, missing, nowMs }), remove };
 }
 
-/** Without those that were told to go because they were too many: theirs was no failure. */
+/** Leaves out pods that were deleted as surplus: they did not fail. */
 function endedOf(pods: readonly Pod[], job: Job): readonly Pod[] {
   return pods.filter((pod) => (isFinished(pod) || hasFailed(pod, job)) && (isTracked(pod) || !isTerminating(pod)));
 }
 
-/** Pods whose index is done, is no more, or has an older pod. */
+/** Pods whose index has succeeded, is out of range, or already has an older pod. */
 function duplicates(active: readonly Pod[], { succeededIndexes }: Count, completions: number): readonly Pod[] {
   const seen = new Set<number>();
   const byAge = [...active].sort((a, b) =>

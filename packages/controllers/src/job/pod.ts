@@ -1,4 +1,4 @@
-/** A job's pods: how they are made, and what is read off them. */
+/** A job's pods: how they are created, and how their state is read. */
 import { type Container, type EnvVar, type Job, type Pod, isTerminating } from '@flotilla/api';
 import { conditionOf } from '../pod/state.ts';
 import type { PodWriter } from '../ownership/pod-writer.ts';
@@ -25,7 +25,7 @@ export function failuresBefore({ metadata }: Pod): number {
   return Number(metadata.annotations?.[failureCountKey] ?? 0);
 }
 
-/** Whether the pod counts as failed; one that is being deleted does, unless its job wants to see its end. */
+/** Whether the pod counts as failed. A pod that is being deleted does, unless its job waits for pods to end. */
 export function hasFailed(pod: Pod, { spec }: Job): boolean {
   if (pod.status?.phase === 'Failed') return true;
   return spec.podReplacementPolicy !== 'Failed' && isTerminating(pod) && pod.status?.phase !== 'Succeeded';

@@ -61,7 +61,7 @@ function isUnused({ caches, clock }: ControllerContext, secret: Secret): boolean
   return !neighbours.some((pod) => namedObjects(pod).secrets.has(name));
 }
 
-/** Both writes go over the version that was judged: the token may have been used since. */
+/** Both writes apply only to the version that was checked: the token may have been used since. */
 async function retire({ client, clock }: ControllerContext, secret: Secret, signal: AbortSignal): Promise<void> {
   const nowMs = clock.wallMs();
   const { data } = await client.resource(configMaps).get(legacyTokenTracking, { signal });

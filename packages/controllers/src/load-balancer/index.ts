@@ -18,7 +18,7 @@ const byType: Index<Service> = { name: 'type', valuesOf: ({ spec }) => [spec.typ
 
 export const loadBalancerController: ControllerDefinition = {
   name: 'service-lb-controller',
-  // Providers are promised one call at a time.
+  // The provider's interface guarantees one call at a time.
   workers: 1,
   reads: [services, nodes],
   register(context) {

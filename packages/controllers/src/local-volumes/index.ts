@@ -23,7 +23,7 @@ import type { ControllerContext, ControllerDefinition } from '../controller.ts';
 import { release } from '../ownership/finalizer.ts';
 import type { LocalVolumes } from '../settings.ts';
 
-/** Holds a volume until its directory is gone, whoever deletes the volume. */
+/** Keeps a volume until its directory is removed, no matter who deletes the volume. */
 const finalizer = 'external-provisioner.volume.kubernetes.io/finalizer';
 
 export const localVolumeProvisioner: ControllerDefinition = {

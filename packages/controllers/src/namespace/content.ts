@@ -1,6 +1,7 @@
 /**
- * The content of a namespace that is being deleted: everything that the server serves within namespaces, pods first, so that
- * what runs ends before what it needs is gone. It is listed from the server, not from a cache: nothing may be overlooked.
+ * The content of a namespace that is being deleted: everything that the server serves within namespaces, pods first, so
+ * that pods end before the objects that they need are deleted. It is listed from the server, not from a cache: nothing
+ * may be overlooked.
  */
 import type { KubeObject } from '@flotilla/api';
 import {

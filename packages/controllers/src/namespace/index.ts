@@ -1,6 +1,6 @@
 /**
- * Namespace: one that is being deleted is emptied; when nothing is left, the `kubernetes` finalizer goes, and with it the
- * namespace. What holds it up stands in its conditions, and in an event.
+ * Namespace: deletes the content of a terminating namespace. When nothing is left, it removes the `kubernetes`
+ * finalizer, and the namespace is deleted. Conditions and an event report what blocks the deletion.
  */
 import { type Namespace, namespaceFinalizer, namespaces, timestamp } from '@flotilla/api';
 import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
@@ -9,7 +9,7 @@ import type { ControllerDefinition } from '../controller.ts';
 import { contentConditions, troublesText } from './conditions.ts';
 import { type Content, deleteContent, isEmpty } from './content.ts';
 
-/** Content ends in its own time (grace periods, finalizers of others): look again this often. */
+/** Content can take time to go (grace periods, other finalizers), so check again this often. */
 const recheckMs = 500;
 
 export const namespaceController: ControllerDefinition = {

@@ -3,7 +3,7 @@ import { parseAddressRange } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ClusterCidr } from '../settings.ts';
 
-/** Kubernetes gives out no more parts either: a smaller part is likely a mistake. */
+/** A range is split into at most 2^16 parts, as in Kubernetes. More is probably a mistake in the flags. */
 const partBitsMax = 16;
 
 interface PrefixLengths {

@@ -4,7 +4,7 @@ import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
 import { partsOf } from './parts.ts';
 
-/** Until a node that found no free range looks again. */
+/** The time until a node that found no free range is tried again. */
 const retryMs = 30_000;
 
 export const nodeIpamController: ControllerDefinition = {

@@ -1,6 +1,6 @@
 /**
- * A range that is given out in parts of equal size, the lowest free one first after the last that was given. So a range that a node leaves is
- * not another's at once, while traffic to the old pods may be on its way.
+ * Hands out a range in parts of equal size. The next part is the lowest free one after the last part given. So a freed
+ * part is not reused at once, while traffic to its old pods may still arrive.
  */
 import { type AddressRange, addressRangeText, parseAddressRange } from '@flotilla/api';
 import { assert } from '@flotilla/base';
@@ -10,7 +10,7 @@ export interface Parts {
   readonly family: AddressRange['family'];
   /** Undefined when all are taken. */
   take(): string | undefined;
-  /** Marks what a node has already; other ranges are no concern of these parts. */
+  /** Marks a part that a node already has. A range outside of these parts is ignored. */
   hold(cidr: string): void;
   free(cidr: string): void;
 }

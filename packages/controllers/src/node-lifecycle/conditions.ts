@@ -1,4 +1,4 @@
-/** The conditions of a node that is not heard of any more. */
+/** The conditions of a node whose heartbeats have stopped. */
 import type { Node, NodeCondition } from '@flotilla/api';
 
 const reported = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'];

@@ -1,7 +1,8 @@
 /**
- * When each node was last heard of, on our own clock: a heartbeat is a *change* of its Lease or of its status, whatever the
- * times say that are written in them. A node begins with a full period of grace when a term begins. The last beat but one is
- * remembered too: a cache that lags behind what the server was asked shows it again, and that is no sign of life.
+ * Tracks each node's last heartbeat on our own clock. A heartbeat is any *change* of the node's Lease or status; the
+ * times written in them are ignored. Every node gets a full grace period when a term begins. The heartbeat before the
+ * last is remembered too: a lagging cache may show it again after the server was read directly, and that is no new
+ * heartbeat.
  */
 import type { Lease, Node } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -35,7 +36,7 @@ export function createHeartbeats(clock: Clock): Heartbeats {
   };
 }
 
-/** The node's own word only: what this controller writes into the status must not look like a sign of life. */
+/** Uses only what the node itself writes. This controller's own writes to the status must not look like a heartbeat. */
 function beatOf({ metadata, status }: Node, lease: Lease | undefined): string {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   return [metadata.uid, lease?.spec?.renewTime, ready?.lastHeartbeatTime].join(' ');

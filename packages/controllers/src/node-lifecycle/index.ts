@@ -1,6 +1,7 @@
 /**
- * Node lifecycle: a node that misses its heartbeats becomes Unknown, and its pods not ready; taints tell the scheduler and the
- * taint eviction what its conditions mean. When it is heard of again, they go. How fast nodes are emptied is the zone's matter.
+ * Node lifecycle: a node that misses its heartbeats becomes Unknown, and its pods not ready; taints tell the scheduler
+ * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
+ * fast nodes are emptied.
  */
 import { type Lease, type Node, type Pod, leases, nodes, pods, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
@@ -40,7 +41,7 @@ export const nodeLifecycleController: ControllerDefinition = {
         heartbeats.forget(name);
         return undefined;
       }
-      // While nobody was heard of, it was this side that could not hear: all begin anew.
+      // If all nodes were silent, the fault was probably on this side. So all get a new grace period.
       const areAllDown = zones.allAreDown();
       if (wereAllDown && !areAllDown) heartbeats.restart();
       wereAllDown = areAllDown;

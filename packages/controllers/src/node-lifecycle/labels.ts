@@ -1,4 +1,4 @@
-/** Old names of a node's labels, which old node selectors ask for: they say what the current ones say. */
+/** Keeps the old names of a node's labels equal to the current ones, for old node selectors. */
 import type { Node, StringMap } from '@flotilla/api';
 
 const oldNames: Readonly<Record<string, string>> = {

@@ -1,4 +1,4 @@
-/** The taints by which a node's conditions keep pods off it, and move those away that are on it. */
+/** The taints that follow from a node's conditions. They keep new pods off the node, and evict those on it. */
 import type { Node, Taint } from '@flotilla/api';
 import { readyOf } from './conditions.ts';
 
@@ -21,7 +21,7 @@ export function hasOutOfServiceTaint({ spec }: Node): boolean {
   return spec.taints?.some(({ key }) => key === 'node.kubernetes.io/out-of-service') === true;
 }
 
-/** The taint that its Ready condition gives a node. One that never said anything is left as it was registered. */
+/** The taint that follows from a node's Ready condition; undefined for a node that is ready or has never reported. */
 export function healthTaintOf(node: Node): string | undefined {
   switch (readyOf(node)?.status) {
     case 'False':
@@ -38,9 +38,9 @@ export function hasEvictingTaint({ spec }: Node): boolean {
 }
 
 export interface WantedTaints {
-  /** Whether pods may be moved away now; if not, a taint that does so already stays. */
+  /** Whether a new evicting taint may be added now. An existing one stays either way. */
   readonly mayEvict: boolean;
-  /** Whether nothing may be evicted at all: taints that do so go. */
+  /** Whether all evictions are suspended. Evicting taints are then removed. */
   readonly holdsEverything: boolean;
   readonly now: string;
 }

@@ -21,7 +21,10 @@ const largeZoneNodes = 50;
 export interface Zones {
   /** Whether no node of any zone is ready. */
   allAreDown(): boolean;
-  /** Takes the permission to empty a node; undefined when it was given, else how long to wait for the next try, milliseconds. */
+  /**
+   * Asks for permission to empty a node. Returns undefined if it is granted, or else the milliseconds until the next
+   * try.
+   */
   take(node: Node): number | undefined;
 }
 
@@ -42,7 +45,7 @@ export function evictionRate({ ready, notReady }: Health): number {
   return ready + notReady > largeZoneNodes ? cautiousPerSecond : 0;
 }
 
-/** How long a count of the nodes is good: a mass failure would otherwise count all of them for each. */
+/** How long a count of the nodes is reused. In a mass failure, each node would otherwise cause a count of all nodes. */
 const countedForMs = 500;
 const retryMs = 5000;
 

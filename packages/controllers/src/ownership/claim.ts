@@ -1,6 +1,7 @@
 /**
- * Which objects an owner with a selector controls: those that refer to it and match. One that matches and has no controller is
- * adopted; one that refers to it and no longer matches is let go. Both are updates over the version that the cache shows.
+ * Which objects an owner with a selector controls: those that refer to it and match. One that matches and has no
+ * controller is adopted; one that refers to it and no longer matches is released. Both updates apply only to the
+ * version that the cache shows.
  */
 import {
   type KubeObject,
@@ -19,7 +20,7 @@ export interface Claim<T extends KubeObject> {
   /** Objects of the owner's namespace: its own, and those without a controller. */
   readonly candidates: readonly T[];
   readonly resource: ResourceClient<T>;
-  /** The owner as the server knows it now: an owner that is gone or dying adopts nothing. */
+  /** Reads the owner from the server. An owner that is gone or being deleted adopts nothing. */
   freshOwner(): Promise<KubeObject>;
   readonly signal: AbortSignal;
 }

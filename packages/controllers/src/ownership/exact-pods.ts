@@ -1,4 +1,4 @@
-/** Exactly so many active pods of one template as are wanted. */
+/** Creates and deletes pods of one template until the wanted number is active. */
 import type { KubeObject, Pod, PodTemplateSpec } from '@flotilla/api';
 import { isActive } from '../pod/state.ts';
 import type { PodWriter } from './pod-writer.ts';
@@ -14,7 +14,7 @@ export interface ExactPods {
 }
 
 export interface Scaled {
-  /** Whether anything was written: the owner must be seen again. */
+  /** Whether anything was written. If so, the owner must be reconciled again. */
   readonly changed: boolean;
   /** The new pods, which the cache may not show yet. */
   readonly made: readonly Pod[];

@@ -1,4 +1,4 @@
-/** Lets an object go: takes off the finalizer that held it. */
+/** Removes a finalizer from an object, so that its deletion can finish. */
 import type { KubeObject } from '@flotilla/api';
 import { type ResourceType, isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../controller.ts';

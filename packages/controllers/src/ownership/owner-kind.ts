@@ -1,6 +1,6 @@
 /**
- * An owner that finds its dependents by a selector, such as a ReplicaSet its pods: whom a change of a dependent concerns, and
- * which dependents are an owner's. All controllers of workloads ask both questions here.
+ * An owner that finds its dependents by a selector, as a ReplicaSet finds its pods. All workload controllers use this
+ * file to find the owners that a change concerns, and the dependents of an owner.
  */
 import {
   type Kind,
@@ -31,7 +31,9 @@ export function selectingOwner<
   return { type, selectorOf: ({ spec }) => requirementsOf(spec.selector) };
 }
 
-/** A change concerns the dependent's controller; while it has none, every owner that would take it. */
+/**
+ * A change concerns the dependent's controller. If it has none, the change concerns every owner that would adopt it.
+ */
 export function ownersOf<T extends KubeObject>(
   caches: Caches,
   { type, selectorOf }: OwnerKind<T>,
@@ -74,11 +76,14 @@ export interface Dependents<O extends KubeObject, T extends KubeObject> {
   readonly owner: O;
   readonly ownerKind: OwnerKind<O>;
   readonly type: ResourceType<T>;
-  /** Which of them count at all; others are neither adopted nor let go. */
+  /** Chooses the dependents that count. The others are neither adopted nor released. */
   readonly filter?: (dependent: T) => boolean;
 }
 
-/** The dependents that the owner controls, after it took those that match and have no controller, and let go of those that no longer match. */
+/**
+ * Returns the dependents that the owner controls. It first adopts matching objects that have no controller, and
+ * releases those that no longer match.
+ */
 export async function dependentsOf<O extends KubeObject, T extends KubeObject>(
   { caches, client }: Pick<ControllerContext, 'caches' | 'client'>,
   { owner, ownerKind, type, filter = () => true }: Dependents<O, T>,

@@ -1,4 +1,4 @@
-/** How an owner takes an object, or lets go of it. */
+/** How an owner adopts an object, or releases it. */
 import type { KubeObject, OwnerReference } from '@flotilla/api';
 
 export function withOwner<T extends KubeObject>(object: T, reference: OwnerReference): T {

@@ -1,12 +1,14 @@
 /**
- * Creates and removes the pods of an owner so that their count stays exact, even if a controller dies or an answer is lost.
+ * Creates and removes the pods of an owner so that their count stays exact, even if a controller dies or an answer is
+ * lost.
  *
- * - A pod's name is drawn here, not by the server. A create whose answer was lost is _open_: it is sent again under the same
- *   name before anything is counted, and "created" and "already exists" then both mean that there is one pod of that name.
+ * - A pod's name is generated here, not by the server. A create whose answer was lost is _open_: it is sent again under
+ *   the same name before anything is counted, and "created" and "already exists" then both mean that there is one pod
+ *   of that name.
  * - After creates, nothing is counted for the owner until the pod cache has reached the newest version they returned.
  * - A pod whose delete was sent counts as gone from then on, even while the cache still shows it.
  *
- * Creates come in batches of 1, 2, 4, …: a template that the server refuses costs one call a try, not hundreds.
+ * Creates come in batches of 1, 2, 4, …: a template that the server refuses costs one call for each try, not hundreds.
  */
 import {
   type KubeObject,
@@ -33,8 +35,8 @@ export interface Created {
 
 export interface PodWriter {
   /**
-   * Whether what the cache shows may be counted. Creates that are open are sent again first; then, and while the cache lags
-   * behind, the answer is no, and the owner must be looked at again.
+   * Whether the cache's pods may be counted. Open creates are sent again first. If there were any, or the cache lags
+   * behind, the result is false and the owner must be reconciled again.
    */
   settle(owner: KubeObject, signal: AbortSignal): Promise<boolean>;
   /** The pods that stay: neither being deleted, nor deleted by this term. */
@@ -42,7 +44,7 @@ export interface PodWriter {
   create(owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created>;
   /** @returns the first failure, if there was one. */
   remove(owner: KubeObject, surplus: readonly Pod[], signal: AbortSignal): Promise<Error | undefined>;
-  /** A pod of the template under a name of its own. */
+  /** Makes a pod from the template, with a new random name. */
   draw(owner: KubeObject, template: PodTemplateSpec): Pod;
 }
 
@@ -65,7 +67,7 @@ export function createPodWriter(
   { client, caches, recorder, randomness }: ControllerContext,
   words: PodWords = usualWords,
 ): PodWriter {
-  // The pods of a batch, and those of other owners at that moment, travel in one call.
+  // The creates of a batch, and those of other owners at the same moment, are sent in one call.
   const resource = client.withGatheredCreations().resource(pods);
   const written = createOwnWrites();
   /** Uid of the owner → name → the pod whose create may have been lost. */
@@ -91,14 +93,17 @@ export function createPodWriter(
       // A create without an answer may have succeeded, so the pod's name stays open.
       if (isUnreachable(error)) throw error;
       close();
-      // The owner will go as well.
+      // The namespace is being deleted, so the owner will be deleted too.
       if (isNamespaceTerminating(error)) return undefined;
       const message = words.notCreated(owner, name, messageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
     }
   };
-  /** Undefined when the name was taken, and free again before it could be read. A pod of somebody else is a failure. */
+  /**
+   * Returns undefined when the name was taken, but the pod was gone before it could be read. A pod of another owner is
+   * a failure.
+   */
   const createOrFind = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<Pod | undefined> => {
     try {
       return await resource.create(pod, { signal });

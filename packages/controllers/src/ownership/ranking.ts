@@ -1,6 +1,6 @@
 /**
- * Which pods go first when there are too many. In this order: without a node, pending, not ready, of low deletion cost, on a
- * node with more siblings, ready for a shorter time, restarted more often, younger.
+ * Which pods are deleted first when there are too many. In this order: without a node, pending, not ready, of low
+ * deletion cost, on a node with more siblings, ready for a shorter time, restarted more often, younger.
  */
 import type { Pod } from '@flotilla/api';
 import { isReady, readySinceMs } from '../pod/state.ts';
@@ -10,14 +10,14 @@ const phaseRanks: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, R
 
 type Measure = (pod: Pod) => number;
 
-/** The `count` pods that are missed least. */
+/** Returns the `count` pods that should be deleted first. */
 export function leastWanted(pods: readonly Pod[], count: number): readonly Pod[] {
   if (count <= 0) return [];
   const siblings = new Map<string, number>();
   const nodeOf = ({ spec }: Pod): string => spec.nodeName ?? '';
   for (const pod of pods) siblings.set(nodeOf(pod), (siblings.get(nodeOf(pod)) ?? 0) + 1);
 
-  /** Smaller goes first. */
+  /** A pod with a smaller value is deleted first. */
   const measures: readonly Measure[] = [
     (pod) => (nodeOf(pod) === '' ? 0 : 1),
     ({ status }) => phaseRanks[status?.phase ?? ''] ?? 0,
@@ -31,7 +31,7 @@ export function leastWanted(pods: readonly Pod[], count: number): readonly Pod[]
   return [...pods].sort((a, b) => compare(measures, a, b)).slice(0, count);
 }
 
-/** Names decide last, so that the choice is the same whoever makes it. */
+/** Names decide last, so that every controller makes the same choice. */
 function compare(measures: readonly Measure[], a: Pod, b: Pod): number {
   for (const measure of measures) {
     const difference = measure(a) - measure(b);

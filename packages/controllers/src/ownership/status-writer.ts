@@ -1,10 +1,10 @@
 /**
- * Writes the status of owners that count replicas, and spares a busy server the steps in between.
+ * Writes the status of owners that count replicas, and skips intermediate states when the server is busy.
  *
- * A status is _interim_ when it tells of no new generation and of no loss, and pods are still missing. An interim status waits ten times
- * as long as the last write took, and the pods that become ready meanwhile are told with it. Every other status is written at once.
- * An example: 15 pods become ready within a second. Where a write takes 3 ms, each pod is told 30 ms late. Where a write takes 200 ms, the
- * only status says 15, and is written when the last pod is ready.
+ * A status is _interim_ when it reports no new generation and no lost pod, and pods are still missing. An interim
+ * status waits ten times as long as the last write took, and includes the pods that become ready meanwhile. Every other
+ * status is written at once. An example: 15 pods become ready within a second. If a write takes 3 ms, each pod is
+ * reported 30 ms late. If a write takes 200 ms, the only status says 15, and is written when the last pod is ready.
  */
 import { type Kind, type KubeObject, sameWhenStored } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';

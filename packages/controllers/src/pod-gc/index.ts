@@ -14,7 +14,7 @@ import { markPod, removePod } from '../pod/removal.ts';
 /** The one key of this controller: each run looks at all pods that may have to go. */
 const sweepKey = 'all pods';
 const sweepEveryMs = 20_000;
-/** How long a node must be missing before its pods are: it may be re-created under its name. */
+/** How long a node must be missing before its pods are removed. It may be created again under the same name. */
 const quarantineMs = 40_000;
 /** How many pods are removed at a time. */
 const batchSize = 50;
@@ -67,7 +67,7 @@ export const podGarbageCollector: ControllerDefinition = {
         removeLost(context, { pod, message: 'PodGC: node is out of service' }, signal),
       );
       await inBatches(unneeded(context), async (pod) => {
-        // A Job may wait for the end of a pod that never ran, and no kubelet will tell it.
+        // A Job may wait for the end of a pod that never ran, and no kubelet will report it.
         if (!isFinished(pod)) await markPod(client, { pod, phase: 'Failed', nowMs: clock.wallMs() }, signal);
         await removePod(client, pod, { graceSeconds: 0, signal });
       });

@@ -13,7 +13,7 @@ export interface PodMark {
   readonly nowMs: number;
 }
 
-/** Sets a condition, a phase or both, unless they stand there already. A pod that is gone is fine. */
+/** Sets a condition, a phase or both, unless the pod has them already. A pod that is gone is no error. */
 export async function markPod(client: ApiClient, mark: PodMark, signal: AbortSignal): Promise<void> {
   const { pod, condition, phase = pod.status?.phase, nowMs } = mark;
   const isKnown = !condition || conditionOf(pod, condition.type)?.status === condition.status;

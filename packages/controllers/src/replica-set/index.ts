@@ -1,4 +1,4 @@
-/** ReplicaSet: exactly so many active pods of a template as `spec.replicas` says. */
+/** ReplicaSet: keeps the number of active pods of a template at `spec.replicas`. */
 import { replicaSets } from '@flotilla/api';
 import { selectingOwner } from '../ownership/owner-kind.ts';
 import { replicasController } from './replicas.ts';

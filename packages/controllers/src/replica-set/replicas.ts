@@ -1,6 +1,6 @@
 /**
- * Exactly so many active pods as `spec.replicas` says: the loop that ReplicaSets share with the older ReplicationControllers,
- * which differ in their selector alone.
+ * Keeps the number of active pods at `spec.replicas`. ReplicaSets share this loop with the older
+ * ReplicationControllers, which differ only in their selector.
  */
 import {
   type Pod,
@@ -20,7 +20,7 @@ import { availabilityOf, statusOf } from './status.ts';
 
 export type Replicated = ReplicaSet | ReplicationController;
 
-/** A key that was written for is seen again after this long, even if no event brings it back. */
+/** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
 const noTemplate: PodTemplateSpec = { metadata: { name: '' }, spec: { containers: [] } };
 
@@ -39,7 +39,7 @@ export function replicasController<T extends Replicated>(name: string, ownerKind
       enqueueOn(pods, ownersOf(caches, ownerKind));
 
       return async (key, signal) => {
-        // The event of the last write brings the key back.
+        // The event of the last write will queue the key again.
         if (!statuses.isSeen(key)) return { requeueAfterMs: recheckMs };
         const owner = caches.of(type).get(key);
         if (!owner) return undefined;

@@ -1,4 +1,4 @@
-/** ReplicationController: what ReplicaSets were before they could select by more than equality. */
+/** ReplicationController: the predecessor of ReplicaSet. Its selector can only test labels for equality. */
 import { replicationControllers, requirementsOfMap } from '@flotilla/api';
 import { replicasController } from '../replica-set/replicas.ts';
 

@@ -97,8 +97,8 @@ async function createClaim(
 }
 
 /**
- * `pod-entry-x7k2p`. The letters follow from the pod's uid, so that making a claim twice makes it once. Long names are cut in proportion,
- * so that a part of each remains.
+ * `pod-entry-x7k2p`. The letters are computed from the pod's uid, so a repeated create cannot make a second claim. Long
+ * names are cut in proportion, so that a part of each remains.
  */
 function claimName(caches: Caches, { metadata }: Pod, entry: PodResourceClaim): string {
   const share = Math.min(1, namesMaxLength / (metadata.name.length + entry.name.length));

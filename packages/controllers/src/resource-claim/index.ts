@@ -21,7 +21,7 @@ import { type ResourceClaim, byResourceClaim } from './claims-of-pod.ts';
 import { generateClaims } from './generate.ts';
 import { isDone, releaseClaim, reserveClaims } from './reservations.ts';
 
-/** A key that was written for is seen again after this long, even if no event brings it back. */
+/** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
 
 /** The queue has two sorts of keys: `pod namespace/name` and `claim namespace/name`. */

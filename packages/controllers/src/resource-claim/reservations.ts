@@ -1,4 +1,7 @@
-/** For whom a claim is reserved, and what follows when its last consumer is gone. Every write goes over the version that was judged. */
+/**
+ * Maintains a claim's reservations, and frees its devices after the last consumer. Every write applies only to the
+ * version that was checked.
+ */
 import {
   type Pod,
   controllerOf,
@@ -17,7 +20,10 @@ import { type ResourceClaim, resourceClaimsOf } from './claims-of-pod.ts';
 
 type Consumer = resourceV1.ResourceClaimConsumerReference;
 
-/** A scheduler puts this finalizer on each claim that it allocates. An allocation without the finalizer is somebody else's to take back. */
+/**
+ * A scheduler puts this finalizer on each claim that it allocates. This controller does not free an allocation without
+ * the finalizer.
+ */
 const finalizer = 'resource.kubernetes.io/delete-protection';
 const reservationsMax = 256;
 /** A pod that only the server knows may end before the cache ever shows it. Then no event tells of that end. */
@@ -76,7 +82,7 @@ function isProtected({ metadata }: ResourceClaim): boolean {
   return metadata.finalizers?.includes(finalizer) === true;
 }
 
-/** A consumer that is no pod stays: whoever reserved the claim for it knows when it ends. */
+/** A consumer that is not a pod keeps its reservation. The program that reserved the claim must release it. */
 async function fateOf(
   { caches, client }: ControllerContext,
   { claim, consumer }: { readonly claim: ResourceClaim; readonly consumer: Consumer },

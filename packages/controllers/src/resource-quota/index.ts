@@ -1,10 +1,10 @@
 /**
- * ResourceQuota: counts what a namespace holds. Our API server keeps the count by itself once it is there, in the transactions of the
- * objects; this controller makes the first one, and mends what does not add up: on a server that counts new objects only, after a
- * change of the quota, or when a pod's time is over on a node that is lost.
+ * ResourceQuota: counts the usage of a namespace. Once a count exists, our API server keeps it up to date in the
+ * transactions of the objects. This controller makes the first count, and corrects wrong ones: on a server that counts
+ * only new objects, after a change of the quota, or when a pod's grace period ends on a lost node.
  *
- * A cache may lag behind, so what it shows is a reason to count anew, never the count. The objects are listed after the quota was read:
- * each one that comes in meanwhile changes the quota, and the write fails.
+ * A cache may lag behind, so it only triggers a new count and is never counted itself. The objects are listed after the
+ * quota was read. An object that is created meanwhile changes the quota, so the write fails.
  */
 import {
   type KubeObject,
@@ -87,7 +87,7 @@ function resourcesOf({ everyResource }: ControllerContext, quota: ResourceQuota)
   return [...everyResource.all.values()].filter(({ type }) => limits(quota, type));
 }
 
-/** Amounts may be written in several ways. */
+/** Compares the amounts by value, because one amount has several spellings. */
 function isCounted({ status }: ResourceQuota, wanted: NonNullable<ResourceQuota['status']>): boolean {
   const plain = (list: Readonly<Record<string, string>> = {}) =>
     Object.fromEntries(Object.entries(list).map(([name, amount]) => [name, canonicalQuantity(amount)]));

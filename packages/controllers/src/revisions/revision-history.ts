@@ -1,6 +1,7 @@
 /**
- * The templates that a StatefulSet or DaemonSet has had, as ControllerRevisions: `kubectl rollout history` and `undo` read them, and
- * pods carry the revision that they were made from. A revision's name follows from the template, so that making it twice makes it once.
+ * The templates that a StatefulSet or DaemonSet has had, as ControllerRevisions: `kubectl rollout history` and `undo`
+ * read them, and pods carry the revision that they were made from. A revision's name is computed from the template, so
+ * a repeated create cannot make a second one.
  */
 import {
   type ControllerRevision,
@@ -55,7 +56,7 @@ export async function revisionHistory<T extends Versioned>(
   if (equal && equal === latest) return { newest: equal, all, collisionCount };
   const revision = (latest?.revision ?? 0) + 1;
   if (equal) {
-    // Rolled back to: it is the newest again.
+    // This is a rollback, so the old revision becomes the newest again.
     const newest = await resource.update({ ...equal, revision }, { signal });
     return { newest, all: [...all.filter((one) => one !== equal), newest], collisionCount };
   }
@@ -108,7 +109,7 @@ export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
   return template;
 }
 
-/** Removes revisions that no pod has and nobody will roll back to: those beyond `revisionHistoryLimit`, oldest first. */
+/** Deletes the revisions that no pod uses and that are beyond `revisionHistoryLimit`, oldest first. */
 export async function truncateHistory(
   { client }: ControllerContext,
   {

@@ -1,4 +1,4 @@
-/** Each namespace has a ConfigMap `kube-root-ca.crt`: by it, pods verify the API server that they speak to. */
+/** Each namespace has a ConfigMap `kube-root-ca.crt`: pods use it to verify the API server. */
 import { type ConfigMap, configMaps, deepEqual, namespaces } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
@@ -24,7 +24,7 @@ export const rootCaPublisher: ControllerDefinition = {
         if (present) await client.resource(configMaps).update({ ...present, data }, { signal });
         else await client.resource(configMaps).create(wanted, { signal });
       } catch (error) {
-        // Somebody was faster, or the namespace is ending.
+        // Another writer was faster, or the namespace is being deleted.
         if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
       }
       return undefined;

@@ -1,6 +1,7 @@
 /**
- * Tokens in Secrets, for clients that can't ask for one: a Secret of the type `kubernetes.io/service-account-token` that names an account
- * gets a token of it, which is good for as long as both are there. A Secret whose account has gone goes too.
+ * Tokens in Secrets, for clients that can't ask for one: a Secret of the type `kubernetes.io/service-account-token`
+ * that names an account gets a token of it, which is valid as long as both exist. The Secret is deleted when its
+ * account is gone.
  */
 import { type Secret, type ServiceAccount, secrets, serviceAccounts } from '@flotilla/api';
 import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
@@ -71,7 +72,7 @@ async function read(client: ApiClient, key: string, signal: AbortSignal): Promis
   }
 }
 
-/** Undefined when the Secret has all that it shall have. */
+/** Returns undefined when the Secret is already complete. */
 async function withToken(
   secret: Secret,
   account: ServiceAccount,

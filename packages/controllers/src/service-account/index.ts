@@ -1,4 +1,4 @@
-/** Each namespace has a service account called `default`: that of pods which name none. */
+/** Creates the service account `default` in each namespace. Pods that name no account use it. */
 import { namespaces, serviceAccounts } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
@@ -22,7 +22,7 @@ export const serviceAccountController: ControllerDefinition = {
         const account = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { namespace, name } };
         await client.resource(serviceAccounts).create(account, { signal });
       } catch (error) {
-        // Somebody was faster, or the namespace is ending.
+        // Another writer was faster, or the namespace is being deleted.
         if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
       }
       return undefined;

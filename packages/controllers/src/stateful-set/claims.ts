@@ -1,6 +1,6 @@
 /**
- * The claims of a StatefulSet's members. They outlive the pods; by the set's retention policy they end with the set, or with the
- * member that was scaled away. That is said in their owner references, and garbage collection does it.
+ * The claims of a StatefulSet's members. They outlive the pods; by the set's retention policy they end with the set, or
+ * with the member that was scaled away. Their owner references express that, and the garbage collector deletes them.
  */
 import {
   type OwnerReference,
@@ -19,7 +19,8 @@ import { isWithin } from './plan.ts';
 
 /**
  * Makes the claims of a member that are missing.
- * @returns whether the member may have them: one that still goes with the last pod of that name must go first.
+ * @returns whether the member may use them. A claim that is to be deleted with the previous pod of that name must be
+ * gone first.
  */
 export async function ensureClaims(
   { caches, client, recorder }: ControllerContext,
@@ -89,7 +90,7 @@ export async function settleOwners(
     const isOurs = ({ kind, name }: OwnerReference): boolean =>
       (kind === 'StatefulSet' && name === set.metadata.name) || (kind === 'Pod' && name === pod.metadata.name);
     const others = (claim.metadata.ownerReferences ?? []).filter((reference) => !isOurs(reference));
-    // A claim has one controller. One that is somebody else's is not ours to delete.
+    // A claim has only one controller. If it has another one, this set must not delete it.
     const ownerReferences = others.some(({ controller }) => controller) ? others : [...others, ...wanted()];
     if (deepEqual(ownerReferences, claim.metadata.ownerReferences ?? [])) continue;
     const resource = client.resource(persistentVolumeClaims);

@@ -24,7 +24,7 @@ import { isRunningAndReady, statusOf } from './status.ts';
 const recheckMs = 1000;
 const ownerKind = selectingOwner(statefulSets);
 
-/** How events tell of members. */
+/** The messages of events about members. */
 const words: PodWords = {
   created: ({ metadata }, name) => `create Pod ${name} in StatefulSet ${metadata.name} successful`,
   notCreated: ({ metadata }, name, why) => `create Pod ${name} in StatefulSet ${metadata.name} failed error: ${why}`,

@@ -64,7 +64,7 @@ function identityLabels(name: string, ordinal: number): Readonly<Record<string, 
   return { [podNameLabel]: name, [podIndexLabel]: String(ordinal) };
 }
 
-/** The pod with the labels of its identity; undefined when it has them. Somebody may have taken them away. */
+/** Returns the pod with its identity labels restored; undefined if it still has them. */
 export function withIdentity(set: StatefulSet, pod: Pod): Pod | undefined {
   const wanted = identityLabels(pod.metadata.name, ordinalOf(set, pod) ?? 0);
   const { labels = {} } = pod.metadata;

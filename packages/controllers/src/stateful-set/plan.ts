@@ -34,7 +34,7 @@ export function planNext(input: PlanInput): Plan {
   const start = firstOrdinal(set);
   const count = set.spec.replicas ?? 1;
   const byOrdinal = new Map(pods.map((pod) => [ordinalOf(set, pod), pod]));
-  // So many ordinals hold every gap that can be filled now.
+  // This many ordinals include every gap that can be filled in this step.
   const members = Array.from({ length: Math.min(count, pods.length + burstMax) }, (_, i) => ({
     ordinal: start + i,
     pod: byOrdinal.get(start + i),

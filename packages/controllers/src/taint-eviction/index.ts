@@ -30,7 +30,7 @@ export const taintEvictionController: ControllerDefinition = {
       const node = nodeOf(pod);
       return change !== 'deleted' && node && evictingTaints(node).length > 0 ? [keyOf(pod)] : [];
     });
-    /** The node has no taint left that the pod must leave for. */
+    /** Called when the node no longer has a taint that evicts the pod. */
     const cancel = (pod: Pod): void => {
       if (!firstSeenMs.delete(pod.metadata.uid ?? '')) return;
       const message = `Cancelling deletion of Pod ${keyOf(pod)}`;

@@ -7,8 +7,9 @@ export function evictingTaints({ spec }: Node): readonly Taint[] {
 }
 
 /**
- * For how long the pod tolerates the taint, milliseconds: the first toleration that matches decides. A pod that says nothing
- * about a node in trouble stays for `defaultSeconds`, and leaves at once for any other taint.
+ * For how long the pod tolerates the taint, milliseconds: the first toleration that matches decides. Without a matching
+ * toleration, a pod stays for `defaultSeconds` on a node that is not ready or unreachable, and leaves at once for any
+ * other taint.
  */
 export function toleratedMs(taint: Taint, { spec }: Pod, defaultSeconds: number): number {
   const toleration = (spec.tolerations ?? []).find((one) => tolerates([one], taint));

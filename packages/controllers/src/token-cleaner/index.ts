@@ -1,4 +1,4 @@
-/** Bootstrap tokens go when they are over. */
+/** Deletes bootstrap tokens that have expired. */
 import { type Secret, bootstrapTokenOf, secrets } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
@@ -25,7 +25,7 @@ export const tokenCleaner: ControllerDefinition = {
       try {
         await client.resource(secrets).delete(secret.metadata, { preconditions: { uid, resourceVersion } }, { signal });
       } catch (error) {
-        // Somebody was faster.
+        // Another writer was faster.
         if (!isNotFound(error) && !isConflict(error)) throw error;
       }
       return undefined;

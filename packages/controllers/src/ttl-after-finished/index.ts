@@ -1,4 +1,4 @@
-/** TTL after finished: a job goes `ttlSecondsAfterFinished` after its end, with its pods. */
+/** TTL after finished: deletes a job and its pods `ttlSecondsAfterFinished` after the job has finished. */
 import { type Job, jobs } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../controller.ts';
@@ -16,7 +16,7 @@ export const ttlAfterFinishedController: ControllerDefinition = {
       if (!cached || leftMs === undefined) return undefined;
       if (leftMs > 0) return { requeueAfterMs: leftMs };
       try {
-        // Somebody may have given it more time.
+        // Read the job from the server: its TTL may have been extended.
         const fresh = await client.resource(jobs).get(cached.metadata, { signal });
         const freshLeftMs = leftOf(fresh, clock.wallMs());
         if (freshLeftMs === undefined) return undefined;
@@ -32,7 +32,7 @@ export const ttlAfterFinishedController: ControllerDefinition = {
   },
 };
 
-/** When the job is to go, milliseconds since the epoch. */
+/** When the job is to be deleted, in milliseconds since the epoch. */
 function expiryMs(job: Job): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
   const end = conditionOf(job, 'Complete') ?? conditionOf(job, 'Failed');

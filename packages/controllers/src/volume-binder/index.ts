@@ -1,6 +1,6 @@
 /**
- * Volumes and claims, one for one. `claim.ts` binds, `volume.ts` tells what becomes of a volume. Two claims never get one volume: only one worker
- * binds, and each write is over the version that was seen.
+ * Binds volumes and claims, one to one. `claim.ts` binds, and `volume.ts` handles the phases of a volume. Two claims
+ * never get the same volume: only one worker binds, and each write applies only to the version that was read.
  */
 import { type PersistentVolume, persistentVolumeClaims, persistentVolumes, storageClasses } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';

@@ -1,4 +1,4 @@
-/** One volume: whether a claim has it, and what becomes of it when that claim is gone. */
+/** Reconciles one volume: whether a claim is bound to it, and what happens when that claim is deleted. */
 import {
   type PersistentVolume,
   isReservedFor,
@@ -16,7 +16,7 @@ export async function settleVolume(
 ): Promise<void> {
   const { claimRef, persistentVolumeReclaimPolicy: policy = 'Retain' } = volume.spec;
   const { uid = '', namespace, name = '' } = claimRef ?? {};
-  // Without a uid it is only promised to a claim of that name.
+  // Without a uid, the volume is only reserved for a claim of that name.
   if (uid === '') return await writePhase(context, volume, 'Available', signal);
   const claim = await findClaim(context, { namespace, name, uid }, signal);
   if (claim && isReservedFor(volume, claim)) {
@@ -34,7 +34,10 @@ export async function settleVolume(
   await writePhase(context, volume, 'Failed', signal, message);
 }
 
-/** The server is asked where the cache shows none, or a namesake: data must not count as free too early. */
+/**
+ * Asks the server if the cache has no such claim, or another claim of that name. A volume's data must not count as free
+ * too early.
+ */
 async function findClaim(
   { caches, client }: ControllerContext,
   { uid, ...at }: { readonly namespace: string | undefined; readonly name: string; readonly uid: string },

@@ -1,6 +1,7 @@
 /**
- * No storage goes while it is in use. Admission gives a finalizer to claims, volumes and classes of volume attributes. It is taken off
- * here once the object is being deleted and nobody uses it: no pod that may still run a claim, no claim a volume, neither of them a class.
+ * Prevents the deletion of storage that is in use. Admission gives a finalizer to claims, volumes and classes of volume
+ * attributes. This controller removes it once the object is being deleted and is unused. A claim is used by a pod that
+ * may still run, a volume by a claim, and a class by a claim or a volume.
  */
 import {
   type KubeObject,
