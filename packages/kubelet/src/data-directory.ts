@@ -1,4 +1,7 @@
-/** The kubelet's directory belongs to one node of one cluster: another's processes and addresses must not be taken for ours. */
+/**
+ * The kubelet's directory belongs to one node of one cluster: the processes and addresses of another node must not be
+ * mistaken for ours.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';

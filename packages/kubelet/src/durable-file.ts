@@ -1,6 +1,6 @@
 /**
- * Small files that are whole or absent, whenever the process is killed: written beside and renamed. They are not synced: a
- * crash of the machine ends all that they speak of.
+ * Small files that are either complete or absent, whenever the process is killed: they are written under another name
+ * and renamed. They are not synced, because a crash of the machine also ends everything that they describe.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';

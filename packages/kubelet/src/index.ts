@@ -1,4 +1,4 @@
-/** The node agent: pod workers, status, node lease; the process runtime. */
+/** The node agent: pod workers, status, node lease; the process, sandbox and containerd runtimes. */
 export { joinCluster } from './certificates/join-cluster.ts';
 export { clientCertificate, keptCertificate, servingCertificate } from './certificates/node-certificate.ts';
 export { keepRenewed } from './certificates/renewal.ts';

@@ -1,9 +1,9 @@
 /**
- * The node agent: registers its node, runs the pods that are bound to it, says how they are, and serves their logs.
+ * The node agent: registers its node, runs the pods that are bound to it, reports their status, and serves their logs.
  *
- * The kubelet starts nothing that the API server did not bind to its node; a kubelet that dies takes no pod with it, and the
- * next one on the directory adopts or ends every process it finds; `close` leaves either all pods running or no process at all.
- * The container runtime is given to the kubelet, and outlives it.
+ * The kubelet starts nothing that the API server did not bind to its node; a kubelet that dies takes no pod with it,
+ * and the next one on the directory adopts or ends every process it finds; `close` leaves either all pods running or no
+ * process at all. The container runtime is given to the kubelet, and outlives it.
  */
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
@@ -56,19 +56,19 @@ export interface KubeletOptions {
   readonly clusterId: string;
   /** Holds volumes and logs. */
   readonly dataDirectory: string;
-  /** Runs the containers. Whoever made it closes it, after the kubelet. */
+  /** Runs the containers. The caller closes it, after the kubelet. */
   readonly runtime: NodeRuntime;
   /** Advice on how to give the node a better runtime; the Node says it behind the runtime's version. Default: nothing. */
   readonly runtimeAdvice?: string | undefined;
-  /** Speaks for the node; the kubelet does not close it. */
+  /** The node's client of the API server. The kubelet does not close it. */
   readonly client: ApiClient;
   /** Address of the node, and of pods in its network. */
   readonly nodeAddress: string;
   /** Range of the addresses that the runtime gives to pods, as the Node says it. */
   readonly podCidr: string | undefined;
-  /** The same two of IPv6, in a dual-stack cluster. */
+  /** The IPv6 address and range, in a dual-stack cluster. */
   readonly ipv6?: Ipv6Place | undefined;
-  /** Routes to the pods of other nodes, for a kubelet on a machine of its own. Default: somebody else sets them. */
+  /** Routes to the pods of other nodes, for a kubelet on a machine of its own. Default: the kubelet sets no routes. */
   readonly podRoutes?: PodRouteSettings | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
   readonly dns?: NodeDns;
@@ -94,7 +94,7 @@ export interface KubeletOptions {
   /** Default: 110. */
   readonly maxPods?: number;
   readonly imageGc?: ImageGcLimits;
-  /** When pods have to go because the node is short of something. Default: never. */
+  /** The thresholds at which pods are evicted. Default: none. */
   readonly eviction?: EvictionSettings;
   /** Resources kept from pods: for the system, for the kubelet. Default: nothing. */
   readonly reserved?: readonly Reserved[];
@@ -122,7 +122,7 @@ const servicesPatienceMs = 10_000;
 /** How long pods have for a graceful end when the kubelet is closed. */
 const closeGraceSeconds = 1.5;
 
-/** How long a node that shuts down tries to say so, and to tell how its pods ended. */
+/** How long a node that shuts down tries to report that, and the final status of its pods. */
 const lastWordsMs = 3_000;
 
 /**
@@ -155,7 +155,10 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
   const directories = openPodDirectories({ onDisk: podsDirectory, nodeName, isPassable });
   let isShuttingDown = false;
-  /** Uids. A pod holds its resources from its admission on, before its status says that it has started. */
+  /**
+   * The uids of the admitted pods. A pod holds its resources from admission on, even before its status says that it has
+   * started.
+   */
   let admitted: ReadonlySet<string> = new Set();
   const holdsResources = (pod: Pod): boolean =>
     (pod.status?.startTime !== undefined || admitted.has(identityOf(pod).uid)) && !isFinished(pod);
@@ -195,7 +198,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
     },
     portClashes(pod, container) {
       if (options.runtime.podsHaveOwnPorts) return [];
-      // The environment of the container has waited for the services already.
+      // The services are loaded by now: the container's environment has waited for them.
       return portClashes({ pod, container, services: serviceInformer.list() });
     },
     async refusalOf(pod, signal) {
@@ -285,7 +288,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   const group = createTaskGroup();
   setMaxListeners(0, group.signal);
   const registered = nodeAgent.registered(group.signal);
-  // A caller that does not await the registration must not be ended when the kubelet closes early.
+  // If the kubelet closes early, a caller that does not await the registration must not get an unhandled rejection.
   registered.catch((error: unknown) => error);
   nodeAgent.start(group);
   routes?.start(group);
@@ -320,7 +323,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
 
   const renew = (renewal: Pick<RenewalOptions, 'certificate' | 'kept' | 'onRenewed'>): void =>
     group.run(`renewal of ${renewal.certificate.file}`, async (signal) => {
-      // A new node has more urgent things to do.
+      // Register the node first; that is more urgent.
       await registered;
       await keepRenewed({ ...renewal, client, clock, randomness: systemRandomness, logger }, signal);
     });
@@ -329,7 +332,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   if (serving) renew({ ...serving, onRenewed: (pair) => server.useCertificate(pair) });
 
   let closing: Promise<void> | undefined;
-  /** Controllers make up for the pods elsewhere while the node still tells how they end. */
+  /** Controllers replace the pods on other nodes while this node still reports how they end. */
   const shutDown = async (periods: readonly ShutdownPeriod[]): Promise<void> => {
     isShuttingDown = true;
     nodeAgent.look();

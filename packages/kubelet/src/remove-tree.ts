@@ -1,6 +1,7 @@
 /**
- * Removes what containers wrote. Files of theirs may belong to users that only their world has, and directories may be closed to whom they
- * belong to: root of a world with the same users may remove them all, and `rm` also those whose paths are too long for Node.
+ * Removes files that containers wrote. They may belong to users that exist only in the containers' world, and
+ * directories may be closed even to their owner. Root of a world with the same users can remove them all. `rm` also
+ * handles paths that are too long for Node.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

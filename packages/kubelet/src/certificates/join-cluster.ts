@@ -1,6 +1,6 @@
 /**
- * The credential with which a kubelet comes to the API server. A machine that is new to the cluster has one for the first step only, such as
- * a bootstrap token: with it the kubelet asks for a certificate of its own, and keeps that in its kubeconfig.
+ * The credential with which a kubelet calls the API server. A new machine has only a bootstrap credential, such as a
+ * token. The kubelet uses that to request its own certificate, and keeps the certificate in its kubeconfig.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The two certificates of a node: with one its kubelet comes to the API server, with the other it serves. */
+/** The two certificates of a node: the kubelet's client certificate for the API server, and its serving certificate. */
 import { join } from 'node:path';
 import type { KeyPair, Subject } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
@@ -35,7 +35,7 @@ export function clientCertificate({ nodeName, directory }: NodeOptions): NodeCer
   };
 }
 
-/** @param hosts the names and addresses that the Node tells */
+/** @param hosts the names and addresses that the Node object lists */
 export function servingCertificate({ nodeName, directory }: NodeOptions, hosts: readonly string[]): NodeCertificate {
   return {
     signerName: 'kubernetes.io/kubelet-serving',
@@ -46,7 +46,7 @@ export function servingCertificate({ nodeName, directory }: NodeOptions, hosts: 
   };
 }
 
-/** The one that is kept, if it is good for now. @param authorities PEM: whose certificates the cluster takes */
+/** Returns the stored certificate, if it is valid now. @param authorities PEM: the CAs that the cluster trusts */
 export function keptCertificate(
   { file, subject, hosts }: NodeCertificate,
   { authorities, nowMs }: { readonly authorities: string; readonly nowMs: number },

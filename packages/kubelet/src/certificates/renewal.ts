@@ -1,6 +1,7 @@
 /**
- * Keeps a certificate of a node good: a kubelet that has none of its own asks for one at once, and for the next when 70 to 90 % of the life
- * of the present one are over, as Kubernetes' kubelet does. Nodes that began together do not all ask together.
+ * Renews a node's certificate. A kubelet without one requests it at once. It requests the next one after 70 to 90 % of
+ * the current one's life, as Kubernetes' kubelet does. The random share keeps nodes that started together from renewing
+ * together.
  */
 import { X509Certificate } from 'node:crypto';
 import type { ApiClient } from '@flotilla/api-client';
@@ -13,19 +14,19 @@ import { requestCertificate } from './request-certificate.ts';
 export interface RenewalOptions {
   readonly client: ApiClient;
   readonly certificate: NodeCertificate;
-  /** The one that the kubelet got before, if it is still good. */
+  /** The certificate from an earlier run, if it is still valid. */
   readonly kept: KeyPair | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
-  /** Takes each new one into use. It is kept in its file already. */
+  /** Called with each new certificate, which is already stored in its file. */
   onRenewed(pair: KeyPair): void;
 }
 
 /** Waits between attempts that failed: an approver that refuses now may be told to agree later. */
 const retries = { initialMs: 1_000, maxMs: 300_000 };
 
-/** Renews until the signal. */
+/** Renews the certificate until the signal is aborted. */
 export async function keepRenewed(options: RenewalOptions, signal: AbortSignal): Promise<void> {
   const { clock, randomness } = options;
   for (let current = options.kept; !signal.aborted;) {
@@ -34,7 +35,7 @@ export async function keepRenewed(options: RenewalOptions, signal: AbortSignal):
   }
 }
 
-/** Asks until there is one. @returns undefined when the signal came first */
+/** Requests a certificate until one is issued. @returns undefined if the signal was aborted first */
 export async function getCertificate(
   { client, certificate, clock, randomness, logger, onRenewed }: Omit<RenewalOptions, 'kept'>,
   signal: AbortSignal,

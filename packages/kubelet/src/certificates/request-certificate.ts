@@ -12,7 +12,7 @@ export async function requestCertificate(client: ApiClient, wanted: Wanted, sign
   const { signerName, usages, subject, hosts } = wanted;
   const { makeSigningRequest } = await import('@flotilla/base/certificate-signing-request');
   const { request, key } = await makeSigningRequest(subject, hosts);
-  // The server writes who asks.
+  // The server fills in the requester.
   const spec = { request: Buffer.from(request).toString('base64'), signerName, usages };
   const asked: CertificateSigningRequest = {
     apiVersion: certificateSigningRequests.apiVersion,

@@ -1,6 +1,6 @@
 /**
- * Keeps the node alive when it runs out of memory, disk or processes: it says so, frees what nobody uses, and then ends one pod after the
- * other until enough is free. Pods that break their own limits of storage go at any time.
+ * Keeps the node alive when it runs out of memory, disk or processes: it sets a condition, frees unused resources, and
+ * then evicts pods one by one until enough is free. A pod that exceeds its own storage limits is evicted at any time.
  */
 import { deepEqual, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
@@ -24,15 +24,15 @@ export interface EvictionsOptions {
   readonly disk: PodDiskOptions;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Those of the node. */
+  /** Returns the pods of the node. */
   pods(): readonly Pod[];
   /** Ends a pod; resolves when it has ended. */
   evict(pod: Pod, end: { readonly failure: PodFailure; readonly graceSeconds: number }): Promise<void>;
   /** Removes what no pod uses from the disk. */
   freeDisk(): Promise<void>;
-  /** The conditions are others now. */
+  /** Called when the pressure conditions have changed. */
   changed(): void;
-  /** An event about the node. */
+  /** Records an event about the node. */
   record(event: EventDraft): void;
 }
 
@@ -59,19 +59,19 @@ interface Eviction {
   readonly pod: Pod;
   readonly message: string;
   readonly graceSeconds: number;
-  /** The node needs it, and the pod did nothing wrong. */
+  /** Whether the pod is evicted for the node's sake, and not for exceeding its own limits. */
   readonly isDisruption: boolean;
 }
 
 const reason = 'Evicted';
 const lookEveryMs = 10_000;
-/** To read all containers is most of what an idle kubelet does. While nothing is short, only the rates of CPU need it. */
+/** Reading all containers is most of an idle kubelet's work. Without pressure it is needed only for the CPU rates. */
 const readContainersEveryMs = 30_000;
-/** As soon as the usage is read anew. */
+/** The pause after an eviction or a cleanup, until a new reading of the usage is available. */
 const lookAgainMs = 1_000;
-/** A pod that does not end must not keep the others. */
+/** The longest wait for an evicted pod to end, so that it cannot block other evictions. */
 const endPatienceMs = 30_000;
-/** Pods that have to go at once get this. */
+/** The grace period of pods that must be evicted at once. */
 const hardGraceSeconds = 1;
 /** Measuring directories takes at most this part of the time. */
 const measuringShare = 20;
@@ -104,7 +104,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     return broken.length > 0;
   };
 
-  /** Frees some of what is short; how long until the next look, milliseconds. */
+  /** Frees some of the scarce resource. Returns the milliseconds until the next check. */
   const relieve = async (
     threshold: Threshold,
     observations: Observations,
@@ -174,7 +174,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
       });
     },
     refusalOf(pod) {
-      // One that runs already is not refused because the kubelet was restarted.
+      // A pod that already runs is not refused just because the kubelet was restarted.
       if (conditions.size === 0 || pod.status?.startTime !== undefined || isCritical(pod)) return undefined;
       const isOnlyMemory = conditions.size === 1 && conditions.has('MemoryPressure');
       const taint = { key: 'node.kubernetes.io/memory-pressure', effect: 'NoSchedule' };

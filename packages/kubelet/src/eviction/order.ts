@@ -1,6 +1,6 @@
 /**
- * Which pod goes first, by Kubernetes' rule: one that uses more than it requested before one that doesn't, then the less important, then the
- * one that is furthest beyond its request. Processes can't be requested, so there importance comes first.
+ * The order of eviction, by Kubernetes' rule: first pods that use more than they requested, then those of lower
+ * priority, then those furthest above their request. Processes cannot be requested, so for them priority comes first.
  */
 import { podResources, quantityUnits, type Pod } from '@flotilla/api';
 import type { StarvedResource } from './signals.ts';

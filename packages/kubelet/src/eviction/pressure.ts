@@ -13,7 +13,7 @@ export interface Verdict {
 
 export class Pressure {
   readonly #settings: EvictionSettings;
-  /** When each threshold was crossed that still is. */
+  /** For each threshold that is crossed now, the time at which it was crossed. */
   #crossedAtMs: ReadonlyMap<Threshold, number> = new Map();
   #due: readonly Threshold[] = [];
   readonly #conditionSeenAtMs = new Map<PressureCondition, number>();

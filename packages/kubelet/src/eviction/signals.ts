@@ -47,7 +47,7 @@ export function observationsOf({ machine, disk, imageDisk }: NodeTotals): Observ
   };
 }
 
-/** Some file systems have as many files as fit. */
+/** Some file systems have no limit on the number of files. */
 function filesOf(signal: Signal, { inodes, inodesFree }: DiskUsage): Observations {
   return inodes === 0 ? {} : { [signal]: { available: inodesFree, capacity: inodes } };
 }

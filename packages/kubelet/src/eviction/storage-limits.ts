@@ -1,4 +1,4 @@
-/** Pods that take more of the disk than they said they would: an empty directory, a container, or all of the pod. */
+/** Finds pods that exceed a storage limit: that of an empty directory, of a container, or of the whole pod. */
 import { canonicalQuantity, podResources, quantityUnits, type Pod } from '@flotilla/api';
 import type { PodDisk } from '../stats/pod-disk.ts';
 

@@ -1,4 +1,7 @@
-/** Below what a node is under pressure, as flags say it: `memory.available<100Mi`, `nodefs.available<10%`. */
+/**
+ * The thresholds below which a node is under pressure, as flags give them: `memory.available<100Mi`,
+ * `nodefs.available<10%`.
+ */
 import { quantityUnits } from '@flotilla/api';
 import { OperatingError, durationMs, messageOf } from '@flotilla/base';
 import { signalNames, type Observation, type Signal } from './signals.ts';
@@ -19,7 +22,7 @@ export interface EvictionSettings {
   readonly thresholds: readonly Threshold[];
   /** The longest time that a pod gets to end after a threshold with a grace period. */
   readonly maxPodGraceSeconds: number;
-  /** How long the node says that it is under pressure after it was. */
+  /** How long a pressure condition stays after the pressure has ended. */
   readonly pressureTransitionMs: number;
 }
 

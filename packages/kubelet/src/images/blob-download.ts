@@ -1,6 +1,6 @@
 /**
- * Brings a layer from a registry to the store. A connection that breaks, or a process that ends, costs what was on the way: the next try
- * goes on where the last one ended. A layer is in the store only if it has the digest that its name says.
+ * Downloads a layer from a registry into the store. After a broken connection or a crash, the next try continues where
+ * the last one stopped. A layer enters the store only if its digest matches its name.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
@@ -16,7 +16,7 @@ export interface BlobSource {
   readonly clock: Clock;
 }
 
-/** Tries one after the other that bring nothing new. */
+/** The most tries in a row that bring no new bytes. */
 const mostIdleTries = 3;
 const retryMs = 500;
 

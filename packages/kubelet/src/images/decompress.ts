@@ -1,12 +1,12 @@
-/** Layers are archives as they are, or compressed by gzip or zstd: their first bytes tell, media types are often wrong. */
+/** A layer is a tar archive: plain, gzip or zstd. The first bytes show which, because media types are often wrong. */
 import { openSync, readSync, closeSync, createReadStream } from 'node:fs';
 import { Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
 import { Decompress } from 'fzstd';
 
-/** The archive in a file. Errors of the compression reach whoever reads. */
+/** Reads the archive in a file. Decompression errors are thrown to the reader. */
 export function readArchive(path: string): AsyncIterable<Buffer> {
-  // A file that can't be read throws here, where somebody hears it.
+  // An unreadable file throws here, where the caller can catch it.
   const decompressor = decompressorFor(firstBytes(path));
   const file = createReadStream(path, { highWaterMark: 1 << 18 });
   if (!decompressor) return file;
@@ -20,7 +20,7 @@ function decompressorFor(magic: string): Transform | undefined {
   return magic === '28b52ffd' ? createUnzstd() : undefined;
 }
 
-/** Node's own, five times as fast, came with 22.15. */
+/** Node's own zstd is five times as fast, but exists only since Node 22.15. */
 function createUnzstd(): Transform {
   const own = (zlib as { readonly createZstdDecompress?: () => Transform }).createZstdDecompress;
   if (own) return own();

@@ -1,6 +1,7 @@
 /**
- * Files and directories that are being made. They lie beside their place and are renamed when they are whole. Their name says which process
- * makes them, so that others wait for it, and go on with what a process began that has ended: `<place>-draft-<pid>-<start time>-<random>`.
+ * _Drafts_ are files and directories that are still being written. They lie beside their final place, and are renamed
+ * when complete. The name identifies the writing process, so that others can wait for it, or continue its work if it
+ * has died: `<place>-draft-<pid>-<start time>-<random>`.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, renameSync, statSync } from 'node:fs';
@@ -17,7 +18,7 @@ export function draftPath(place: string): string {
   return `${place}-draft-${process.pid}-${startTime}-${randomBytes(4).toString('hex')}`;
 }
 
-/** A draft that nobody works on any more, as one's own; or undefined. */
+/** Takes over an abandoned draft and returns its path; undefined if there is none. */
 export function takeOverDraft(place: string): string | undefined {
   const own = draftPath(place);
   for (const draft of draftsOf(place).filter((one) => !hasMaker(one))) {
@@ -32,20 +33,20 @@ export function takeOverDraft(place: string): string | undefined {
   return undefined;
 }
 
-/** Leaves a draft to whoever comes next. */
+/** Releases a draft, so that another process can continue it. */
 export function releaseDraft(place: string, draft: string): void {
   renameSync(draft, `${place}-draft-0-0-${randomBytes(4).toString('hex')}`);
 }
 
 /**
- * Somebody makes the same. A process that waits looks again every `draftPollMs`, and begins a draft in the turn of the last look, so that no two of a
- * process begin.
+ * Whether a draft of this place is being written. A waiting caller checks again every `draftPollMs`, and starts its own
+ * draft in the same turn as the last check, so that two callers in one process never both start.
  */
 export function isBeingMade(place: string): boolean {
   return draftsOf(place).some(hasMaker);
 }
 
-/** Not garbage: it has a maker, or may find one. */
+/** Whether a draft must be kept: its writer still runs, or another may still take it over. */
 export function isLivingDraft(path: string): boolean {
   if (!draftPattern.test(path)) return false;
   return hasMaker(path) || Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < keptMs;

@@ -6,7 +6,7 @@ interface Sink {
   removeListener(event: 'drain' | 'close', listener: () => void): unknown;
 }
 
-/** Resolves when the stream wants more, or nothing any more. */
+/** Resolves when the stream accepts more data, or has closed. */
 export async function feed(stream: Sink, chunk: Buffer): Promise<void> {
   if (stream.destroyed || stream.write(chunk)) return;
   await new Promise<void>((resolve) => {

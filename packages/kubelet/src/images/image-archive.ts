@@ -86,7 +86,7 @@ export async function loadImages(
   }
 }
 
-/** Members get numbers for names: what the archive calls them leads nowhere. */
+/** Unpacks the archive's members under numbers, so that their own names are never used as paths. */
 async function unpackMembers(file: string, directory: string): Promise<Members> {
   const members = new Map<string, { path: string; digest: string } | { link: string }>();
   const archive = extract();
@@ -135,7 +135,7 @@ function tapInto(hash: { update(chunk: Buffer): unknown }) {
 
 function memberAt(members: Members, path: string): { readonly path: string; readonly digest: string } | undefined {
   const member = members.get(path);
-  // Docker's older archives have a layer that several images share once, and links to it.
+  // Docker's older archives store a shared layer once, and link to it.
   const target = member && 'link' in member ? members.get(member.link) : member;
   return target && 'path' in target ? target : undefined;
 }
@@ -170,7 +170,7 @@ function imagesOfIndex(
     const { manifest, bytes } = manifestAt(members, descriptor, platform);
     const [annotated] = nameAnnotations.flatMap((key) => descriptor.annotations[key] ?? []);
     const names = dockerNames.find(([digest]) => digest === manifest.config.digest)?.[1];
-    // Many say the tag alone, which names nothing.
+    // Many archives give only the tag, which does not identify an image.
     const isWhole = typeof annotated === 'string' && /[:/]/.test(annotated);
     return { manifest, bytes, names: names ?? (isWhole ? [annotated] : []) };
   });
@@ -183,7 +183,7 @@ function manifestAt(members: Members, descriptor: Descriptor, platform: Platform
   return 'config' in manifest ? { manifest, bytes } : manifestAt(members, choosePlatform(manifest, platform), platform);
 }
 
-/** Docker's own file has no manifest of the standard: one is made. */
+/** Docker's own format has no OCI manifest, so one is generated. */
 function imagesOfDocker(members: Members, document: Uint8Array): readonly FoundImage[] {
   return dockerEntries(document).map(({ config, layers, names }) => {
     const describe = (path: string, mediaType: string) => {

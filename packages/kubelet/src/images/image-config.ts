@@ -44,7 +44,8 @@ export function parseImageConfig(bytes: Uint8Array): ImageConfig {
 }
 
 /**
- * Names each layer together with all below it, as the specification has it: what a layer looks like on disk depends on them.
+ * Computes the chain id of each layer, which identifies it together with all layers below, as in the OCI specification.
+ * A layer's files on disk depend on those layers.
  */
 export function chainIds(diffIds: readonly string[]): readonly string[] {
   const chain: string[] = [];
@@ -56,7 +57,7 @@ export function chainIds(diffIds: readonly string[]): readonly string[] {
   return chain;
 }
 
-/** The pod's settings count more than the image's. @throws OperatingError `INVALID_CONTAINER` */
+/** The pod's settings override the image's. @throws OperatingError `INVALID_CONTAINER` */
 export function applyImage(config: ContainerConfig, image: ImageConfig, accounts: Accounts): ContainerConfig {
   const ownCommand = config.command.length > 0;
   // A command of the pod's own replaces the image's arguments too.

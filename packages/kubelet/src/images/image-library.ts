@@ -1,4 +1,4 @@
-/** The images of a machine: what there is, what it is called, and how more come and go. Unpacking them is the matter of a runtime. */
+/** Lists, names, adds and removes the images of a machine. Unpacking them is the runtime's job. */
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import { createRegistryClient } from './registry-client.ts';
 import { defaultRegistrySettings, type RegistrySettings } from './registry-settings.ts';
 
 export interface ImageLibraryOptions {
-  /** Several processes may have the same. */
+  /** Several processes may share this directory. */
   readonly directory: string;
   readonly registries?: RegistrySettings | undefined;
   /** Socket in the file system of a proxy that leads to registries. */
@@ -29,13 +29,16 @@ export interface ImageLibrary {
   /** Finds an image by its id or any of its names. @throws OperatingError `IMAGE_NAME_INVALID` */
   find(image: string): { readonly image: Image; readonly stored: StoredImage } | undefined;
   /**
-   * Returns the id. Nobody takes the image away before `use` has ended.
+   * Returns the id. The image is not removed before `use` has ended.
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
   pull(image: string, options: PullingOptions): Promise<string>;
   /** Returns the names. @param name for a file that names no image. @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID` */
   load(file: string, name?: string): Promise<readonly string[]>;
-  /** With all of its names; containers keep what they need of it. Succeeds when there is none. @throws OperatingError `IMAGE_NAME_INVALID` */
+  /**
+   * Removes an image with all its names. Containers keep the parts that they need. A missing image is no error.
+   * @throws OperatingError `IMAGE_NAME_INVALID`
+   */
   remove(image: string): Promise<void>;
   close(): Promise<void>;
 }
@@ -46,13 +49,16 @@ export interface PullingOptions {
   readonly use?: (image: StoredImage) => Promise<unknown>;
 }
 
-/** Root keeps images for the machine, others for themselves: what one unpacks, the others can't read. */
+/**
+ * Root keeps images in a directory of the machine, other users in their own: one user cannot read what another has
+ * unpacked.
+ */
 export function defaultImageDirectory(): string {
   if (isRootOfMachine()) return '/var/lib/flotilla/images';
   return join(process.env['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'flotilla/images');
 }
 
-/** A kubelet whose user has no home keeps images with the rest of its things. */
+/** If the kubelet's user has no home, images go into the runtime's directory. */
 export function imageDirectoryFor(runtimeDirectory: string): string {
   const shared = defaultImageDirectory();
   try {
@@ -60,7 +66,7 @@ export function imageDirectoryFor(runtimeDirectory: string): string {
     accessSync(shared, constants.W_OK);
     return shared;
   } catch {
-    // Whatever is in the way there, images need another place.
+    // Whatever the error is, images need another place.
     return join(runtimeDirectory, 'images');
   }
 }

@@ -41,7 +41,7 @@ export function parseImageName(text: string): ImageName {
   return { host, repository, version: { digest } };
 }
 
-/** The whole name, which is the same however the image was called. */
+/** The full name, which is the same for every spelling of the image. */
 export function formatImageName({ host, repository, version }: ImageName): string {
   return `${host}/${repository}${version.digest === undefined ? `:${version.tag}` : `@${version.digest}`}`;
 }

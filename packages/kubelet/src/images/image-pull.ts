@@ -31,13 +31,14 @@ export interface PullRequest {
   readonly signal: AbortSignal;
 }
 
-/** Layers that come at the same time, as with Docker. */
+/** The number of layers that are downloaded at the same time, as in Docker. */
 const parallelLayers = 3;
-/** An index may name indexes; images are a step or two away. */
+/** The deepest nesting of indexes. Real images need one or two levels. */
 const mostIndexes = 4;
 
 /**
- * Names the image by what was asked for, and by its digest. Until `use` has ended, nobody takes it away.
+ * Pulls an image, and records it under the requested name and under its digest. It is not removed before `use` has
+ * ended.
  * @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
  */
 export async function pullImage(
@@ -85,7 +86,7 @@ async function findManifest({ registry, platform }: PullOptions, request: Regist
   for (let step = 0; step < mostIndexes; step += 1) {
     const bytes = await registry.manifest(request, reference);
     const digest = digestOf(bytes);
-    // A tag may be moved while it is read; a digest may not.
+    // A tag may point to any digest, but a requested digest must match.
     if (reference.startsWith('sha256:') && reference !== digest) {
       throw new OperatingError('IMAGE_PULL_FAILED', `the registry gives ${digest} for ${reference}`);
     }

@@ -6,8 +6,8 @@
  *     layers/<users>/<chain>/     unpacked layers, which containers see through overlays
  *     holds/<id>.json             what containers and pulls need, whether or not it has a name
  *
- * There is no lock. Whoever needs something first writes a hold and then looks whether the thing is there. Whoever takes garbage away
- * first moves it aside and then looks whether a hold has come meanwhile. So each sees what the other does, in any order.
+ * There is no lock. A user of a file first writes a hold, and then checks that the file exists. The garbage collector
+ * first moves a file aside, and then checks for a new hold. So each sees the other's action, in any order.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -24,7 +24,7 @@ import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } fro
 export interface ImageRecord {
   /** In full, e.g. `docker.io/library/nginx:1.29`. */
   readonly name: string;
-  /** Digest of the image's config, by which it is known whatever it is called. */
+  /** The digest of the image's config. It identifies the image under all its names. */
   readonly id: string;
   /** Digest of its manifest. */
   readonly manifest: string;
@@ -38,7 +38,7 @@ export interface ImageRecord {
 export interface LayerSummary {
   /** Total size of the layer's files. */
   readonly bytes: number;
-  /** The disk took the marks by which an overlay knows what a layer hides. */
+  /** Whether the file system accepted the whiteouts, by which an overlay knows what a layer hides. */
   readonly canOverlay: boolean;
   readonly accounts: Readonly<Record<string, { readonly text: string } | { readonly link: string }>>;
 }
@@ -74,16 +74,16 @@ export interface ImageStore {
   read(manifestDigest: string): StoredImage | undefined;
   blobPath(digest: string): string;
   hasBlob(digest: string): boolean;
-  /** Keeps a document, which names itself. */
+  /** Stores a document under its digest, and returns the digest. */
   writeBlob(bytes: Uint8Array): string;
   layerPath(users: string, chain: string): string;
-  /** Returns how to let go. */
+  /** Adds a hold. Returns a function that releases it. */
   hold(hold: Hold): () => void;
-  /** Images of containers that are there. */
+  /** The images of existing containers. */
   heldImages(): ReadonlySet<string>;
   /** Bytes of blobs and unpacked layers. */
   usedBytes(): number;
-  /** Removes all that nobody has a name for, or needs. */
+  /** Removes everything that has neither a name nor a hold. */
   sweep(): Promise<void>;
 }
 
@@ -204,7 +204,7 @@ function moveInto(target: string, source: string): void {
     mkdirSync(join(target, '..'), { recursive: true });
     renameSync(source, target);
   } catch (error) {
-    // Another process took it away, or brought it anew.
+    // Another process removed it, or has just added it again.
     if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
   }
 }

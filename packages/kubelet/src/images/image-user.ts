@@ -16,7 +16,7 @@ export interface ContainerUser {
 export interface WantedUser {
   /** As the image's config has it: `nginx`, `101`, `nginx:www`, or nothing for root. */
   readonly image: string;
-  /** The user that the pod wants; the pod's wish counts more than the image's. */
+  /** The user that the pod asks for. It overrides the image's user. */
   readonly uid: number | undefined;
   readonly gid: number | undefined;
 }

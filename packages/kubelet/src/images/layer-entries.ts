@@ -23,7 +23,7 @@ export interface LayerEntries {
   readonly files: readonly string[];
   /** Paths that are gone. */
   readonly removed: readonly string[];
-  /** Directories of which nothing below counts. */
+  /** Directories that hide all content of the lower layers. */
   readonly opaque: readonly string[];
   /** Total size of the layer's files. */
   readonly bytes: number;
@@ -32,9 +32,9 @@ export interface LayerEntries {
 
 const whiteout = '.wh.';
 const opaqueMarker = '.wh..wh..opq';
-/** Files of users that are longer are no such files. */
+/** A longer file is not treated as a file of users or groups. */
 const accountsMaxBytes = 1 << 20;
-/** They are kept in memory, all of a layer together. */
+/** The limit for all such files of a layer together, because they are kept in memory. */
 const allAccountsMaxBytes = 16 << 20;
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` for a path that leads out of the layer, and for too many files of users */
@@ -49,7 +49,7 @@ export async function readEntries(archive: Extract): Promise<LayerEntries> {
     const [name, parent] = [posix.basename(path), parentOf(path)];
     if (name === opaqueMarker) opaque?.push(parent);
     else if (name.startsWith(whiteout)) {
-      // Other names that begin with `.wh..wh.` are for the programs that make layers, and for nobody else.
+      // Other names that begin with `.wh..wh.` are private to the programs that build layers.
       if (!name.startsWith(`${whiteout}${whiteout}`)) removed?.push(posix.join(parent, name.slice(whiteout.length)));
     } else if (header.type === 'directory') directories[path] = factsOf(header);
     else files?.push(path);
@@ -68,7 +68,7 @@ export async function readEntries(archive: Extract): Promise<LayerEntries> {
 
 /** Entries that a layer on disk needs beside its own files. */
 export interface LayerAdditions {
-  /** Directories that the archive does not describe: they are like those below. */
+  /** Directories that the archive does not describe. They get the owner, rights and time from the layers below. */
   readonly directories: Readonly<Record<string, DirectoryFacts>>;
   /** Paths that hide what is below. */
   readonly whiteouts: readonly string[];

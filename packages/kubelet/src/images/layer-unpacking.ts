@@ -71,7 +71,7 @@ export function createUnpacker({ store, users, clock }: UnpackerOptions): Unpack
       return {
         layers: paths.map((path) => join(path, filesName)),
         canOverlay: summaries.every((summary) => summary?.canOverlay),
-        // Those of higher layers take the place of others.
+        // Files of higher layers replace those of lower ones.
         accounts: new Map(summaries.flatMap((summary) => Object.entries(summary?.accounts ?? {}))),
       };
     },
@@ -103,14 +103,15 @@ async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): P
     renameSync(draft, path);
   } catch (error) {
     await removeTree(draft);
-    // Another one was faster.
+    // Another process was faster.
     if (!['ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
   }
 }
 
 /**
- * A second `tar` would follow the links that the first has made. The headers name none on these ways, but `tar` may have read them otherwise.
- * The check has the rights of `tar`, since an image may close its directories to the kubelet.
+ * A second `tar` would follow the links that the first has made. The headers show no link on these paths, but `tar` may
+ * have read the headers differently. The check has the rights of `tar`, since an image may close its directories to the
+ * kubelet.
  * @throws OperatingError `IMAGE_PULL_FAILED`
  */
 async function refuseLinks({ directories, whiteouts }: LayerAdditions, { target, users }: Target): Promise<void> {
@@ -125,7 +126,7 @@ async function refuseLinks({ directories, whiteouts }: LayerAdditions, { target,
     'sh',
   ]);
   const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'ignore'] });
-  // It reads no further than the first link.
+  // The child stops reading at the first link.
   child.stdin.on('error', () => undefined).end(ways.map((way) => `${join(target, way)}\0`).join(''));
   const [code] = (await once(child, 'close')) as [number | null];
   if (code !== 0) throw unusable('a directory of a layer is a link too');
@@ -179,7 +180,7 @@ const leftOut = [
   '--anchored',
   ...['', './', '/'].map((root) => `--exclude=${root}dev/*`),
 ];
-/** Attributes of overlays are the kernel's own words, and not for images to say. */
+/** Overlay attributes are for the kernel only. An image must not set them. */
 const attributes = [
   '--xattrs',
   '--xattrs-include=user.*',
@@ -189,7 +190,7 @@ const attributes = [
 /** `tar` complains like this when its user may not make devices; the layer then does without them. */
 const mayNotMake = /Cannot mknod: Operation not permitted$|Exiting with failure status due to previous errors$/;
 
-/** False when something was left out that the user, or the disk, may not have: a device, or the mark of a whiteout. */
+/** Returns false when a device or a whiteout was left out because the user or the file system does not allow it. */
 async function untar(archive: Readable, { target, users }: Target): Promise<boolean> {
   const owners = users.hasOtherUsers ? '--same-owner' : '--no-same-owner';
   const rights = ['--numeric-owner', '--preserve-permissions', '--delay-directory-restore', owners];

@@ -36,7 +36,7 @@ export interface TokenRequest {
   readonly body?: string;
 }
 
-/** How the token is asked for that a challenge wants; undefined for a challenge without a server. */
+/** Builds the request for the token that a challenge asks for; undefined if the challenge names no server. */
 export function tokenRequest(
   { parameters }: Challenge,
   { repository, auth }: { readonly repository: string; readonly auth: AuthConfig | undefined },

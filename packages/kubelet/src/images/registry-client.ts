@@ -1,6 +1,6 @@
 /**
- * Reads from registries by the OCI distribution API: manifests whole, layers as streams that can begin anywhere. Mirrors are asked before
- * the registry itself. What comes is not trusted: the caller compares digests.
+ * Reads from registries by the OCI distribution API: manifests whole, layers as streams that can begin anywhere.
+ * Mirrors are asked before the registry itself. The answers are not trusted: the caller compares digests.
  */
 import type { Readable } from 'node:stream';
 import { OperatingError, codeOf, messageOf, type Clock } from '@flotilla/base';
@@ -32,9 +32,9 @@ export interface RegistryClient {
 
 type Response = Dispatcher.ResponseData;
 
-/** Registries send layers from elsewhere: one step, or a few. */
+/** The most redirects. Registries often serve layers from another server. */
 const mostRedirects = 5;
-/** A registry that does not answer is left alone for so long: a hundred pods that want it must not each wait for it. */
+/** A registry that does not answer is not asked again for this long, so that a hundred pods do not each wait for it. */
 const unreachableMs = 30_000;
 
 export interface RegistryClientOptions {
@@ -46,9 +46,9 @@ export interface RegistryClientOptions {
 
 export function createRegistryClient({ settings, proxySocket, clock }: RegistryClientOptions): RegistryClient {
   const dispatchers = new Map<string, Promise<Dispatcher>>();
-  /** Endpoint, repository and credential → what it lets in. */
+  /** Endpoint, repository and credential → the `Authorization` header that worked. */
   const authorizations = new Map<string, string>();
-  /** Origin → until when it is left alone, and why. */
+  /** Origin → the time until which it is not asked, and the error. */
   const unreachable = new Map<string, { readonly untilMs: number; readonly error: unknown }>();
 
   const send = async (url: string, options: Omit<Dispatcher.RequestOptions, 'origin' | 'path'>): Promise<Response> => {
@@ -68,7 +68,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
     }
   };
 
-  /** A credential is for the registry, not for where it sends us. */
+  /** A credential is sent only to the registry, not to the target of a redirect. */
   const follow = async (
     url: string,
     headers: Readonly<Record<string, string>>,
@@ -176,7 +176,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
 async function openDispatcher(connect: RegistryTls, proxySocket: string | undefined): Promise<Dispatcher> {
   const { Agent, EnvHttpProxyAgent, ProxyAgent } = (await import('undici')).default;
   if (proxySocket !== undefined) {
-    // The address is only for show: the socket is what is connected to.
+    // The address is not used: the connection goes to the socket.
     return new ProxyAgent({
       uri: 'http://registries.invalid',
       proxyTls: { socketPath: proxySocket },
@@ -216,13 +216,13 @@ async function refusalOf({ statusCode, body }: Response, image: string): Promise
 
 function reasonOf(error: unknown): string {
   const message = messageOf(error) || (codeOf(error) ?? 'no answer');
-  // The proxy of a world tells no more; others may.
+  // A world's proxy gives no details with this status. Other proxies may.
   return message.startsWith('Proxy response (502)')
     ? 'nobody answers at its address, or its name is not known'
     : message;
 }
 
-/** Not so for a certificate that is not trusted. */
+/** Whether the error shows that the server speaks no TLS. An untrusted certificate does not count. */
 function speaksNoTls(error: unknown): boolean {
   return /^(?:ERR_SSL_|EPROTO)/.test(codeOf(error) ?? '');
 }

@@ -18,7 +18,7 @@ export function parseDockerConfig(text: string): Credentials | undefined {
   try {
     document = JSON.parse(text);
   } catch {
-    // Only the caller can say where the text came from.
+    // Only the caller knows where the text came from, so it reports the error.
     return undefined;
   }
   if (!isRecord(document)) return undefined;

@@ -149,7 +149,7 @@ function readTexts<Name extends string>(value: unknown, { path, known, problems 
 
 interface TlsContext {
   readonly path: string;
-  /** That of the settings: files are found from there. */
+  /** The directory of the settings file. Relative paths start there. */
   readonly directory: string;
   readonly problems: string[];
 }

@@ -1,6 +1,6 @@
 /**
- * The CRI log format: `<RFC 3339 time> <stdout|stderr> <F|P> <text>\n`. `P` marks a piece that its line goes on after, `F` the end of
- * a line. Text stays bytes: programs may write anything.
+ * The CRI log format: `<RFC 3339 time> <stdout|stderr> <F|P> <text>\n`. `P` marks a partial line, `F` the end of a
+ * line. Text stays bytes: programs may write anything.
  */
 
 export type LogStream = 'stdout' | 'stderr';
@@ -49,7 +49,7 @@ export function formatEntries(
   return { entries: Buffer.concat(parts), consumedBytes: position };
 }
 
-/** Behind the last newline of the lines that begin at `start` and are no longer than a piece. */
+/** Returns the offset after the last newline of the lines from `start` on that each fit into one piece. */
 function endOfLines(raw: Buffer, start: number): number {
   let position = start;
   for (;;) {
@@ -59,7 +59,10 @@ function endOfLines(raw: Buffer, start: number): number {
   }
 }
 
-/** Puts the prefix before each line. As one text of single bytes, for a program may write a hundred thousand lines at once. */
+/**
+ * Puts the prefix before each line. It works on one single-byte string, because a program may write 100,000 lines at
+ * once.
+ */
 function withPrefix(lines: Buffer, prefix: string): Buffer {
   const text = lines.toString('latin1', 0, lines.length - 1);
   return Buffer.from(`${prefix}${text.replaceAll('\n', `\n${prefix}`)}\n`, 'latin1');

@@ -1,6 +1,6 @@
 /**
- * The files of one container's log: `0.log`, which grows, and what it was before, `0.log.20261120-230822.123`, named by when it was closed.
- * Their names in order are their order in time, even when the clock of the machine was set back.
+ * The files of one container's log: the current `0.log`, and rotated ones such as `0.log.20261120-230822.123`, named by
+ * the time of rotation. Their names in order are their order in time, even when the clock of the machine was set back.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

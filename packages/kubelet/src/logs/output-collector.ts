@@ -1,13 +1,15 @@
 /**
- * Turns what a container writes into its CRI log. The container writes straight into two files, so that it needs nobody: a kubelet
- * that dies neither blocks nor ends it, and the next one goes on where the record says.
+ * Turns what a container writes into its CRI log. The container writes straight into two files, so that it does not
+ * depend on the kubelet: a kubelet that dies neither blocks nor ends it, and the next one goes on where the record
+ * says.
  *
- * Each line gets into the log once: the record holds (how much of each raw file is in the log, length of the log), and whatever a
- * crash left in the log beyond that is cut. A raw file that is wholly in the log is emptied once it is large; a write in the
- * microseconds between the look and the cut would be lost (Linux offers Node nothing better), so this is done rarely.
+ * Each line gets into the log once: the record holds (how much of each raw file is in the log, length of the log), and
+ * whatever a crash left in the log beyond that is cut. A raw file that is wholly in the log is emptied once it is
+ * large; a write in the microseconds between the check and the truncation would be lost (Linux offers Node nothing
+ * better), so this is done rarely.
  *
- * A container that writes without end has a fifth of the kubelet's time at most. What it writes beyond that is dropped when the raw file
- * holds more than the log would keep: output has the room of two logs, and no more.
+ * A container that writes without end gets a fifth of the kubelet's time at most. What it writes beyond that is dropped
+ * when the raw file holds more than the log would keep: output has the room of two logs, and no more.
  */
 import {
   closeSync,
@@ -67,27 +69,30 @@ const newline = 0x0a;
 const chunkBytes = 128 * 1024;
 /** All collectors read into this buffer, and are done with its bytes within the same turn. */
 const readBuffer = Buffer.allocUnsafe(chunkBytes);
-/** One look collects for this long; then the kubelet does other things for four times as long as it took, within bounds. */
+/**
+ * One pass collects for this long. The kubelet then pauses collecting for four times as long as the pass took, within
+ * limits.
+ */
 const lookMs = 5;
 const restFactor = 4;
 const leastRestMs = 10;
 const mostRestMs = 100;
-/** File systems without change notices are looked at this often. */
+/** On a file system without change notifications, the files are checked this often. */
 const pollMs = 1000;
-/** With notices, a look only makes up for one that the system has lost. */
+/** With notifications, polling only makes up for lost ones. */
 const watchedPollMs = 10_000;
 
 export class OutputCollector {
   readonly #options: OutputCollectorOptions;
   readonly #position: Position;
   readonly #log: { fd: number };
-  /** The events for which the next look waits. */
+  /** The watch whose events start the next pass. */
   #watch: DirectoryWatch | undefined;
   #timer: Timer | undefined;
   #closed = false;
-  /** How much of each raw file each follower has. */
+  /** For each follower, how many bytes of each raw file it has received. */
   readonly #followers = new Map<OutputFollower, Record<LogStream, number>>();
-  /** The last look failed, and it was told. */
+  /** Whether the last pass failed. That failure was already reported. */
   #failing = false;
   #droppedBytes = 0;
 
@@ -107,7 +112,7 @@ export class OutputCollector {
     return this.#droppedBytes;
   }
 
-  /** Hands on what is written from now on. @returns what ends that */
+  /** Passes on everything that is written from now on. @returns a function that stops it */
   follow(receive: OutputFollower): () => void {
     this.#followers.set(receive, { stdout: this.#rawSize('stdout'), stderr: this.#rawSize('stderr') });
     return () => this.#followers.delete(receive);
@@ -180,7 +185,7 @@ export class OutputCollector {
     }
   }
 
-  /** One look's work; true when there was some. */
+  /** One pass. Returns true if there was output to collect. */
   #collect({ ended }: { readonly ended: boolean }): boolean {
     let found = false;
     const untilMs = this.#options.clock.monotonicMs() + lookMs;
@@ -196,7 +201,7 @@ export class OutputCollector {
     return found && !this.#failing;
   }
 
-  /** A full disk must not end the kubelet: what could not be written is tried again at the next look. */
+  /** A full disk must not end the kubelet: what could not be written is tried again in the next pass. */
   #guard(work: () => void): void {
     try {
       work();
@@ -216,7 +221,7 @@ export class OutputCollector {
     if (!existsSync(path)) return;
     const fd = openSync(path, 'r+');
     try {
-      // A crash between emptying the file and recording it.
+      // The kubelet crashed after emptying the file, before it recorded that.
       if (fstatSync(fd).size < this.#position[stream]) this.#position[stream] = 0;
       work(fd);
     } finally {
@@ -242,7 +247,7 @@ export class OutputCollector {
       if (this.#options.clock.monotonicMs() >= untilMs) break;
     }
     const found = this.#position[stream] > before;
-    // On a busy disk the record takes longer than a whole look may, so it is not written for each chunk.
+    // On a busy disk, writing the record takes longer than a whole pass may, so it is not written for each chunk.
     if (found) this.#record();
     return found;
   }

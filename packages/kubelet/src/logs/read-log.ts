@@ -31,7 +31,7 @@ export interface LogSource {
 
 const blockBytes = 64 * 1024;
 const newline = 0x0a;
-/** Without notices of the file system the file is looked at this often. */
+/** Without notifications from the file system, the file is checked this often. */
 const pollMs = 500;
 
 export async function* readLog(source: LogSource, request: LogRequest): AsyncGenerator<Buffer> {

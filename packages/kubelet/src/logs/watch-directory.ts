@@ -1,9 +1,9 @@
-/** Notices of changes in a directory, where the system has any left to give: whoever listens must also look from time to time. */
+/** Notifications of changes in a directory. The system may have no watches left, so the caller must also poll. */
 import { watch } from 'node:fs';
 import { codeOf } from '@flotilla/base';
 
 export interface DirectoryWatch {
-  /** False where the system had no notices to give. */
+  /** False when the system could not provide a watch. */
   readonly works: boolean;
   close(): void;
 }

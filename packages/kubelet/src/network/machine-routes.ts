@@ -1,6 +1,7 @@
 /**
- * Brings routes to pods into the machine's network. The kubelet owns the routes with its protocol number, one VXLAN link and one nftables table.
- * Each pass reads what the kernel has, so it also mends what an earlier kubelet or an administrator left.
+ * Brings routes to pods into the machine's network. The kubelet owns the routes with its protocol number, one VXLAN
+ * link and one nftables table. Each pass reads what the kernel has, so it also repairs what an earlier kubelet or an
+ * administrator left.
  */
 import { OperatingError, ipAddressIn, ipFamilyOf } from '@flotilla/base';
 import { type PodRoute, tunnelMacOf } from './route-plan.ts';
@@ -66,7 +67,7 @@ export async function setMasquerading({ ownRanges, clusterRanges }: NodeRanges):
       `oifname "${tunnel}" ${ip} saddr != ${pods} masquerade`,
     ];
   });
-  // The words of one call are one transaction.
+  // All commands of one call form one transaction.
   const commands = [
     `add table ${table}`,
     `add chain ${table} leaving { type nat hook postrouting priority 110; }`,
@@ -82,7 +83,7 @@ export async function setRoutes(routes: readonly PodRoute[], node: NodeRanges, l
     await openTunnel(node, links);
     await setTunnelEnds(ends);
   } else if (links.tunnelMac !== undefined) {
-    // A tunnel takes packets from everybody, so it exists only while a node needs it.
+    // A tunnel accepts packets from any sender, so it exists only while a node needs it.
     await batch('ip', [`link delete ${tunnel}`]);
   }
   const wanted = new Set(routes.map(({ range }) => range));

@@ -1,4 +1,4 @@
-/** Keeps the routes from a machine of its own to the pods of all other nodes, as Nodes come, change and go. */
+/** Keeps the routes from this machine to the pods of all other nodes, as Nodes come, change and go. */
 import { type Node, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
@@ -15,7 +15,7 @@ export interface PodRouteSettings extends NodeRanges {
 
 interface PodRoutesOptions extends PodRouteSettings {
   readonly client: ApiClient;
-  /** Called when `problem` has another answer. */
+  /** Called when the result of `problem` changes. */
   changed(): void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -25,11 +25,11 @@ export interface PodRoutes {
   start(group: TaskGroup): void;
   /** Why the routes have not been set yet. Later failures are only logged: one odd Node must not make all nodes unready. */
   problem(): string | undefined;
-  /** Follows the end of the group. */
+  /** Call this after the task group has ended. */
   close(): Promise<void>;
 }
 
-/** The kernel drops the routes of a link that goes down, and tells nobody here. */
+/** The kernel silently drops the routes of a link that goes down, so they are checked this often. */
 const mendEveryMs = 30_000;
 const retryMs = 2_000;
 

@@ -1,8 +1,9 @@
 /**
- * Which way leads to the pods of each other node. Pure.
+ * Plans the route to the pods of each other node. A pure function.
  *
- * A node on one of the machine's own subnets is the router of its pods. Routers between other nodes know nothing of pod ranges, so packets for
- * those nodes travel in VXLAN. The addresses of a tunnel's end follow from the Node alone: nodes have nothing to tell each other.
+ * A node on one of the machine's own subnets is the router of its pods. Routers between other nodes know nothing of pod
+ * ranges, so packets for those nodes travel in VXLAN. The addresses of a tunnel's end follow from the Node alone: nodes
+ * need not exchange anything.
  */
 import type { Node } from '@flotilla/api';
 import { ipAddressIn, ipFamilyOf, ipNumber, parseIpRange } from '@flotilla/base';
@@ -18,7 +19,10 @@ export interface RoutePlanInput {
   readonly nodes: readonly Node[];
   /** The ranges of this node's pods. */
   readonly ownRanges: readonly string[];
-  /** A node gets no route for a range outside of these: it could draw any traffic of the machine to itself. */
+  /**
+   * A node gets no route for a range outside of these: otherwise it could redirect any of this machine's traffic to
+   * itself.
+   */
   readonly clusterRanges: readonly string[];
   /** The subnets that carry the packets of pods as they are. */
   readonly directSubnets: readonly string[];

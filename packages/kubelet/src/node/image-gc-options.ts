@@ -1,4 +1,4 @@
-/** The flags that say when unused images go, as limits. */
+/** Turns the flags of image garbage collection into limits. */
 import { OperatingError, durationMs, type OptionValues } from '@flotilla/base';
 import type { kubeletOptions } from '../options.ts';
 import type { ImageGcLimits } from './image-gc.ts';

@@ -1,6 +1,6 @@
 /**
- * Removes images that no container uses: when the disk is fuller than it should be, those unused for longest, and any that was not used for
- * longer than images are kept. When an image was used is known since the kubelet's start.
+ * Removes images that no container uses. When the disk is too full, the least recently used go first. An image that was
+ * unused for longer than the maximum age is always removed. Uses are known only since the kubelet's start.
  */
 import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { EventDraft } from '@flotilla/api-client';
@@ -16,7 +16,7 @@ export interface ImageGcLimits {
   readonly imageGCLowThresholdPercent: number;
   /** An image younger than this stays, whatever the disk says. */
   readonly imageMinimumGCAgeMs: number;
-  /** An image that was not used for so long goes. 0: stays. */
+  /** An image that was unused for this long is removed. 0: never. */
   readonly imageMaximumGCAgeMs: number;
 }
 
@@ -71,7 +71,7 @@ export interface ImageGcOptions {
   readonly runtime: RuntimeService;
   readonly images: ImageService;
   readonly limits: ImageGcLimits;
-  /** An event about the node. */
+  /** Records an event about the node. */
   record(event: EventDraft): void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -101,7 +101,7 @@ export async function removeUnusedImages(options: Omit<ImageGcOptions, 'limits' 
     imageMinimumGCAgeMs: 0,
     imageMaximumGCAgeMs: 0,
   };
-  // An empty disk is not to be had, so there is nothing to tell.
+  // The target of an empty disk cannot be reached, so no event reports that it was missed.
   await collectOnce({ ...options, limits, record: () => undefined }, []);
 }
 

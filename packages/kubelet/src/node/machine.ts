@@ -15,7 +15,7 @@ export interface Capacity {
 
 const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 
-/** Go's word, as Kubernetes labels nodes. */
+/** Go's name for the architecture, which Kubernetes uses in node labels. */
 export const nodeArchitecture = architectures[arch()] ?? arch();
 export const nodeOperatingSystem: string = platform() === 'win32' ? 'windows' : platform();
 export const machineHostname = hostname().toLowerCase();

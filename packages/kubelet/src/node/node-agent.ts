@@ -34,9 +34,9 @@ export interface NodeAgentOptions {
 
 export interface NodeAgent {
   start(group: TaskGroup): void;
-  /** Looks at once: something about the node has changed. */
+  /** Checks the Node at once, because something about the node has changed. */
   look(): void;
-  /** Looks at once, and resolves when the Node says what is true now, or when the signal aborts. */
+  /** Checks the Node at once. Resolves when the Node is up to date, or when the signal is aborted. */
   report(signal: AbortSignal): Promise<void>;
   /** Resolves once the Node is registered and says Ready. */
   registered(signal: AbortSignal): Promise<void>;
@@ -46,7 +46,7 @@ export interface NodeAgent {
 
 const checkMs = 10_000;
 const heartbeatMs = 300_000;
-/** Two who write the same field differently must not do so in a frenzy. */
+/** The pause between writes, so that two writers that disagree about a field do not loop at full speed. */
 const writePauseMs = 500;
 
 export function createNodeAgent(options: NodeAgentOptions): NodeAgent {
@@ -120,7 +120,7 @@ interface Pass {
   readonly signal: AbortSignal;
 }
 
-/** The Node as written, or undefined when nothing had to be. */
+/** Returns the Node as written, or undefined when no write was needed. */
 async function converge(options: NodeAgentOptions, { informer, due, signal }: Pass): Promise<Node | undefined> {
   const { client, name, labels, clock } = options;
   const resource = client.resource(nodes);

@@ -6,7 +6,7 @@ import { messageOf, sleep, untilSharedMoment, type Clock, type Logger } from '@f
 export interface NodeLeaseOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** The lease's owner. A lease whose owner was deleted is collected, so each renewal names the Node that there is. */
+  /** The lease's owner. A lease whose owner was deleted is collected, so each renewal names the current Node. */
   node(): Node | undefined;
   readonly durationSeconds: number;
   readonly clock: Clock;
@@ -18,7 +18,7 @@ export const nodeLeaseNamespace = 'kube-node-lease';
 /** A renewal that failed is tried again this soon: the lease must not run out over one lost answer. */
 const retryMs = 500;
 
-/** Renews until the signal. */
+/** Renews the lease until the signal is aborted. */
 export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSignal): Promise<void> {
   const { clock, logger, durationSeconds, nodeName } = options;
   const periodMs = (durationSeconds * 1000) / 4;

@@ -1,6 +1,6 @@
 /**
- * The end of a node in good order: pods go by their importance, the least important first, and each group has a time of its own. What others
- * of the cluster see is Kubernetes' graceful node shutdown.
+ * Graceful node shutdown, as in Kubernetes. Pods end in groups by priority, the lowest first, and each group has its
+ * own grace period.
  */
 import { isFinished, type Pod } from '@flotilla/api';
 import { OperatingError, durationMs, sleep, type Clock } from '@flotilla/base';

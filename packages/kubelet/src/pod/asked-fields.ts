@@ -11,7 +11,7 @@ function confines(profile: unknown): boolean {
   return isRecord(profile) && profile['type'] !== 'Unconfined';
 }
 
-/** Fields that ask by another value than others. */
+/** Fields that have their own rule for which values ask for something. */
 const asksBy: Readonly<Record<string, (value: unknown) => boolean>> = {
   'PodSpec.hostUsers': (value) => value === false,
   'PodSpec.dnsPolicy': (value) => value === 'None' || value === 'ClusterFirstWithHostNet',
@@ -84,7 +84,9 @@ function profilesOf(
   ];
 }
 
-/** The kubelet makes these files of the API's objects, and no program writes to them: it does not matter that one could. */
+/**
+ * Whether the volume's files come from API objects. No program writes to them, so it does not matter that one could.
+ */
 function isMadeOfObjects({ spec }: Pod, mount: VolumeMount | undefined): boolean {
   const volume = spec.volumes?.find(({ name }) => name === mount?.name);
   return (volume?.projected ?? volume?.secret ?? volume?.configMap ?? volume?.downwardAPI) !== undefined;

@@ -20,7 +20,7 @@ import { terminationMount } from './termination-message.ts';
 import { prepareMountPoints } from '../volume/mounts.ts';
 import type { VolumePaths } from '../volume/pod-volumes.ts';
 
-/** `retry`: the pod cannot go on for now, and this is what its containers wait for. */
+/** `retry`: the pod cannot continue for now; the value says what its containers wait for. */
 export type StartOutcome = 'started' | { readonly retry: Waiting };
 
 export interface StartRequest {
@@ -58,7 +58,7 @@ export async function startContainer(surroundings: PodSurroundings, request: Sta
   try {
     await surroundings.runtime.startContainer({ container_id: made });
   } catch (error) {
-    // The runtime has it as exited: the restart policy decides what happens next.
+    // The runtime reports the container as exited, so the restart policy decides what happens next.
     if (codeOf(error) !== 'CONTAINER_START_FAILED') throw error;
     recordAbout(surroundings, pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });
     return 'started';

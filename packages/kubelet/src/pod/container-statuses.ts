@@ -14,7 +14,7 @@ export interface Waiting {
   readonly message?: string;
 }
 
-/** `ephemeral`: people added it to a pod that runs. */
+/** `ephemeral`: a user added the container to a running pod. */
 type ContainerKind = 'init' | 'main' | 'ephemeral';
 
 export interface StatusSources {
@@ -72,7 +72,7 @@ function sizeOf(resources: ResourceRequirements): Pick<ContainerStatus, 'resourc
   return { resources, ...(requests && { allocatedResources: requests }) };
 }
 
-/** A container proper or a sidecar is ready while it serves, an init container once it is done. */
+/** A regular container or a sidecar is ready while it serves, an init container once it is done. */
 function isReady(
   latest: ContainerView,
   { kind, sources }: { readonly kind: string; readonly sources: StatusSources },

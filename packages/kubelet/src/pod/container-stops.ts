@@ -1,6 +1,6 @@
 /**
- * The one way to stop a container, whoever wants it stopped: an event, the preStop hook, SIGTERM, SIGKILL. Hook and SIGTERM share the grace.
- * A container that is asked to stop twice is stopped once, by the earlier of the two ends.
+ * The only way to stop a container: an event, the preStop hook, SIGTERM, SIGKILL. The hook and SIGTERM share the grace
+ * period. A container that is asked to stop twice is stopped once, by the earlier deadline.
  */
 import type { Container, Pod } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
@@ -21,7 +21,7 @@ export interface ContainerStops {
   /** Resolves when the container has ended, or the signal is aborted. @throws OperatingError `CONTAINER_STOP_FAILED` */
   stop(request: StopRequest): Promise<void>;
   isStopping(containerId: string): boolean;
-  /** Leaves at most so many seconds to all that are being stopped. */
+  /** Shortens the remaining grace period of all stopping containers to at most this many seconds. */
   hurry(graceSeconds: number): void;
 }
 
@@ -33,7 +33,7 @@ interface Stop {
 /** The time that a container still gets when its hook has used up the grace period, as in Kubernetes. */
 const leastGraceSeconds = 2;
 
-/** @param signal lets go of the containers: what was not asked to end by then runs on. */
+/** @param signal ends the waiting; containers that were not signalled by then keep running. */
 export function createContainerStops(surroundings: PodSurroundings, signal: AbortSignal): ContainerStops {
   const underWay = new Map<string, Stop>();
   return {
@@ -63,7 +63,7 @@ function beginStop(surroundings: PodSurroundings, request: StopRequest, signal: 
   const hurried = new AbortController();
   let { graceSeconds } = request;
   let endsAtMs = clock.monotonicMs() + graceSeconds * 1000;
-  /** From then on the runtime holds the deadline. */
+  /** Once the runtime was asked to stop the container, it enforces the deadline. */
   let isAsked = false;
   const ask = (timeout: number): Promise<void> => {
     isAsked = true;

@@ -1,4 +1,7 @@
-/** Brings the containers of a running pod to what the pod says: does what `plan.ts` decides, and remembers why a container waits. */
+/**
+ * Makes the containers of a running pod match its spec: does what `plan.ts` decides, and remembers why a container
+ * waits.
+ */
 import { runtimeClasses, type Container, type Pod, type Probe } from '@flotilla/api';
 import { codeOf, messageOf, sleep } from '@flotilla/base';
 import type { Prober } from '../probe/prober.ts';
@@ -57,7 +60,7 @@ export function createContainerSync(surroundings: PodSurroundings, options: Cont
   const backoff = createRestartBackoff();
   const puller = createImagePuller(surroundings);
   const waiting = new Map<string, Waiting>();
-  /** Container name → the attempt whose back-off was told. */
+  /** Container name → the attempt whose back-off was reported in an event. */
   const noted = new Map<string, string>();
 
   /** Ids of containers that were stopped to be started anew: how they end does not matter to the restart policy. */
@@ -92,7 +95,7 @@ export function createContainerSync(surroundings: PodSurroundings, options: Cont
     }
   };
 
-  /** An ephemeral container adds fields to a pod that runs. */
+  /** The fields that were already reported. An ephemeral container can add more while the pod runs. */
   const toldFields = new Set<string>();
   const tellIgnoredFields = (pod: Pod): void => {
     const fields = askedFields(pod, surroundings.ignores).filter((field) => !toldFields.has(field));

@@ -1,4 +1,4 @@
-/** All containers of a pod, in the order of their start: init containers, the containers proper, and those that people added to look into the pod. */
+/** All containers of a pod, in the order of their start: init, regular and ephemeral containers. */
 import type { Container, Pod } from '@flotilla/api';
 
 export function containersOf({ spec }: Pod): readonly Container[] {

@@ -1,4 +1,4 @@
-/** Ends everything that runs on the node, for a kubelet that is not to leave anything behind. */
+/** Ends everything that runs on the node, for a kubelet that must leave nothing behind. */
 import type { Pod } from '@flotilla/api';
 import { endAll, messageOf, sleep } from '@flotilla/base';
 import { createContainerStops } from './container-stops.ts';
@@ -30,7 +30,7 @@ export async function endAllPods(surroundings: PodSurroundings, { pods, graceSec
   const killAll = async (): Promise<void> => {
     await Promise.all(items.map(({ id }) => endSandbox(runtime, { sandboxId: id, graceSeconds: 0 })));
   };
-  // The runtime fails when the pods' world has ended with a killed `flotilla up`; the memory is given back then too.
+  // The runtime fails if the pods' world ended with a killed `flotilla up`. The memory is freed in that case too.
   await endAll([killAll, () => freeMemory(surroundings)]);
 }
 

@@ -1,4 +1,7 @@
-/** Ends what the runtime has of a pod when no hook and no owner is to be asked: the pod is an orphan, or the kubelet ends with its pods. */
+/**
+ * Stops a pod's sandbox without running hooks. This is for orphaned pods, and for a kubelet that exits together with
+ * its pods.
+ */
 import type { RuntimeService } from '../runtime/cri.ts';
 
 export interface SandboxEnd {

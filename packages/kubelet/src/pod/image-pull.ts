@@ -1,7 +1,7 @@
 /**
- * Brings a container's image to the node, as the container's pull policy says, with the events and reasons that Kubernetes' users know. A
- * runtime without images runs the machine's own programs, whatever the image is called; one that can do both does so when an image can't be
- * had.
+ * Brings a container's image to the node, as the container's pull policy says, with the events and reasons that
+ * Kubernetes' users know. A runtime without images runs the machine's own programs, whatever the image is called; a
+ * runtime that can do both falls back to them when an image is unavailable.
  */
 import type { Container, Pod } from '@flotilla/api';
 import { codeOf, messageOf } from '@flotilla/base';
@@ -23,7 +23,7 @@ export interface ImageRequest {
 export type ImageOutcome =
   /** The image that the runtime makes the container from; empty for the machine's programs. */
   | { readonly imageRef: string; readonly image?: Image | undefined }
-  /** The image can't be had for now. */
+  /** The image is unavailable for now. */
   | { readonly retry: Waiting };
 
 /** The images of one pod. */
@@ -34,7 +34,7 @@ export interface ImagePuller {
 /** After a pull that failed, the next one waits for 10 s, 20 s, … 5 min. */
 const initialDelayMs = 10_000;
 const mostDelayMs = 300_000;
-/** So long a pod says why the pull failed; then, that the next one waits. */
+/** For this long a pod shows why the pull failed. After that it shows the back-off. */
 const reasonShownMs = 5_000;
 
 interface FailedPull {
@@ -64,7 +64,7 @@ export function createImagePuller(surroundings: PodSurroundings): ImagePuller {
     return program !== undefined && surroundings.hasProgram(program) ? program : undefined;
   };
 
-  /** Tells once a failure; then the container does without its image. */
+  /** Falls back to the machine's program, and reports that once for each failure. */
   const replace = ({ pod, container }: ImageRequest, why: string): ImageOutcome | undefined => {
     const program = machineProgram(container);
     if (program === undefined) return undefined;
@@ -73,7 +73,7 @@ export function createImagePuller(surroundings: PodSurroundings): ImagePuller {
     return { imageRef: '' };
   };
 
-  /** One credential after the other, as long as the registry refuses them. */
+  /** Tries one credential after another, as long as the registry refuses them. */
   const pullWith = async (service: ImageService, request: ImageRequest): Promise<string> => {
     const { container, sandboxConfig, signal } = request;
     const image = { image: container.image ?? '' };

@@ -1,10 +1,10 @@
 /** The source of a pod, and the pods that a node must keep. */
 import { type Pod, mirrorPodAnnotation } from '@flotilla/api';
 
-/** From here on pods belong to the system, as Kubernetes counts. */
+/** Pods of this priority or higher are system-critical, as in Kubernetes. */
 export const systemCriticalPriority = 2_000_000_000;
 
-/** `file` for a static pod; absent or `api` for one that the API server commands. */
+/** `file` for a static pod; absent or `api` for a pod from the API server. */
 export const sourceAnnotation = 'kubernetes.io/config.source';
 
 /** The static pod that this is the mirror of; undefined for any other pod. */
@@ -12,12 +12,15 @@ export function staticUidOf({ metadata }: Pick<Pod, 'metadata'>): string | undef
   return metadata.annotations?.[mirrorPodAnnotation];
 }
 
-/** The API server has a mirror of it, with another uid. */
+/** Whether the pod comes from a file. The API server has a mirror of it, with another uid. */
 export function isStatic({ metadata }: Pick<Pod, 'metadata'>): boolean {
   return metadata.annotations?.[sourceAnnotation] === 'file';
 }
 
-/** A pod as the API server commands it. Its writer may have called it static, which would spare it from eviction and deletion. */
+/**
+ * Marks a pod as coming from the API server. Its author may have marked it as static, which would protect it from
+ * eviction and deletion.
+ */
 export function commanded(pod: Pod): Pod {
   if (!isStatic(pod)) return pod;
   return {
@@ -26,7 +29,7 @@ export function commanded(pod: Pod): Pod {
   };
 }
 
-/** The node itself needs it, or nobody would start it again. */
+/** Whether the pod is critical: the node itself needs it, or no controller would start it again. */
 export function isCritical({ metadata, spec }: Pod): boolean {
   return isStatic({ metadata }) || (spec.priority ?? 0) >= systemCriticalPriority;
 }

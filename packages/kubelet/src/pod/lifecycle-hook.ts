@@ -1,4 +1,4 @@
-/** Runs a hook of a container: what a probe can do, or a sleep. */
+/** Runs a lifecycle hook of a container: one of the actions of a probe, or a sleep. */
 import type { LifecycleHandler } from '@flotilla/api';
 import { sleep } from '@flotilla/base';
 import { check, type CheckResult, type CheckTarget } from '../probe/check.ts';

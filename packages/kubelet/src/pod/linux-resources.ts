@@ -4,7 +4,7 @@ import type { LinuxContainerResources } from '../runtime/cri.ts';
 
 /** Microseconds, as Kubernetes sets it. */
 const cpuPeriod = 100_000;
-/** The kernel's least weight, which those have who ask for nothing. */
+/** The kernel's lowest weight. Containers without a CPU request get it. */
 const leastShares = 2;
 
 export function linuxResources({ limits = {}, requests = {} }: ResourceRequirements): LinuxContainerResources {

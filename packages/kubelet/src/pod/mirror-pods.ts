@@ -1,4 +1,7 @@
-/** Keeps the mirrors of static pods in the API server: made, made anew when somebody deletes them, and gone with their pods. */
+/**
+ * Keeps a mirror pod in the API server for each static pod: creates it, creates it again after a deletion, and deletes
+ * it with its pod.
+ */
 import { pods, type Node, type Pod } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, type ApiClient } from '@flotilla/api-client';
 import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
@@ -11,16 +14,16 @@ export interface MirrorPodsOptions {
   readonly logger: Logger;
   /** Undefined before the node is registered: its mirrors belong to it. */
   node(): Node | undefined;
-  /** Those that run here; undefined before their files were read. */
+  /** The static pods of this node; undefined before their files were read. */
   statics(): readonly Pod[] | undefined;
   /** Returns the mirrors of static pods at the API server. */
   mirrors(): readonly Pod[];
 }
 
 export interface MirrorPods {
-  /** Looks at once. */
+  /** Checks the mirrors at once. */
   look(): void;
-  /** Until the signal. */
+  /** Runs until the signal is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
 
@@ -49,7 +52,7 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
     }
     for (const pod of wanted.values()) {
       await resource.create(mirrorOf(pod, nodeUid), { signal }).catch((error: unknown) => {
-        // The one before may not be gone yet, or the watch is late.
+        // The previous mirror may not be gone yet, or the watch is late.
         if (!isAlreadyExists(error)) throw error;
       });
     }

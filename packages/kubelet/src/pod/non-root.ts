@@ -1,4 +1,4 @@
-/** Whether a container that must not run as root would. */
+/** Checks that a container with `runAsNonRoot` would not run as root. */
 import type { Container, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Image } from '../runtime/cri-images.ts';

@@ -9,7 +9,7 @@ export function oomScoreOf({ spec }: Pod, container: Container, machineMemoryByt
   const qos = qosClassOf(spec);
   if (qos === 'Guaranteed' || spec.priorityClassName === 'system-node-critical') return guaranteed;
   if (qos === 'BestEffort') return bestEffort;
-  // A sidecar must not go before the containers that it serves.
+  // A sidecar must not be killed before the containers that it serves.
   const isSidecar = spec.initContainers?.some(
     ({ name, restartPolicy }) => name === container.name && restartPolicy === 'Always',
   );

@@ -11,7 +11,7 @@ export interface PhaseInput {
   readonly main: readonly ContainerStatus[];
   /** The pod is being ended: nothing will be restarted. */
   readonly ending: boolean;
-  /** A container was stopped to be started anew: that it ended well does not mean that its work is done. */
+  /** A container was stopped for a restart, so its successful exit does not mean that its work is done. */
   readonly awaitsReplacement?: boolean;
 }
 

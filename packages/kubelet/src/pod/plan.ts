@@ -1,9 +1,10 @@
 /**
- * The next steps of a pod: a pure function of the pod, what the runtime has of it, and the probes. The worker does it and asks again.
+ * The next steps of a pod: a pure function of the pod, what the runtime has of it, and the probes. The worker carries
+ * out the plan and asks again.
  *
- * Init containers run one after the other, each to its end; those with `restartPolicy: Always` (sidecars) are only started, and
- * kept running beside the others. A pod is over when no container runs or is to be restarted; sidecars do not count. Containers that people
- * add to a running pod (ephemeral ones) are started once, and nobody waits for them.
+ * Init containers run one after the other, each to its end; those with `restartPolicy: Always` (sidecars) are only
+ * started, and kept running beside the others. A pod is over when no container runs or is to be restarted; sidecars do
+ * not count. Ephemeral containers are started once, and the pod does not wait for them.
  */
 import { type Container, type Pod, restartsAfter } from '@flotilla/api';
 import { attemptsOf, readySandbox, type ContainerView, type PodView } from './pod-view.ts';
@@ -29,7 +30,7 @@ export interface PlanInput {
   readonly view: PodView;
   readonly backoff: RestartBackoff;
   healthOf(containerId: string): ContainerHealth;
-  /** It was stopped to be started anew, however it ended. */
+  /** Whether a container was stopped for a restart. Its exit code does not matter then. */
   isReplaced?(containerId: string): boolean;
   readonly nowMs: number;
 }
@@ -101,7 +102,7 @@ function hasEnded(container: Container, { pod, view, isReplaced }: PlanInput): b
   return !restartsAfter(pod, container, latest.exitCode);
 }
 
-/** Neither a restart of the kubelet nor a new sandbox starts them again. */
+/** Ephemeral containers start only once, even after a restart of the kubelet or in a new sandbox. */
 function ephemeralStarts({ pod, view }: PlanInput): readonly ContainerStart[] {
   const known = new Set(
     pod.status?.ephemeralContainerStatuses?.filter((one) => one.containerID).map(({ name }) => name),
@@ -116,11 +117,11 @@ function ephemeralStarts({ pod, view }: PlanInput): readonly ContainerStart[] {
   });
 }
 
-/** True when the containers proper may run. */
+/** Returns true when the regular containers may run. */
 function planInit(input: PlanInput, context: PlanContext): boolean {
   const { pod, view } = input;
   const { sandboxId } = context;
-  // Containers proper in this sandbox prove that its init is done, even if records of it were lost.
+  // A regular container in this sandbox proves that the init containers are done, even if their records were lost.
   const done = pod.spec.containers.some(({ name }) => attemptsOf(view, name)[0]?.sandboxId === sandboxId);
   for (const container of pod.spec.initContainers ?? []) {
     if (isSidecar(container)) {
@@ -159,7 +160,7 @@ function planContainer(container: Container, input: PlanInput, { sandboxId, draf
   else draft.starts.push({ container, attempt: nextAttempt(input, container.name) });
 }
 
-/** Counts on after what the API says when the runtime has lost its records. */
+/** If the runtime has lost its records, continues from the restart count in the API. */
 function nextAttempt({ pod, view }: PlanInput, name: string): number {
   const [latest] = attemptsOf(view, name);
   // Made but never started: a kubelet died in between.

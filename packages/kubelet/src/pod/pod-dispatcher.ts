@@ -15,13 +15,13 @@ import type { PodSurroundings } from './surroundings.ts';
 
 export interface PodDispatcher {
   start(group: TaskGroup): void;
-  /** The pods of the node as whoever commands them has them. */
+  /** The pods of the node, as the API server or their files describe them. */
   readonly pods: readonly Pod[];
-  /** Those that files describe; undefined before `keepStatic`. */
+  /** The static pods; undefined before the first `keepStatic`. */
   readonly statics: readonly Pod[] | undefined;
   /** The mirrors of static pods at the API server. */
   readonly mirrors: readonly Pod[];
-  /** All static pods: one that was there before and is not any more ends, before another one of its name begins. */
+  /** Sets the list of static pods. A pod that is no longer listed ends before another pod of its name starts. */
   keepStatic(pods: readonly Pod[]): void;
   /** Ends a pod as a failed one. Resolves when nothing of it runs any more. */
   giveUp(pod: Pod, notice: PodNotice): Promise<void>;
@@ -31,7 +31,7 @@ export interface PodDispatcher {
   close(): Promise<void>;
 }
 
-/** Like Kubernetes' housekeeping, but rarer: events do the daily work. */
+/** Like Kubernetes' housekeeping, but less often, because events handle the usual cases. */
 const housekeepingMs = 10_000;
 const orphanGraceSeconds = 1;
 
@@ -76,7 +76,7 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
     leaving.set(`${pod.metadata.namespace}/${pod.metadata.name}`, end);
   };
 
-  /** A mirror commands nothing; its pod's status has to get there. */
+  /** A mirror pod starts no worker. It only receives the status of its static pod. */
   const obey = (pod: Pod): void => {
     const uid = staticUidOf(pod);
     if (uid === undefined) return dispatch(commanded(pod));
@@ -91,7 +91,7 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
     mirrorChanged();
   };
 
-  /** In the order that ends processes soonest: none of these pods has anyone who waits for a graceful end. */
+  /** Ends orphaned pods as fast as possible: nobody waits for their graceful end. */
   const endOrphans = async (): Promise<void> => {
     const { items } = await runtime.listPodSandbox({});
     const known = new Set([...informer.list(), ...(statics ?? [])].map((pod) => identityOf(pod).uid));

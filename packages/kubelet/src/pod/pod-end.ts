@@ -1,4 +1,6 @@
-/** Ends all containers of a pod within one grace: sidecars after the others, in the reverse order of their start. */
+/**
+ * Ends all containers of a pod within one grace period: sidecars after the others, in the reverse order of their start.
+ */
 import type { Container, Pod } from '@flotilla/api';
 import { containersOf } from './containers-of.ts';
 import type { ContainerStops } from './container-stops.ts';
@@ -10,7 +12,7 @@ import type { PodSurroundings } from './surroundings.ts';
 export interface PodEnd {
   /** Resolves when nothing of the pod runs any more. After a failure it may be called again. */
   run(): Promise<void>;
-  /** Leaves at most so many seconds. */
+  /** Shortens the remaining grace period to at most this many seconds. */
   hurry(graceSeconds: number): void;
 }
 

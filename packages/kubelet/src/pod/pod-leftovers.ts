@@ -8,7 +8,7 @@ import { identityOf } from './pod-labels.ts';
 import { attemptsOf, readPodView } from './pod-view.ts';
 import type { PodSurroundings } from './surroundings.ts';
 
-/** The newest of a container, and the one before it for `logs --previous`. */
+/** Two attempts of a container are kept: the newest, and the one before it for `logs --previous`. */
 const keptAttempts = 2;
 
 /** Keeps the newest containers with their logs, and the newest sandbox. */
@@ -28,7 +28,7 @@ export async function removeOldContainers({ runtime, logsDirectory }: PodSurroun
   }
 }
 
-/** Nothing of the pod stays: sandboxes, containers, volumes, logs. */
+/** Removes everything of the pod: sandboxes, containers, volumes, logs. */
 export async function removePodFromNode(surroundings: PodSurroundings, pod: Pod): Promise<void> {
   const { runtime, directories, logsDirectory } = surroundings;
   const { uid } = identityOf(pod);

@@ -1,16 +1,17 @@
 /**
- * The steps of a pod on a node. A pod goes one way, and a step may be left out:
+ * The states of a pod on a node. A pod only moves forward, and may skip a state:
  *
  *     new → running → ending → ended
  *
- * The wish of the API server is another question: a pod that ended may be wanted for days, for people to look at.
+ * Whether the API server still has the pod is a separate question: an ended pod may stay there for days, for
+ * inspection.
  */
 import type { Pod } from '@flotilla/api';
 import type { PodEnd } from './pod-end.ts';
 import type { PodFailure } from './surroundings.ts';
 
 export type PodState =
-  /** The node has not said yet whether it takes the pod. */
+  /** The node has not yet admitted or refused the pod. */
   | { readonly name: 'new' }
   /** Containers are started and restarted as the pod says. */
   | { readonly name: 'running' }
@@ -19,7 +20,10 @@ export type PodState =
   /** Nothing runs, and the last status was reported. */
   | { readonly name: 'ended' };
 
-/** `run`: the pod is to be here. `remove`: it is to end, and its kubelet deletes it then. `forget`: the API server has it no more. */
+/**
+ * `run`: the pod should be on this node. `remove`: it should end, and the kubelet then deletes it. `forget`: the API
+ * server no longer has it.
+ */
 export type PodWish = 'run' | 'remove' | 'forget';
 
 export function wishOf({ metadata }: Pod): PodWish {

@@ -52,7 +52,7 @@ export function podStatusOf(input: PodStatusInput): PodStatus {
   return { ...status, conditions: conditionsOf(input, { phase, init, main, sandboxReady: sandbox !== undefined }) };
 }
 
-/** Phase and reason; those of a pod that has its last phase stay what they are. */
+/** Phase and reason. They never change once the pod has reached a final phase. */
 function verdictOf(
   { pod, view, failure, ending, isReplaced }: PodStatusInput,
   statuses: Pick<Findings, 'init' | 'main'>,
@@ -111,7 +111,7 @@ function disruption({ message }: PodFailure): readonly [string, Verdict] {
 
 function initialisedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
-  // Containers proper that run or ran prove it.
+  // A regular container that runs or has run proves that the pod is initialized.
   if (main.some(({ state, lastState }) => state?.running || lastState?.terminated)) return holds;
   const missing = init.filter(({ name, state, started }) =>
     sidecars.has(name) ? started !== true : state?.terminated?.exitCode !== 0,

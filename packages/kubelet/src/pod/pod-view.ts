@@ -8,7 +8,7 @@ export interface SandboxView {
   readonly attempt: number;
   readonly ready: boolean;
   readonly address: string;
-  /** That one first, then those of other IP families. */
+  /** The primary address first, then those of other IP families. */
   readonly addresses: readonly string[];
 }
 
@@ -86,7 +86,7 @@ export function readySandbox({ sandboxes }: PodView): SandboxView | undefined {
   return sandboxes.find(({ ready }) => ready);
 }
 
-/** All that were made of one container, newest first. */
+/** All attempts of one container, newest first. */
 export function attemptsOf({ containers }: PodView, name: string): readonly ContainerView[] {
   return containers.filter((container) => container.name === name);
 }

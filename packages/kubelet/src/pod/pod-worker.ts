@@ -1,7 +1,8 @@
 /**
- * The worker of one pod: a loop that looks at the pod and at what the runtime has of it, and does what is missing. It is the only
- * one to touch the pod's containers; everything else only wakes it. Its states are those of `pod-state.ts`; a worker of a new kubelet begins
- * anew and soon is where pod and runtime show that the pod was.
+ * The worker of one pod: a loop that looks at the pod and at what the runtime has of it, and does what is missing. It
+ * is the only one to touch the pod's containers; everything else only wakes it. Its states are those of `pod-state.ts`;
+ * after a restart of the kubelet, a new worker starts in the first state and derives the rest from the pod and the
+ * runtime.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { isFinished, pods, type Container, type Pod } from '@flotilla/api';
@@ -26,12 +27,12 @@ import { withLastWords } from './termination-message.ts';
 
 /** A pod that vanished from the API server gets this long, as in Kubernetes' forced deletion. */
 const vanishedGraceSeconds = 1;
-/** Without any event a worker looks again after this, for what nobody announced. */
+/** Without any event, a worker checks again after this time, in case an event was missed. */
 const relistMs = 60_000;
 /** How long a deleted pod waits for its final status to get through. */
 const finalStatusMs = 10_000;
 
-/** The node's word that a pod has to go. */
+/** The node's decision that a pod must end. */
 export interface PodNotice {
   readonly failure: PodFailure;
   /** The pod gets no more time than this, and no more than it asks for. */
@@ -47,7 +48,7 @@ export class PodWorker {
   readonly #resizer: Resizer;
   readonly #sync: ContainerSync;
   readonly #stopped = new AbortController();
-  /** Aborted when the pod is to go: nothing of it is started any more, and no hook of a start waited for. */
+  /** Aborted when the pod must end. After that nothing is started, and no postStart hook is awaited. */
   readonly #unwanted = new AbortController();
   #pod: Pod;
   #wish: PodWish = 'run';
@@ -58,7 +59,7 @@ export class PodWorker {
   readonly #over = new Promise<void>((resolve) => {
     this.#tellOver = resolve;
   });
-  /** Aborted by whatever the worker should look at. */
+  /** Aborted to wake the worker. */
   #nudge = new AbortController();
 
   constructor(pod: Pod, surroundings: PodSurroundings) {
@@ -86,7 +87,7 @@ export class PodWorker {
       resizer: this.#resizer,
       signal: AbortSignal.any([this.#stopped.signal, this.#unwanted.signal]),
       wake: () => this.wake(),
-      // Network policies keep an address closed until it is in a status, and a hook of the start may need the network.
+      // Network policies keep an address closed until it is in a status, and a postStart hook may need the network.
       sandboxMade: async () => this.#report(await this.#view()),
     });
     this.update(pod);
@@ -98,7 +99,7 @@ export class PodWorker {
     this.#want(wishOf(pod));
   }
 
-  /** The API server has the pod no more. */
+  /** Called when the API server no longer has the pod. */
   vanish(): void {
     this.#want('forget');
   }
@@ -107,7 +108,7 @@ export class PodWorker {
     this.#nudge.abort();
   }
 
-  /** Ends the pod as a failed one, whoever wants it. Resolves when nothing of it runs any more. */
+  /** Ends the pod with the phase Failed. Resolves when none of its containers runs any more. */
   giveUp(notice: PodNotice): Promise<void> {
     this.#notice ??= notice;
     this.#unwanted.abort();
@@ -151,7 +152,7 @@ export class PodWorker {
           logger.warn('pod sync failed', { ...this.identity, reason: messageOf(error) });
         }
         await sleep(clock, delayMs, AbortSignal.any([signal, this.#nudge.signal]));
-        // However busy the pod is, the others get their turn.
+        // Yield, so that a busy pod does not block the others.
         await yieldTurn();
       }
     } finally {
@@ -211,7 +212,7 @@ export class PodWorker {
       return 0;
     }
     const view = await this.#view();
-    // A pull may take minutes, which the pod's owner spends looking at its status.
+    // A pull may take minutes, so report the status first: the pod's owner is watching it.
     if (this.#surroundings.images) this.#report(view);
     const outcome = await this.#sync.run(this.#pod, view);
     if (outcome === 'over') {
@@ -223,7 +224,7 @@ export class PodWorker {
     return Math.min(relistMs, untilOverdueMs, outcome.againMs, await this.#refreshVolumes());
   }
 
-  /** A volume that can't be brought up to date keeps its files; milliseconds until the next try. */
+  /** Refreshes the volumes. One that fails keeps its files. Returns the milliseconds until the next try. */
   async #refreshVolumes(): Promise<number> {
     try {
       return await this.#volumes.refresh(this.#pod, this.#stopped.signal);
@@ -269,7 +270,7 @@ export class PodWorker {
     return this.#wish === 'remove' ? relistMs : 'gone';
   }
 
-  /** The last word: the uid keeps it from a namesake. */
+  /** The worker's last step. The uid precondition protects a newer pod of the same name. */
   async #deleteFromApi(signal: AbortSignal): Promise<void> {
     const { namespace, name, uid } = this.identity;
     try {
@@ -282,7 +283,7 @@ export class PodWorker {
     }
   }
 
-  /** The runtime's view; probes follow it. */
+  /** Reads the runtime's view of the pod, and updates the probes to match it. */
   async #view(): Promise<PodView> {
     const view = await readPodView(this.#surroundings.runtime, this.identity.uid);
     const running = view.containers.filter(({ state }) => state === 'CONTAINER_RUNNING');

@@ -1,6 +1,6 @@
 /**
- * When pods share the machine's ports, a service that the machine's proxy serves holds its port number on one address, and a program that
- * wants the number on all addresses can't have it. Its owner is told before the program starts.
+ * When pods share the machine's ports, the proxy holds a service's port on one address. A program then cannot listen on
+ * that port on all addresses. This file finds such clashes, so that the pod's owner is told before the program starts.
  *
  * Programs for Node are left out: they listen on their pod's address by themselves.
  */

@@ -6,7 +6,7 @@ import { recordAbout, type PodSurroundings } from './surroundings.ts';
 
 const keys = ['.dockerconfigjson', '.dockercfg'];
 
-/** Secrets that are absent or hold something else are told to the pod's owner: the image may need none of them. */
+/** A Secret that is absent or has other content is only reported to the pod's owner: the image may not need it. */
 export async function readPullSecrets(
   surroundings: PodSurroundings,
   pod: Pod,

@@ -1,6 +1,7 @@
 /**
- * The fields for which a node starts nothing of a pod: the pod would lack what it needs, or run without a bound that it asks for. The pod waits
- * and says why. It does not fail, because its controller would make the next one at once, and so on without end.
+ * The fields that make a node refuse to start a pod: the pod would lack what it needs, or run without a bound that it
+ * asks for. The pod waits and says why. It does not fail, because its controller would make the next one at once, and
+ * so on without end.
  */
 import { type Container, type Pod, podResources } from '@flotilla/api';
 import type { Waiting } from './container-statuses.ts';

@@ -1,6 +1,7 @@
 /**
- * Resizes the containers of one pod while they run, after somebody wrote to `pods/resize`. A change that the node has no room for waits, and the
- * pod's conditions say so; one that a container must be restarted for is left to the caller.
+ * Resizes the containers of one pod while they run, after somebody wrote to `pods/resize`. A change that the node has
+ * no room for waits, and the pod's conditions say so; a change that needs a restart of a container is left to the
+ * caller.
  */
 import { type Container, type Pod, type ResourceRequirements, deepEqual, quantityUnits } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
@@ -28,7 +29,7 @@ const resizable = ['cpu', 'memory'] as const;
 type Resizable = (typeof resizable)[number];
 
 export function createResizer(surroundings: PodSurroundings): Resizer {
-  /** Container id → what it has since it was resized. */
+  /** Container id → its resources since the last resize. */
   const resized = new Map<string, ResourceRequirements>();
   let condition: ResizeCondition | undefined;
 

@@ -1,6 +1,6 @@
 /**
- * How long a container that ended waits for its restart, as Kubernetes has it: the first restart is at once, the next ones wait
- * 10 s, 20 s, … up to 5 min after the end; a container that ran for 10 min starts anew.
+ * How long a container that ended waits for its restart, as Kubernetes has it: the first restart is at once, the next
+ * ones wait 10 s, 20 s, … up to 5 min after the end; the delay is reset after a container has run for 10 min.
  *
  * Example, ends at 0, 1 and 12 s: restarts at 0 (delay becomes 10 s), at 11 (20 s), at 32 (40 s).
  */
@@ -12,7 +12,7 @@ const resetMs = 600_000;
 export interface RestartBackoff {
   /** How long a container that ended at `finishedAtMs` still waits; 0 when it may start. */
   waitMs(name: string, at: { readonly finishedAtMs: number; readonly nowMs: number }): number;
-  /** The delay that now applies, for people. */
+  /** The current delay, for messages. */
   delayMs(name: string): number;
   /** A restart happened. */
   restarted(name: string, nowMs: number): void;

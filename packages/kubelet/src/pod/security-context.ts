@@ -1,4 +1,4 @@
-/** Converts a container's security context for the runtime. The container's own settings count more than the pod's. */
+/** Converts a container's security context for the runtime. The container's own settings override the pod's. */
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '@flotilla/api';
 import type { ContainerConfig, SecurityProfile } from '../runtime/cri.ts';
 

@@ -1,7 +1,10 @@
 /** The variables by which containers find services, as Kubernetes has them since the days of Docker's links. */
 import type { Pod, Service } from '@flotilla/api';
 
-/** Those of the pod's namespace, unless it wants none, and the API server's. The services are of all namespaces. */
+/**
+ * The variables of the services in the pod's namespace, unless the pod disables them, and of the API server's service.
+ * `services` holds those of all namespaces.
+ */
 export function serviceVariables({ metadata, spec }: Pod, services: readonly Service[]): ReadonlyMap<string, string> {
   const isApi = (service: Service): boolean =>
     service.metadata.namespace === 'default' && service.metadata.name === 'kubernetes';

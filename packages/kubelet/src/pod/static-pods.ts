@@ -1,6 +1,6 @@
 /**
- * Pods that files of the machine describe, and not the API server: those that the cluster itself needs to begin. A file is one pod, in YAML or
- * JSON. Another content is another pod, and a file that is gone takes its pod with it.
+ * Static pods: pods that files on the machine describe, such as those that the cluster needs in order to start. Each
+ * file is one pod, in YAML or JSON. A changed file gives a new pod, and a deleted file ends its pod.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
@@ -16,16 +16,16 @@ export interface StaticPodsOptions {
   readonly nodeName: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** All of them, at first and whenever some have changed. */
+  /** Called with all static pods, at the start and after each change. */
   changed(pods: readonly Pod[]): void;
 }
 
-/** Without any notice the directory is read again after this. */
+/** Without any notification, the directory is read again after this time. */
 const rereadMs = 20_000;
-/** A file is written in pieces: it is read when this has passed since the last one. */
+/** A file may be written in pieces, so it is read only this long after the last change. */
 const settleMs = 100;
 
-/** Until the signal. A file that is no pod is told once, and leaves the pod that it described before. */
+/** Runs until the signal is aborted. An invalid file is reported once, and the pod that it described before stays. */
 export async function followStaticPods(options: StaticPodsOptions, signal: AbortSignal): Promise<void> {
   const { directory, clock, logger } = options;
   const known = new Map<string, { readonly text: string; readonly pod: Pod | undefined }>();
@@ -75,7 +75,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
         [sourceAnnotation]: 'file',
       },
     },
-    // The node's own pods stay on it, whatever befalls it.
+    // Static pods stay on their node, whatever happens to the node.
     spec: {
       ...spec,
       nodeName,
@@ -87,7 +87,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
   return pod;
 }
 
-/** The pod by which the API server knows a static one: whoever looks at the cluster sees it, and nobody commands it. */
+/** The mirror pod, which shows a static pod in the API server. Changing it does not affect the static pod. */
 export function mirrorOf({ metadata, ...pod }: Pod, nodeUid: string): Pod {
   const { name, namespace, labels, annotations, uid = '' } = metadata;
   const owner = { apiVersion: 'v1', kind: 'Node', name: pod.spec.nodeName ?? '', uid: nodeUid, controller: true };

@@ -1,6 +1,6 @@
 /**
- * Writes pod statuses to the API server: the newest of each pod, only what changed, and again until it is there. A patch names the
- * pod's uid, so that it never lands on a namesake.
+ * Writes pod statuses to the API server: the newest of each pod, only what changed, and again until it is there. A
+ * patch names the pod's uid, so that it never changes a newer pod of the same name.
  */
 import { deepEqual, pods, type Pod, type PodStatus } from '@flotilla/api';
 import {
@@ -18,7 +18,7 @@ import { identityOf } from './pod-labels.ts';
 
 export interface StatusManager {
   start(group: TaskGroup): void;
-  /** Sees to it that `status` gets to the API server. Also says so again when somebody else changed what it has. */
+  /** Makes sure that `status` reaches the API server. Writes it again if another writer has changed it. */
   set(pod: Pod, status: PodStatus): void;
   /** The pod with the status that the API server answered last, if that is newer than the informer's. */
   newest(pod: Pod): Pod;
@@ -108,7 +108,7 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
 type Conditions = NonNullable<PodStatus['conditions']>;
 
 interface StatusChange {
-  /** Undefined for a static pod: its mirror has another one. */
+  /** Undefined for a static pod, because its mirror has another uid. */
   readonly uid: string | undefined;
   readonly before: PodStatus;
   readonly wanted: PodStatus;
@@ -130,7 +130,9 @@ function statusPatch({ uid, before: old, wanted }: StatusChange): Patch | undefi
   };
 }
 
-/** Lists of addresses are merged too, and a pod whose sandbox was made anew has another one. */
+/**
+ * A patch merges lists of addresses too, but a pod with a new sandbox has a new address that must replace the old one.
+ */
 function patched(field: string, value: unknown, before: unknown): unknown {
   if (field === 'conditions') {
     const over = overConditions(before, value).map((type) => ({ type, $patch: 'delete' }));

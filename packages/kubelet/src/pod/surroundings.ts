@@ -43,17 +43,17 @@ export interface PodSurroundings {
   readonly logsDirectory: string;
   /** Ports that the container will want and can't have; what to tell its owner. */
   portClashes(pod: Pod, container: Container): readonly string[];
-  /** Why the node does not take the pod, or undefined. Asked once a pod. */
+  /** Why the node does not take the pod, or undefined. Called once for each pod. */
   refusalOf(pod: Pod, signal: AbortSignal): Promise<PodFailure | undefined>;
   /** Why the node has no room for what a running pod asks for now, or undefined. */
   resizeRefusalOf(pod: Pod): PodFailure | undefined;
 }
 
-/** The kubelet itself gives a pod up. */
+/** The reason why the kubelet itself fails a pod. */
 export interface PodFailure {
   readonly reason: string;
   readonly message: string;
-  /** The node ends the pod for reasons of its own: whoever counts failures may leave this one out. */
+  /** The node ends the pod for its own reasons, so a controller that counts failures may ignore this one. */
   readonly isDisruption?: boolean;
 }
 

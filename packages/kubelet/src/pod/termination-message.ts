@@ -1,6 +1,6 @@
 /**
- * The last words of a container, for its status: what it wrote to the file of `terminationMessagePath`, or the end of its log if the pod says
- * so and it failed.
+ * The termination message of a container: what it wrote to the file of `terminationMessagePath`, or the end of its log
+ * if the pod says so and it failed.
  */
 import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

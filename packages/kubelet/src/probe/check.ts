@@ -94,7 +94,7 @@ async function checkHttp(action: HTTPGetAction, target: CheckTarget): Promise<Ch
   const { statusCode, body } = await withinTime(target, timeoutMessage, (signal) =>
     httpGet({ action, ...address, userAgent: isHook ? hookUserAgent : userAgent, dial, signal }),
   );
-  // As in Kubernetes, a hook is delivered by any answer.
+  // As in Kubernetes, a hook succeeds with any HTTP status.
   if (isHook || (statusCode >= 200 && statusCode < 300)) return { success: true };
   if (statusCode >= 300 && statusCode < 400) {
     return { success: true, warning: `Probe terminated redirects, Response body: ${body}` };

@@ -1,8 +1,10 @@
 /**
- * The probes of one pod's containers. Each runs in a loop of its own from the container's start to its end; what changes is told.
+ * The probes of one pod's containers. Each runs in a loop of its own from the container's start to its end; changes are
+ * reported.
  *
- * A startup probe holds back the other two. A readiness probe that has never succeeded is tried more often than its period for
- * half a minute, so that a server that needs half a second is not unready for ten. A probe that counts several successes keeps its period.
+ * A startup probe holds back the other two. A readiness probe that has never succeeded is tried more often than its
+ * period for half a minute, so that a server that needs half a second is not unready for ten. A probe that counts
+ * several successes keeps its period.
  */
 import type { Container, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
@@ -36,7 +38,7 @@ export interface ProberOptions {
   readonly clock: Clock;
   /** A container's health or readiness changed. */
   changed(): void;
-  /** A try failed; for people. */
+  /** Called when a try has failed, with a message for the pod's owner. */
   failed(container: Container, kind: ProbeKind, message: string): void;
   /** A try succeeded in a way that its owner may not have meant. */
   warned(container: Container, kind: ProbeKind, message: string): void;
@@ -60,7 +62,10 @@ interface ProbeState {
   readonly controller: AbortController;
 }
 
-/** How soon a container that was never ready is asked again: at first soon, later at this pace or its own if that is faster. */
+/**
+ * A container that was never ready is probed with growing pauses, up to this one, or up to its own period if that is
+ * shorter.
+ */
 const eagerMaxMs = 500;
 const eagerMinMs = 50;
 /** A command costs more than a connection. */
@@ -89,7 +94,7 @@ export function createProber({ runtime, dial, clock, changed, failed, warned }: 
     let failures = 0;
     let eagerMs = probe.exec ? eagerExecMinMs : eagerMinMs;
     let eagerUntilMs = kind === 'Readiness' && successThreshold === 1 ? clock.monotonicMs() + eagerForMs : -Infinity;
-    // A container that needs a moment to begin to serve is no news.
+    // The first readiness failures are not reported: a container needs a moment to start serving.
     let toldAtMs = kind === 'Readiness' ? clock.monotonicMs() : -Infinity;
     while (!signal.aborted) {
       const timeoutMs = timeoutSeconds * 1000;
@@ -99,7 +104,7 @@ export function createProber({ runtime, dial, clock, changed, failed, warned }: 
       count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
       successes = result.success ? successes + 1 : 0;
       failures = result.success ? 0 : failures + 1;
-      // People are told once a period, not of every eager try.
+      // A failure is reported once a period, not for every early try.
       if (!result.success && clock.monotonicMs() - toldAtMs >= periodSeconds * 1000) {
         toldAtMs = clock.monotonicMs();
         failed(container, kind, result.message);

@@ -1,4 +1,7 @@
-/** The means of the suite in `compliance.ts`: a runtime under test, its pods and containers, and waits for them. */
+/**
+ * The fixtures of the suite in `compliance.ts`: a runtime under test, its pods and containers, and functions that wait
+ * for them.
+ */
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { codeOf, type DialTarget } from '@flotilla/base';
@@ -123,7 +126,7 @@ export function greeting(node: NodeRuntime, target: DialTarget): Promise<string>
   });
 }
 
-/** Awaits what nothing announces. */
+/** Polls until `probe` returns a value, for changes that cause no event. */
 export async function until<T>(probe: () => Promise<T | undefined | false>): Promise<T> {
   for (;;) {
     const result = await probe();

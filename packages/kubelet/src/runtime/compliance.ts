@@ -23,7 +23,8 @@ type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['securi
 export function runtimeCompliance(options: ComplianceOptions): void {
   const sentence = (words: string, run: (bench: Bench) => Promise<void>): void => {
     options.register(words, async () => {
-      // A container is no handle of this process, which would end while the suite awaits one.
+      // A container does not keep this process alive, so without a timer the process would exit while the suite awaits
+      // one.
       const alive = setInterval(() => undefined, 1 << 30);
       const opened = await options.open();
       try {
@@ -98,7 +99,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await bench.runtime.startContainer({ container_id: id });
     const directory = join(bench.logDirectory, 'main');
     const files = async (): Promise<string[]> => (await readdir(directory)).sort();
-    // Until the first file that was closed is gone again.
+    // Wait until the first rotated file has been removed.
     const first = await until(async () => (await files())[1]);
     await until(async () => !(await files()).includes(first));
     await bench.runtime.stopContainer({ container_id: id, timeout: 0 });

@@ -12,7 +12,7 @@ export interface CpuUsage {
 export interface MemoryUsage {
   /** Nanoseconds since the epoch. */
   readonly timestamp: bigint;
-  /** Bytes that can't be taken from the container without harm: what limits are held against. */
+  /** The memory that cannot be reclaimed without harm. Limits are compared with this. */
   readonly working_set_bytes: { readonly value: number };
   readonly rss_bytes: { readonly value: number };
 }

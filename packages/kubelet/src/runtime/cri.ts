@@ -146,7 +146,7 @@ export interface ContainerConfig {
   readonly log_path: string;
   /** Keeps its standard input open for those who attach. Default: it reads nothing. */
   readonly stdin?: boolean;
-  /** The first who attached ends the input when he leaves. */
+  /** The input ends when the first attached client leaves. */
   readonly stdin_once?: boolean;
   /** Runs on a terminal, which has one output: `stdout`. */
   readonly tty?: boolean;
@@ -155,7 +155,7 @@ export interface ContainerConfig {
       /** Default: the user of the image, also beside `run_as_group`. */
       readonly run_as_user?: { readonly value: number };
       readonly run_as_group?: { readonly value: number };
-      /** Groups beside that. */
+      /** Additional groups. */
       readonly supplemental_groups?: readonly number[];
       /** All rights that the runtime can give, and all devices. */
       readonly privileged?: boolean;
@@ -250,7 +250,7 @@ export interface ExecSyncResponse {
 }
 
 export interface CallOptions {
-  /** Ends the wait; what was asked for goes on. */
+  /** Aborts the wait. The requested operation continues. */
   readonly signal?: AbortSignal;
 }
 
@@ -284,7 +284,8 @@ export interface RuntimeService {
   /** @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_START_FAILED` (the container is then EXITED with code 128) */
   startContainer(request: { readonly container_id: string }): Promise<void>;
   /**
-   * Asks the container to end, and after `timeout` seconds makes it. A second call with a shorter timeout shortens the first.
+   * Asks the container to end, and kills it after `timeout` seconds. A second call with a shorter timeout shortens the
+   * first.
    * @throws OperatingError `CONTAINER_STOP_FAILED` when not even SIGKILL ends it
    */
   stopContainer(

@@ -1,6 +1,6 @@
 /**
- * Fields of pods that a runtime can't honour, or not wholly, by their structs in Kubernetes' API. `docs/pods.md` says the same in words, and a test
- * holds both together.
+ * Fields of pods that a runtime can't honour, or not wholly, by their structs in Kubernetes' API. `docs/pods.md` says
+ * the same in words, and a test compares the two.
  */
 
 const refusedEverywhere: readonly string[] = [

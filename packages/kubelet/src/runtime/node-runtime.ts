@@ -1,11 +1,14 @@
 /**
- * The seam between the kubelet and what runs its containers: processes of the machine, a sandbox of namespaces, or containerd. The caller
- * makes a runtime, gives it to `startKubelet`, and closes it after the kubelet; the kubelet knows no runtime by name.
+ * The seam between the kubelet and what runs its containers: processes of the machine, a sandbox of namespaces, or
+ * containerd. The caller makes a runtime, gives it to `startKubelet`, and closes it after the kubelet; the kubelet
+ * knows no runtime by name.
  *
- * `containers`, `images` and `stats` are CRI v1's services, so that a gRPC client of containerd fits as it is. What CRI lacks (how a pod is
- * reached, what its owner should know) stands here. The contract is a suite, `runtimeCompliance`; every runtime passes it.
+ * `containers`, `images` and `stats` are CRI v1's services, so that a gRPC client of containerd fits as it is. This
+ * file adds what CRI lacks: connections to pods, and notices for their owners. The contract is a suite,
+ * `runtimeCompliance`; every runtime passes it.
  *
- * A runtime bounds the logs of its containers itself (5 files of 10 MiB each): a program that writes without end fills no disk.
+ * A runtime bounds the logs of its containers itself (5 files of 10 MiB each): a program that writes without end fills
+ * no disk.
  */
 import type { Dial } from '@flotilla/base';
 import type { PodSandboxMetadata, RuntimeService } from './cri.ts';
@@ -19,8 +22,8 @@ export interface NodeRuntime {
   /** Undefined: containers run the machine's own programs, and an image is no more than a name. */
   readonly images: ImageService | undefined;
   /**
-   * Whether the machine has this program for containers whose image can't be had. A runtime that has images and lacks this runs no container
-   * without one.
+   * Whether the machine has this program for containers whose image is unavailable. A runtime with images that lacks
+   * this method runs no container without its image.
    */
   hasProgram?(program: string): boolean;
   /** A mount may name an image. Default: a pod with such a volume is refused. */
@@ -47,7 +50,9 @@ export interface NodeRuntime {
   readonly dial: Dial;
   /** Yields facts for the owners of pods, each once; the kubelet makes events of them. Ends with the signal. */
   notices(options: { readonly signal: AbortSignal }): AsyncIterable<RuntimeNotice>;
-  /** Lets go of all containers, which run on: a later runtime on the same directory adopts them. Idempotent. */
+  /**
+   * Closes the runtime. Its containers keep running, and a later runtime on the same directory adopts them. Idempotent.
+   */
   close(): Promise<void>;
 }
 

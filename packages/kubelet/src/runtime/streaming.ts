@@ -10,7 +10,7 @@ export interface TerminalSize {
   readonly height: number;
 }
 
-/** A program with somebody at its streams. */
+/** A program with a client connected to its streams. */
 export interface ConnectedProgram {
   /** Undefined: it reads nothing. */
   readonly stdin: Writable | undefined;
@@ -21,7 +21,7 @@ export interface ConnectedProgram {
   resize(size: TerminalSize): void;
   /** Resolves with its exit code, once all of its output is in the streams. Rejects with `EXEC_FAILED`. */
   readonly ended: Promise<number>;
-  /** The callers have left the streams. */
+  /** Call this when the client has disconnected. */
   leave(): void;
 }
 

@@ -1,13 +1,13 @@
-/** Notices that a runtime tells when something happens, beside those that it finds when it looks around. */
+/** Notices that a runtime reports when something happens, in addition to those that it finds by polling. */
 import { createAsyncQueue, type AsyncQueue } from '@flotilla/base';
 import type { RuntimeNotice } from './node-runtime.ts';
 
-/** More than a kubelet can be behind with. */
+/** The most notices that may wait. A working kubelet never reaches this. */
 const mostWaiting = 1000;
 
 export interface ToldNotices {
   tell(notice: RuntimeNotice): void;
-  /** Those told from now on, and `found`, as they come. Ends with the signal. */
+  /** Yields the notices that are reported from now on, and those of `found`. Ends when the signal is aborted. */
   read(signal: AbortSignal, found?: AsyncIterable<RuntimeNotice>): AsyncIterable<RuntimeNotice>;
 }
 

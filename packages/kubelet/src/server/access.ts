@@ -1,6 +1,6 @@
 /**
- * Decides who may call a kubelet. A client is who its certificate or its token says, and the API server knows the token and decides on each right;
- * its answers stay good for a while, as in Kubernetes.
+ * Decides who may call a kubelet. A certificate or a token identifies the client. The API server verifies the token and
+ * decides on each right. Its answers are cached for a while, as in Kubernetes.
  */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -17,7 +17,7 @@ export type AuthorizationMode = 'Webhook' | 'AlwaysAllow';
 export interface AccessOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** `Webhook`: the API server decides. `AlwaysAllow`: whoever is known may do everything. */
+  /** `Webhook`: the API server decides. `AlwaysAllow`: every authenticated client may do everything. */
   readonly authorizationMode: AuthorizationMode;
   /** Whether a client without any credential is `system:anonymous` instead of being refused. */
   readonly anonymousAuth: boolean;
@@ -26,7 +26,10 @@ export interface AccessOptions {
 }
 
 export interface Access {
-  /** @throws HttpProblem 401 for somebody unknown, 403 for somebody who may not, 500 when the API server can't be asked */
+  /**
+   * @throws HttpProblem 401 for an unknown client, 403 for a client without the right, 500 when the API server can't be
+   * asked
+   */
   check(request: IncomingMessage): Promise<void>;
 }
 
@@ -105,7 +108,7 @@ export function createAccess(options: AccessOptions): Access {
   };
 }
 
-/** Tokens are not kept, and no client decides how much memory its question takes. */
+/** The cache stores digests, so it keeps no tokens, and a client cannot choose the size of an entry. */
 function digestOf(text: string): string {
   return createHash('sha256').update(text).digest('base64');
 }

@@ -11,7 +11,7 @@ export interface ContainerTarget extends PodTarget {
   readonly container: string;
 }
 
-/** All of that name that ever started, newest first. */
+/** All containers of that name that ever started, newest first. */
 export async function startedContainers(
   runtime: RuntimeService,
   { namespace, pod, container }: ContainerTarget,

@@ -1,6 +1,6 @@
 /**
- * The kubelet's HTTPS server: logs, health, usage and pods, and the way into containers. Whoever reaches it can run programs, so nothing is
- * open unless its owner says so: `access` knows each client, and what it may do.
+ * The kubelet's HTTPS server: logs, health, usage and pods, and the way into containers. A client of this server can
+ * run programs, so by default nothing is open: `access` identifies each client and checks its rights.
  */
 import { createServer, type Server } from 'node:https';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -42,7 +42,7 @@ export interface KubeletServerOptions {
 
 /** PEM. */
 export interface KubeletTls {
-  /** Undefined while the kubelet waits for its first certificate: until then no connection comes about. */
+  /** Undefined while the kubelet waits for its first certificate: until then every connection fails. */
   readonly cert: string | Buffer | undefined;
   readonly key: string | Buffer | undefined;
   /** Signs the certificates of clients. */
@@ -110,7 +110,7 @@ async function answer(
     await route(options, request, response);
   } catch (error) {
     if (response.headersSent) {
-      // The client went away, or the rest cannot be read: an answer that breaks off says so.
+      // The client has left, or the rest cannot be read. Cutting off the answer signals that.
       if (codeOf(error) !== 'ABORT_ERR') options.logger.warn('a log broke off', { reason: messageOf(error) });
       response.destroy();
       return;

@@ -1,6 +1,6 @@
 /**
- * The rate of a counter of processor time. It is taken over a few seconds at least, so that one short burst is no trend, and from the start
- * for what is younger than that.
+ * The rate of a counter of processor time. It is measured over at least a few seconds, so that a short burst does not
+ * dominate. A younger counter is measured from its start.
  */
 
 /** A counter as it was read. */
@@ -24,7 +24,7 @@ export class CpuRates {
   readonly #readings = new Map<string, CpuReading[]>();
   readonly #sinceMs: number;
 
-  /** @param sinceMs what started later is known from its start */
+  /** @param sinceMs counters that started after this time are known from their start */
   constructor(sinceMs: number) {
     this.#sinceMs = sinceMs;
   }
@@ -39,7 +39,7 @@ export class CpuRates {
     this.#readings.set(key, [...readings, now]);
     if (!base || now.atMs - base.atMs < windowOfYoungMinMs) return undefined;
     const windowMs = now.atMs - base.atMs;
-    // A process that its parent did not wait for takes its time with it.
+    // The total can go down: the time of a process is lost if its parent did not wait for it.
     const usedNs = Math.max(0, Number(now.totalNs - base.totalNs));
     return { nanoCores: Math.round((usedNs * 1_000) / windowMs), windowMs };
   }

@@ -111,7 +111,7 @@ function namesOf({ name, pod }: ContainerUsage): Record<string, string> {
   return { container: name, namespace: pod.namespace, pod: pod.name };
 }
 
-/** `id` is the container's cgroup for cAdvisor; whoever reads it only tells containers apart by it. */
+/** In cAdvisor `id` is the container's cgroup. Its readers use it only to tell containers apart. */
 function identityOf(usage: ContainerUsage): Record<string, string> {
   return { ...namesOf(usage), id: `/${usage.id}`, image: usage.image, name: usage.id };
 }

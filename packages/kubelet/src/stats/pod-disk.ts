@@ -40,7 +40,7 @@ export async function podDiskOf(
     const path = join(podsDirectory, identityOf(pod).uid, 'volumes', name);
     // A pod that waits for one volume lacks the later ones.
     if (!emptyDir || !existsSync(path)) continue;
-    // Those in memory are links.
+    // A directory in memory is a symbolic link here.
     const use = await diskUseOf(realpathSync(path));
     emptyDirs.set(name, use);
     if (emptyDir.medium !== 'Memory') total = addUses(total, use);

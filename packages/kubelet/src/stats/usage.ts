@@ -32,7 +32,7 @@ export interface ContainerUsage {
   readonly interfaces: readonly NetworkInterfaceUsage[];
 }
 
-/** The part of a node's usage that takes no look at any process. */
+/** The part of a node's usage that can be read without inspecting any process. */
 export interface NodeTotals {
   readonly machine: MachineUsage;
   /** The disk with volumes and logs. */
@@ -44,7 +44,7 @@ export interface NodeTotals {
 export interface NodeUsage extends NodeTotals {
   readonly atMs: number;
   readonly cpuRate: CpuRate | undefined;
-  /** Those that run. */
+  /** The running containers. */
   readonly containers: readonly ContainerUsage[];
 }
 
@@ -74,7 +74,7 @@ export interface UsageOptions {
 }
 
 export interface Usage {
-  /** Not older than a second. Whoever asks at the same time gets the same. */
+  /** The result is at most a second old. Concurrent callers share it. */
   read(): Promise<NodeUsage>;
   totals(): Promise<NodeTotals>;
 }

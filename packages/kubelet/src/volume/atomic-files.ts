@@ -28,7 +28,7 @@ const dataLink = '..data';
 
 export interface AtomicFilesOptions {
   readonly nowMs: number;
-  /** Sees the new files before anybody else. */
+  /** Called with the directory of the new files before they become visible. */
   prepare?(directory: string): Promise<void>;
 }
 

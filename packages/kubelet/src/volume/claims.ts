@@ -1,4 +1,4 @@
-/** Claims on storage: a claim is bound to a volume, and a volume that a node can give is a path of its machine. */
+/** Resolves persistent volume claims. The only volumes that a node can provide are paths on its machine. */
 import { realpathSync } from 'node:fs';
 import { controllerOf, persistentVolumeClaims, persistentVolumes, type Pod, type Volume } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';

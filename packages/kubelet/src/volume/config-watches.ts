@@ -1,6 +1,6 @@
 /**
- * Tells of changes of the ConfigMaps and Secrets that volumes hold. Each object is watched by itself, because a node may see no others,
- * and once for all pods of the node.
+ * Reports changes of the ConfigMaps and Secrets that volumes hold. Each object is watched by itself, because a node may
+ * see no others, and once for all pods of the node.
  */
 import { configMaps, secrets, type KubeObject } from '@flotilla/api';
 import { createInformer, type ApiClient, type Informer } from '@flotilla/api-client';
@@ -8,7 +8,10 @@ import { createTaskGroup, type Clock, type Logger, type TaskGroup } from '@floti
 import type { ConfigObjectKey } from '../pod/config-objects.ts';
 
 export interface ConfigWatches {
-  /** Calls `seen` with the object's revision now and after each change; with undefined when it is deleted. @returns what ends it */
+  /**
+   * Calls `seen` with the object's revision now and after each change; with undefined when it is deleted. @returns a
+   * function that stops the calls
+   */
   follow(key: ConfigObjectKey, seen: (revision: string | undefined) => void): () => void;
   close(): Promise<void>;
 }

@@ -7,7 +7,7 @@ import type { PodDirectories } from './pod-directories.ts';
 
 export interface EmptyDirPlace {
   readonly directories: PodDirectories;
-  /** The pod's. */
+  /** The pod's uid. */
   readonly uid: string;
   readonly name: string;
 }
@@ -24,7 +24,7 @@ export function prepareEmptyDir({ medium = '' }: EmptyDirVolumeSource, place: Em
   if (existsSync(target) && existsSync(path)) return target;
   makeOpenDirectory(target);
   mkdirSync(dirname(path), { recursive: true });
-  // A link from before the machine's start leads nowhere.
+  // A link from before the machine's last boot points to nothing.
   rmSync(path, { force: true });
   symlinkSync(target, path);
   return target;

@@ -1,8 +1,8 @@
-/** Files of volumes belong to whom the pod's `securityContext` says, as far as the runtime has more users than one. */
+/** Sets the owners of volume files as the pod's `securityContext` says, if the runtime has more than one user. */
 import type { FileOwners } from '../runtime/node-runtime.ts';
 import type { VolumeFiles } from './projection.ts';
 
-/** As Kubernetes changes them: whoever owns a file keeps it, and the group may do as much as the owner, or read. */
+/** As in Kubernetes, a file keeps its owner. The group gets the owner's rights, or only the right to read. */
 const giveAll = `set -e
 if [ "$4" = unless-given ] && [ -n "$(find "$2" -prune -group "$1" -perm -2770)" ]; then exit 0; fi
 chgrp -hR -- "$1" "$2"

@@ -35,7 +35,7 @@ export interface PodVolumes {
 interface Followed {
   /** As it was read last; undefined when it was absent. */
   current: ConfigObject | undefined;
-  /** Nothing is known of it since. */
+  /** False before the first read, and after the watch has reported the object's deletion. */
   isRead: boolean;
   /** The newest revision that its watch has told. */
   seenRevision: number;
@@ -46,7 +46,7 @@ function isStale({ current, isRead, seenRevision }: Followed): boolean {
   return !isRead || seenRevision > (current ? revisionOf(current.revision) : 0);
 }
 
-/** @param changed tells that `refresh` has something to do */
+/** @param changed called when `refresh` has work to do */
 export function createPodVolumes(surroundings: PodSurroundings, changed: () => void): PodVolumes {
   const { client, clock, configWatches, fileOwners, node, podsDirectory, directories } = surroundings;
   const tokens = createPodTokens(surroundings);
@@ -58,7 +58,10 @@ export function createPodVolumes(surroundings: PodSurroundings, changed: () => v
   /** The pod does not start before all volumes are there. */
   let isWaiting = false;
 
-  /** The watch begins before the first read, so that no change is missed; an absent object is awaited by it. */
+  /**
+   * The watch begins before the first read, so that no change is missed; the watch also reports when an absent object
+   * appears.
+   */
   const follow = (name: ConfigObjectName): Followed => {
     const followed: Followed = { current: undefined, isRead: false, seenRevision: 0, leave: () => undefined };
     objects.set(`${name.kind}/${name.name}`, followed);

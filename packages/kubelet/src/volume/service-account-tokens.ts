@@ -1,6 +1,6 @@
 /**
- * Tokens by which the programs of one pod are known to the API server, and to others that trust it. A token is bound to its pod and short-lived:
- * it is asked for anew when four fifths of its time are over, or a day.
+ * Tokens that identify the programs of one pod to the API server, and to others that trust it. A token is bound to its
+ * pod and short-lived: it is renewed after four fifths of its life, or after a day at the latest.
  */
 import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenProjection } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -29,9 +29,9 @@ interface Token {
 }
 
 const longestUseMs = 24 * 3600_000;
-/** Pods that started together do not ask together. */
+/** A random delay, so that pods that started together do not renew together. */
 const jitterMaxMs = 10_000;
-/** After a refusal the old token goes on for so long, if it lasts. */
+/** After a refusal, the old token is used for this long before the next try, if it is still valid. */
 const retryMs = 30_000;
 const defaultSeconds = 3600;
 

@@ -21,7 +21,7 @@ const restMs = 10;
 /** The time between two reads of the list when nothing happens. Without containerd's events, a change is found at most so much later. */
 const calmPauseMs = 10_000;
 const blindPauseMs = 1_000;
-/** The most waiting events: more than a working kubelet ever has. */
+/** The most events that may wait. A working kubelet never reaches this. */
 const mostWaiting = 10_000;
 
 const subscription = {
@@ -202,7 +202,7 @@ export class ContainerWatch {
   }
 }
 
-/** The end of a command beside the container, such as a probe, is no news. */
+/** Whether this is the exit of a container. The exit of an extra command in it, such as a probe, does not count. */
 function isExitOfContainer(value: Uint8Array | null | undefined): boolean {
   const { container_id, id } = containerd.services.events.v1.TaskExit.decode(value ?? new Uint8Array());
   return id === container_id;

@@ -1,4 +1,7 @@
-/** The way to containerd: its services over one connection, which is made again when containerd was restarted, and errors as ours. */
+/**
+ * The client of containerd's services. It uses one connection, reconnects after containerd restarts, and converts
+ * errors to ours.
+ */
 import { OperatingError, messageOf } from '@flotilla/base';
 import { type Channel, type ServiceClient, StatusCode, connectService, isRpcError, openChannel } from '@flotilla/wire';
 import { containerdEventsService, imageService, runtimeService } from '@flotilla/wire/cri';
@@ -10,7 +13,7 @@ export interface CriClient {
   close(): void;
 }
 
-/** containerd hangs up on who pings more often than every 5 minutes. A socket of the machine needs no pings. */
+/** containerd disconnects clients that ping more often than every 5 minutes. A local socket needs no pings. */
 const keepaliveMs = 600_000;
 
 /** @param endpoint e.g. `unix:///run/containerd/containerd.sock` */
@@ -43,7 +46,7 @@ export function failed<T>(answer: Promise<T>, code: string, absence = code): Pro
   });
 }
 
-/** For calls that may be repeated: there is nothing left to do. */
+/** For calls that may be repeated: "not found" means that nothing is left to do. */
 export async function unlessGone(call: Promise<unknown>): Promise<void> {
   try {
     await call;

@@ -35,7 +35,10 @@ export function createImageService({ images }: CriClient): ImageService {
   };
 }
 
-/** containerd says of a name that can't be one only that it has no such image. @throws OperatingError `IMAGE_NAME_INVALID` */
+/**
+ * containerd reports an invalid name only as a missing image, so the name is checked here. @throws OperatingError
+ * `IMAGE_NAME_INVALID`
+ */
 function checkName(image: string): void {
   if (!/^(?:sha256:)?[0-9a-f]{64}$/.test(image)) parseImageName(image);
 }

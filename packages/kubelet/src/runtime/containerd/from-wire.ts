@@ -1,4 +1,7 @@
-/** Messages of CRI as the seam has them: enums by name, nanoseconds as `bigint`, all that a runtime leaves out at its zero. */
+/**
+ * Converts CRI messages to the types of `cri.ts`: enums by name, nanoseconds as `bigint`, and zero values for missing
+ * fields.
+ */
 import { assert } from '@flotilla/base';
 import { toId, toSafeInteger } from '@flotilla/wire';
 import { runtime } from '@flotilla/wire/cri';
@@ -15,7 +18,10 @@ import type { ContainerStats } from '../cri-stats.ts';
 
 const cri = runtime.v1;
 
-/** A decoded message is of its class, whose plain fields have a value always: the types of messages in others say less. */
+/**
+ * Gives a nested message the type of its class, in which scalar fields always have a value. The generated types of
+ * nested messages are less exact.
+ */
 function whole<Message extends object>(type: new () => Message, message: object): Message {
   assert(message instanceof type, 'a message of CRI was decoded');
   return message;

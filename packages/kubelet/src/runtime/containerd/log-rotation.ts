@@ -1,6 +1,7 @@
 /**
- * Bounds the logs of containers, which containerd writes and never shortens: a file that has its size is renamed, containerd begins a new
- * one, and the oldest goes. A container that writes much is looked at more often, so that a file is seldom much larger than it may be.
+ * Bounds the logs of containers, which containerd writes and never shortens: a file that has reached its limit is
+ * renamed, containerd begins a new one, and the oldest goes. A container that writes much is looked at more often, so
+ * that a file is seldom much larger than it may be.
  */
 import { renameSync, rmSync, statSync } from 'node:fs';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';

@@ -1,4 +1,7 @@
-/** The door to the containerd runtime. The messages of CRI are large: only a kubelet that runs containerd loads them. */
+/**
+ * The entry point of the containerd runtime. The messages of CRI are large: only a kubelet that runs containerd loads
+ * them.
+ */
 import type { NodeRuntime } from '../node-runtime.ts';
 import type { ContainerdRuntimeOptions } from './containerd-runtime.ts';
 

@@ -1,6 +1,7 @@
 /**
- * The node's addresses for pods. An address is never handed out while a sandbox holds it, and the search goes on after the last
- * one handed out (the cursor is on disk), so that a proxy with an old view finds nobody rather than a stranger.
+ * The node's addresses for pods. An address is never handed out while a sandbox holds it, and the search goes on after
+ * the last one handed out (the cursor is on disk), so that a proxy with an old view reaches no pod instead of the wrong
+ * pod.
  */
 import { OperatingError, assert, ipv4Text, parseIpv4Range } from '@flotilla/base';
 import { isRecord, readJson, writeJson } from '../../durable-file.ts';

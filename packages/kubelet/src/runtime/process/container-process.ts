@@ -1,9 +1,10 @@
 /**
  * One container: a process group in a session of its own, from creation to its end.
  *
- * Invariants: the record on disk is never ahead of what was done and never more than one step behind it; the phase only goes
- * created → starting → running → exited; `exited` is written when no process with the container's marker runs and the log is
- * whole. Whoever leads the group decides the exit: when it ends, the rest of the group is killed, as in a PID namespace.
+ * Invariants: the record on disk is never ahead of what was done and never more than one step behind it; the phase only
+ * goes created → starting → running → exited; `exited` is written when no process with the container's marker runs and
+ * the log is whole. The group's leader decides the exit: when it ends, the rest of the group is killed, as in a PID
+ * namespace.
  */
 import { spawn } from 'node:child_process';
 import { closeSync, fchmodSync, mkdirSync, openSync } from 'node:fs';
@@ -41,7 +42,7 @@ export interface ContainerSurroundings {
   changed(container: ContainerProcess, change: 'started' | 'stopped'): void;
 }
 
-/** How a process ended that nobody watched, in the kubelet's own words. */
+/** The exit of a process that ended while no kubelet watched it, in the words of Kubernetes' kubelet. */
 const unwatchedExit: ContainerExit = {
   exitCode: 137,
   reason: 'ContainerStatusUnknown',
@@ -50,7 +51,7 @@ const unwatchedExit: ContainerExit = {
 
 const outOfMemoryExit: ContainerExit = { exitCode: 137, reason: 'OOMKilled', message: '' };
 
-/** How often an adopted process is looked at: it is not our child, so nobody tells us. */
+/** How often an adopted process is polled. It is not our child, so its exit causes no event. */
 const adoptedPollMs = 200;
 /** SIGKILL works at once unless the kernel holds the process (a dead network disk). */
 const killTimeoutMs = 10_000;
@@ -95,7 +96,7 @@ export class ContainerProcess {
     return cgroup?.enter(program) ?? program;
   }
 
-  /** The first of its processes. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /** The container's first process. @throws OperatingError `CONTAINER_NOT_RUNNING` */
   get leader(): ProcessIdentity {
     const { id, phase } = this.#record;
     if (phase.state === 'running') return phase.process;
@@ -107,7 +108,7 @@ export class ContainerProcess {
     return this.#ended;
   }
 
-  /** Hands on what it writes from now on. @returns what ends that */
+  /** Passes on the container's output from now on. @returns a function that stops it */
   follow(receive: OutputFollower): () => void {
     return this.#collector?.follow(receive) ?? (() => undefined);
   }
@@ -117,7 +118,7 @@ export class ContainerProcess {
     return writeToContainer(this.#surroundings.directory);
   }
 
-  /** An input that is for one visitor ends with that one. */
+  /** With `stdinOnce`, ends the container's input when its one client has left. */
   endInput(): void {
     this.#input?.end();
   }
@@ -172,7 +173,7 @@ export class ContainerProcess {
     await this.#endedOr(signal);
   }
 
-  /** Other limits from now on. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /** Changes the container's limits. @throws OperatingError `CONTAINER_NOT_RUNNING` */
   limit(resources: LinuxContainerResources): void {
     const { leader } = this;
     const { config, phase } = this.#record;
@@ -193,7 +194,7 @@ export class ContainerProcess {
     return this.#collector?.droppedBytes ?? 0;
   }
 
-  /** Leaves the process running and lets go of everything else. */
+  /** Releases everything but the process, which keeps running. */
   detach(): void {
     this.#closed.abort();
     this.#poll?.cancel();
@@ -277,7 +278,7 @@ export class ContainerProcess {
         child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
       });
       child.unref();
-      // Same turn as the spawn: the child cannot have been reaped, so this is its identity and nobody else's.
+      // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
       if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
       if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
       await settled;

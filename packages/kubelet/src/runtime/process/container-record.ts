@@ -15,7 +15,7 @@ export interface ContainerExit {
   readonly message: string;
 }
 
-/** One variant a state; times in milliseconds since the epoch. */
+/** One variant for each state. Times are milliseconds since the epoch. */
 export type ContainerPhase =
   | { readonly state: 'created' }
   | { readonly state: 'starting'; readonly startedAtMs: number }
@@ -46,11 +46,11 @@ export interface SandboxRecord {
   readonly ownAddress: boolean;
   /** `stopped` takes no new containers; `released` has given its address back. */
   readonly state: 'ready' | 'stopped' | 'released';
-  /** That of the `Isolation` that opened it. */
+  /** The epoch of the `Isolation` that opened the sandbox. */
   readonly epoch: string;
 }
 
-/** A folder a record, each with its JSON file. */
+/** Each record has its own folder with a JSON file. */
 export interface RecordStore<T extends { readonly id: string }> {
   directoryOf(id: string): string;
   write(record: T): void;
@@ -62,7 +62,7 @@ export function openRecordStore<T extends { readonly id: string }>(
   directory: string,
   accept: (value: unknown) => value is T,
 ): RecordStore<T> {
-  // Programs that run as another user reach what is theirs below, and see no list of the others.
+  // Programs of other users can reach their own files below, but cannot list the directory.
   mkdirSync(directory, { recursive: true, mode: 0o711 });
   const directoryOf = (id: string): string => join(directory, id);
   const pathOf = (id: string): string => join(directoryOf(id), 'record.json');

@@ -1,4 +1,6 @@
-/** One kubelet a data directory: the lock names the process that holds it, so that a dead holder's lock counts for nothing. */
+/**
+ * Allows only one kubelet on a data directory. The lock names its process, so the lock of a dead process is ignored.
+ */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';

@@ -1,6 +1,7 @@
 /**
- * Ends the containers of a runtime whose own process was killed. A small program waits at a pipe whose other end only that process holds: a
- * line says that it closes in good order, and the mere end of the pipe that it is no more.
+ * Ends the containers of a runtime whose process was killed. A small program, the _guard_, reads a pipe that only that
+ * process holds open. A line on the pipe means a clean shutdown. The end of the pipe without a line means that the
+ * process died.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,8 +14,8 @@ export interface Guard {
 }
 
 /**
- * The first argument is the beginning of an entry in the environment of each container's process. Processes of others come and go meanwhile,
- * which is an error to `grep`: only what it prints counts.
+ * The first argument is the beginning of an entry in the environment of each container's process. `grep` fails when
+ * other processes exit during the search, so only its output is used, not its exit code.
  */
 const program = `read -r line && exit
 while files=$(grep -lzs "^$1" /proc/[0-9]*/environ); [ -n "$files" ]; do
@@ -28,12 +29,12 @@ done`;
 export function startGuard(markerPrefix: string): Guard {
   const child = spawn('sh', ['-c', program, 'sh', `${markerVariable}=${markerPrefix}`], {
     env: toolEnvironment(),
-    // A signal to the owner's group is for the owner to answer.
+    // A signal to the owner's process group must not reach the guard.
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
   const exited = once(child, 'exit').catch((error: unknown) => error);
-  // It may be gone before its owner is.
+  // The guard may exit before its owner.
   child.stdin.on('error', () => child.stdin.destroy());
   child.unref();
   return {

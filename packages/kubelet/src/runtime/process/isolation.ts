@@ -11,7 +11,10 @@ import type { ProcessIdentity } from './process-table.ts';
 export interface Isolation {
   /** CRI's `runtime_name`. */
   readonly name: string;
-  /** Names the boot of the machine, or what else ends all pods when it ends: a sandbox of another epoch is not there any more. */
+  /**
+   * Identifies the machine's boot, or anything else whose end also ends all pods. A sandbox of another epoch no longer
+   * exists.
+   */
   readonly epoch: string;
   openPod(id: string, config: PodSandboxConfig): Promise<PodAddress>;
   /** A sandbox that an earlier runtime opened keeps its address. */
@@ -34,7 +37,7 @@ export interface Isolation {
   notedExitCode?(place: ContainerPlace): number | undefined;
   /** Absent or undefined: containers have no cgroups. */
   cgroupOf?(containerId: string): ContainerCgroup | undefined;
-  /** Asks the container to end, or makes it (SIGKILL). */
+  /** Sends a signal to the container, to ask it to end or to kill it. */
   signal(leader: ProcessIdentity, signal: NodeJS.Signals | number): void;
 }
 
@@ -70,8 +73,8 @@ export interface Program {
   readonly args: readonly string[];
   readonly launch: Launch;
   /**
-   * The program is begun by others, which prepare its place. They write to file descriptor 3: a zero byte when the program begins, or
-   * what went wrong. Undefined: the spawn itself tells.
+   * Helper programs set up the container and then start the program. They write to file descriptor 3: a zero byte when
+   * the program begins, or what went wrong. Undefined: the spawn itself tells.
    */
   readonly reportsStart?: true;
 }

@@ -1,4 +1,4 @@
-/** As whom, where and with what a container's processes start. */
+/** The user, directory and environment with which a container's processes start. */
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig } from '../cri.ts';
 

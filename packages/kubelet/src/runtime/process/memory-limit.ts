@@ -1,6 +1,6 @@
 /**
- * A limit of memory where no cgroup keeps it: a container's processes are measured every second, and whoever is told ends the container. What
- * they share with others counts in parts, as the kernel divides it.
+ * Enforces a memory limit without a cgroup: a container's processes are measured every second, and the caller ends the
+ * container when it is over the limit. Shared memory counts proportionally, as the kernel divides it.
  */
 import { readFileSync } from 'node:fs';
 import type { Clock, Timer } from '@flotilla/base';
@@ -20,7 +20,7 @@ const lookEveryMs = 1000;
 export function watchMemory({ leader, limitBytes, clock, exceeded }: MemoryLimit): Timer {
   const look = (): void => {
     const pids = [leader, ...descendantsOf(leader)];
-    // Pages that several processes share count several times here: only a sum above the limit is worth the exact figure.
+    // Shared pages count several times in this sum. The exact figure is computed only if the sum is above the limit.
     if (sum(pids, (pid) => processUsage(pid)?.residentBytes ?? 0) <= limitBytes) return;
     const usedBytes = sum(pids, proportionalBytes);
     if (usedBytes <= limitBytes) return;
@@ -36,7 +36,7 @@ function proportionalBytes(pid: number): number {
     const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
     return Number(/^Pss:\s+(\d+) kB$/m.exec(text)?.[1] ?? 0) * 1024;
   } catch {
-    // It ended, or is another user's now.
+    // The process has ended, or now belongs to another user.
     return processUsage(pid)?.residentBytes ?? 0;
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Sandboxes and containers that are processes of this machine: a container is a process group with a directory and log files. What they
- * see of the machine and of each other is the matter of an `Isolation`.
+ * Sandboxes and containers that are processes of this machine: a container is a process group with a directory and log
+ * files. An `Isolation` decides what they see of the machine and of each other.
  *
- * Making it finds every process that an earlier one on the same directory started, and adopts or ends it.
+ * A new runtime finds every process that an earlier runtime on the same directory started, and adopts or ends it.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -60,7 +60,7 @@ export interface ProcessContainersOptions {
   readonly logger: Logger;
 }
 
-/** A running process group, for whoever looks at its processes. */
+/** A running process group, for code that inspects its processes. */
 export interface RunningContainer {
   readonly record: ContainerRecord;
   readonly pod: PodSandboxMetadata;
@@ -303,7 +303,7 @@ export class ProcessContainers implements RuntimeService {
     return `${this.#runtimeId}/`;
   }
 
-  /** Lets go of all processes, which run on. */
+  /** Detaches from all processes. They keep running. */
   detach(): void {
     for (const container of this.#containers.values()) container.detach();
     for (const reader of this.#readers) reader.end();

@@ -6,7 +6,10 @@ import type { ProcessContainers, RunningContainer } from './process-containers.t
 import { wildcardListeners } from './wildcard-listeners.ts';
 
 const checkMs = 5_000;
-/** To look for listeners is to read what all processes have open. The next look comes after twice the time, at most after this. */
+/**
+ * Finding listeners means reading the open files of all processes. So the pause doubles after each check, up to this
+ * limit.
+ */
 const longestPauseMs = 60_000;
 
 export interface NoticesOptions {
@@ -39,7 +42,9 @@ export async function* processNotices(
 /** Findings by subject: the same thing has the same key at the next look. */
 type Findings = Iterable<readonly [string, RuntimeNotice]>;
 
-/** Looked for soon after a container has started, and ever more seldom while the same ones run. */
+/**
+ * Finds programs that listen on all addresses. It checks soon after a container has started, then less and less often.
+ */
 class ListenersOnAllAddresses {
   readonly #containers: ProcessContainers;
   readonly #clock: Clock;
@@ -83,7 +88,7 @@ class ListenersOnAllAddresses {
   }
 }
 
-/** The first one stands for all: it is a matter of the machine. */
+/** Only the first such container is reported, because the cause is the machine. */
 function* unlimited(containers: ProcessContainers): Findings {
   for (const { record, pod } of containers.running().values()) {
     if ((record.config.linux?.resources?.cpu_quota ?? 0) === 0) continue;

@@ -12,7 +12,7 @@ import type { ProcessContainers } from './process-containers.ts';
 import { findMarked, networkUsage, processUsage } from './process-table.ts';
 
 interface Usage {
-  /** One of the container's. */
+  /** One of the container's processes. */
   readonly pid: number;
   cpuNs: bigint;
   residentBytes: number;
@@ -21,7 +21,7 @@ interface Usage {
 
 export interface ProcessStatsOptions {
   readonly clock: Clock;
-  /** False: pods have the machine's, whose figures say nothing about one of them. */
+  /** False: pods share the machine's network, whose counters say nothing about a single pod. */
   readonly podsHaveNetworks: boolean;
 }
 
@@ -38,7 +38,7 @@ function containerStats(
   { clock, podsHaveNetworks }: ProcessStatsOptions,
 ): ContainerStats[] {
   const running = containers.running();
-  // Looking for their processes means looking at all of the machine.
+  // Finding the containers' processes means scanning all processes, so skip it when nothing runs.
   if (running.size === 0) return [];
   const usages = new Map<string, Usage>();
   for (const { marker, identity } of findMarked(markerVariable, containers.markerPrefix)) {

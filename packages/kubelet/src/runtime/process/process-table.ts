@@ -1,5 +1,5 @@
 /**
- * The machine's processes as /proc shows them. A pid alone names nobody (pids are reused): a process is its pid, its start time
+ * The machine's processes as /proc shows them. Pids are reused, so a process is identified by its pid, its start time
  * and the boot it belongs to. A zombie counts as gone.
  */
 import { closeSync, openSync, readFileSync, readSync, readdirSync } from 'node:fs';
@@ -48,8 +48,8 @@ export function isRunning(identity: ProcessIdentity): boolean {
 }
 
 /**
- * The first process of a container that `leader` has started in a world: the world's processes have two numbers, those of a container have a third
- * one. Undefined before there is one.
+ * The first process of a container that `leader` has started in a world: a process of the world has two pids, one for
+ * each PID namespace, and a process of a container has three. Undefined before there is one.
  */
 export function firstOfNamespace(leader: ProcessIdentity): number | undefined {
   for (let pid: number | undefined = leader.pid; pid !== undefined; pid = firstChild(pid)) {

@@ -1,4 +1,4 @@
-/** Signals to processes and their groups. A target that is already gone is what the caller wanted. */
+/** Sends signals to processes and their groups. A target that is already gone is no error. */
 import { constants } from 'node:os';
 import { codeOf } from '@flotilla/base';
 import { findMarked, isRunning, type ProcessIdentity } from './process-table.ts';

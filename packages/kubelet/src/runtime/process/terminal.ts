@@ -6,7 +6,7 @@ import type { TerminalSize } from '../streaming.ts';
 import { toolEnvironment } from '../sandbox/tools.ts';
 import { descendantsOf } from './process-table.ts';
 
-/** The words that run a program on a terminal. Its exit code is theirs. */
+/** Returns the command that runs a program on a terminal. The command exits with the program's exit code. */
 export function onTerminal(words: readonly string[]): readonly string[] {
   if (process.platform !== 'linux') return ['script', '-q', '/dev/null', ...words];
   const command = `exec ${words.map(quote).join(' ')}`;
@@ -21,7 +21,7 @@ function quote(word: string): string {
 }
 
 const lookMs = 20;
-/** A terminal is made within moments, if at all. */
+/** The longest wait for a terminal. Normally it appears at once, or never. */
 const patienceMs = 5_000;
 
 /** Tells the terminal below process `pid` its size, as soon as there is one. The kernel tells the program. */

@@ -1,6 +1,6 @@
 /**
- * Which processes listen on all addresses of the machine: in a pod that is a mistake that a network namespace would forgive. It takes
- * the port from every other pod, and answers at their addresses. From /proc; elsewhere pods share one address anyway.
+ * Finds processes that listen on all addresses of the machine. Without a network namespace, such a process takes the
+ * port from every other pod, and answers at their addresses. From /proc; elsewhere pods share one address anyway.
  */
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { codeOf } from '@flotilla/base';

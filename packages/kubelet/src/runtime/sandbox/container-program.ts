@@ -18,9 +18,10 @@ import { toolEnvironment } from './tools.ts';
 import { mountVolumes } from './volume-mounts.ts';
 
 /**
- * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would wait for it too, but
- * forgets the exit code of a child that was killed. What the shell itself says of that child ("Killed") is nobody's output.
- * The first argument is a file for the exit code: a later kubelet is not the shell's parent, and finds the code there.
+ * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would
+ * wait for it too, but forgets the exit code of a child that was killed. What the shell itself says of that child
+ * ("Killed") is discarded. The first argument is a file for the exit code: a later kubelet is not the shell's parent,
+ * and finds the code there.
  */
 const awaitFirst = 'exec 7>"$1" 5>&2 2>/dev/null; shift; "$@" 2>&5 5>&- 7>&-; code=$?; echo $code >&7; exit $code';
 
@@ -75,7 +76,9 @@ export interface Doorway {
   readonly enter: readonly string[];
   /** Whether processes there can become other users. */
   readonly hasOtherUsers: boolean;
-  /** The way leads to a PID namespace that others are in, or made. Default: the container gets one of its own. */
+  /**
+   * Whether `enter` leads to a PID namespace that is shared with other containers. Default: the container gets its own.
+   */
   readonly sharesProcesses?: boolean;
 }
 
@@ -87,7 +90,7 @@ export function firstProgram(place: RootPlace, doorway: Doorway): Program {
   const { tty = false } = config;
   const beginning = beginProgram(place, { hasOtherUsers, isFirst: true, tty });
   const isReadOnly = config.linux?.security_context?.readonly_rootfs === true;
-  // Only the first process of a namespace needs somebody who awaits it there.
+  // Only the first process of a new PID namespace needs a parent that waits for it.
   const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh', exitCodeFile(place)];
   // Directories that the image wants are there as if they were its own. Later, none can be made in a file system that is read-only.
   const own = (path: string): string[] => ['', path, 'own', ''];
@@ -148,8 +151,8 @@ function programArguments({ config }: ContainerPlace, words: readonly string[]):
 }
 
 /**
- * The program's variables travel in others, `V0`, `V1` and so on, and become its own at the last moment: none of them may act on the
- * machine's programs that prepare the container, and none is seen in a list of processes.
+ * The program's variables are passed as `V0`, `V1` and so on, and get their real names at the last moment. So they
+ * cannot affect the machine's programs that prepare the container, and do not appear in a process list.
  */
 function environment(place: ContainerPlace, tty: boolean): NodeJS.ProcessEnv {
   const carriers = variablesOf(place, tty).map((variable, index) => [`V${index}`, variable] as const);
@@ -170,7 +173,7 @@ function variablesOf({ config, marker, pod }: ContainerPlace, tty: boolean): str
 
 interface Beginning {
   readonly hasOtherUsers: boolean;
-  /** It reports its start. */
+  /** Whether this is the container's first program, which reports its start. */
   readonly isFirst: boolean;
   readonly tty: boolean;
 }
@@ -225,7 +228,7 @@ function changeUser({ uid, gid, groups }: User): string {
 function changeRoot({ uid, gid, groups }: User, hasOtherUsers: boolean): string {
   if (hasOtherUsers) return `chroot --userspec=${uid}:${gid} --groups=${groups.join(',')} /image`;
   if (uid === 0 && gid === 0) return 'chroot /image';
-  // An ordinary user has one user to give, which may have any number in a namespace of its own.
+  // An ordinary user has only one uid, which a new user namespace can map to any number.
   return `unshare --user --map-user=${uid} --map-group=${gid} --root=/image`;
 }
 
@@ -244,7 +247,7 @@ function volumeArguments(mount: Mount, pin: string | undefined): string[] {
   return [pin ?? source, containerPath, kind, followsMachine(mount) ? options : `${options},rprivate`];
 }
 
-/** Root of a container may make devices, but not use them: there is no other guard before the machine's disks. */
+/** Root of a container may create devices but must not use them: nothing else protects the machine's disks. */
 function writableBind(source: string): string {
   return source.startsWith('/dev/') && !source.startsWith('/dev/shm/') ? 'rbind' : 'rbind,nodev';
 }

@@ -1,9 +1,11 @@
 /**
- * The two root directories of a container. The outer one has the machine's programs that prepare the container and lead commands into it.
- * They run with all rights, so the outer root is read-only and no volume is mounted there. The container sees `/image` in it as `/`.
+ * The two root directories of a container. The outer one has the machine's programs that prepare the container and
+ * start commands in it. They run with all rights, so the outer root is read-only and no volume is mounted there. The
+ * container sees `/image` in it as `/`.
  *
- * Without an image, that is a directory which the container may write to, with the machine's programs in it, read-only. Of the
- * machine's /etc it has only what programs need and everybody may know. Homes, /var and whatever else the machine has are not there.
+ * Without an image, that is a directory which the container may write to, with the machine's programs in it, read-only.
+ * Of the machine's /etc it has only what programs need and everybody may know. Homes, /var and whatever else the
+ * machine has are not there.
  */
 import { formatResolverFile } from '@flotilla/base';
 import {
@@ -65,7 +67,7 @@ export interface RootPlace extends ContainerPlace {
 
 export interface ContainerRoot {
   readonly path: string;
-  /** The mounts that make it whole, as a file for `mount -a`. */
+  /** The mounts that complete the root, as a file for `mount -a`. */
   readonly mountTable: string;
 }
 
@@ -179,7 +181,7 @@ function machineMount(source: string, { root, volumes }: MachineView): TableMoun
   return { source: 'overlay', target, type: 'overlay', options: `ro,nosuid,nodev,lowerdir=${layers}` };
 }
 
-/** Only the program: the directory around it may be somebody's home. */
+/** Mounts only the program file: its directory may be a user's home. */
 function runningNode(root: string): TableMount[] {
   const source = process.execPath;
   if (defaultPath.split(':').some((directory) => source === join(directory, 'node'))) return [];

@@ -1,8 +1,9 @@
 /**
- * The files of a container that has an image: the image's layers, which all its containers share, with a directory of its own over them.
+ * The files of a container that has an image: the image's layers, which all its containers share, with a directory of
+ * its own over them.
  *
- * An image may have no program that could prepare anything, and one that may not be trusted to. So the machine's programs do it,
- * from the outer root (`container-root.ts`). A program that breaks out of the image finds only these, read-only.
+ * The image's own programs may be missing or untrusted. So the machine's programs prepare the container, from the outer
+ * root (`container-root.ts`). A program that breaks out of the image finds only these, read-only.
  */
 import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +16,7 @@ import { starterPath } from './starter.ts';
 
 /** The facts about a container's image that the container's directory keeps. */
 export interface KeptImage extends Omit<PreparedImage, 'config'> {
-  /** Directory of the programs that begin the container's own. */
+  /** The directory of the programs that start the container's own program. */
   readonly starter: string;
 }
 
@@ -42,11 +43,11 @@ export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImag
   appendFileSync(root.mountTable, formatMount({ source: starter, target, options: readOnlyBind(starter) }));
   const directory = join(root.path, '..');
   mkdirSync(join(directory, 'work'));
-  // Short names: the kernel takes a page of them.
+  // Use short names: the kernel accepts only one page of mount options.
   for (const [index, layer] of layers.entries()) symlinkSync(layer, join(directory, String(index)));
   for (const name of ['', 'dev', 'etc', 'proc']) {
     mkdirSync(join(directory, 'upper', name));
-    // Everybody may look, whatever the kubelet's umask says.
+    // Everybody may read the directory, whatever the kubelet's umask is.
     chmodSync(join(directory, 'upper', name), 0o755);
   }
   for (const name of ownSettings.filter((one) => existsSync(join(root.path, 'etc', one)))) {
@@ -63,7 +64,7 @@ export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImag
  */
 export function mountImage(image: KeptImage): string {
   const layers = [...image.layers.keys()];
-  // Images without layers exist, overlays of nothing do not.
+  // An image may have no layers, but an overlay needs at least one.
   const lower = [...layers].reverse().join(':') || 'root/image';
   const options = `nodev,userxattr,lowerdir=${lower},upperdir=upper,workdir=work`;
   return `cd "$root/.."

@@ -1,6 +1,7 @@
 /**
- * A world that outlives its owner, with all pods in it. A *keeper* holds the world's lifelines, and a file names both, so that the next owner
- * finds them. The keeper ends when the file is gone: nobody could find the world any more.
+ * A world that outlives its owner, with all pods in it. A *keeper* holds the pipes that keep the world alive, and a
+ * file names both, so that the next owner finds them. The keeper ends when the file is gone: nobody could find the
+ * world any more.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,6 @@
 /**
- * Removes what a process has made on the machine, however the process ends. A shell waits at a pipe whose other end only this process holds,
- * and runs its script when the pipe closes.
+ * A _last will_ removes everything that a process has made on the machine, however the process ends. A shell waits at a
+ * pipe whose other end only this process holds, and runs its script when the pipe closes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -4,7 +4,7 @@ import { isAbsolute, join } from 'node:path';
 import { defaultPath, isSeenByContainers } from './container-root.ts';
 
 export function hasProgram(program: string): boolean {
-  // Wherever it lies, containers have the Node that runs this.
+  // Containers always have the Node that runs this process, wherever it is installed.
   if (program === 'node') return true;
   if (program.includes('/')) return isAbsolute(program) && isSeenByContainers(program) && isProgram(program);
   return defaultPath.split(':').some((directory) => isProgram(join(directory, program)));

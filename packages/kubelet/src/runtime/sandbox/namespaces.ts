@@ -26,7 +26,7 @@ export interface NamespacesOptions {
   readonly nodeAddresses: readonly [string, ...string[]];
   readonly users: UserSpace;
   readonly images: Images;
-  /** Directory of the programs that begin those of images. */
+  /** The directory of the programs that start the programs of images. */
   readonly starter: string;
   /** The paths of the machine that no container may see. */
   readonly privatePaths: readonly string[];
@@ -37,11 +37,11 @@ export interface NamespacesOptions {
 export function openNamespaces(options: NamespacesOptions): Isolation {
   const { world, links, nodeAddresses, images, starter, tell } = options;
   const { hasOtherUsers } = options.users;
-  /** Sandboxes whose owners know that there is one user. */
+  /** The sandboxes whose owners were already warned that there is only one user. */
   const warned = new Set<string>();
   const { pid, startTime, bootId } = world.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
-  /** The argument that leads to the processes of others; none for a container that has its own. */
+  /** The `nsenter` argument for a shared PID namespace; empty for a container that has its own. */
   const processesOf = ({ pod, target }: ContainerPlace): readonly string[] => {
     const first = target && firstOfNamespace(target);
     if (first !== undefined) return [`--pid=/proc/${first}/ns/pid`];
@@ -111,8 +111,8 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
     notedExitCode,
     cgroupOf: (id) => (world.cgroup === undefined ? undefined : containerCgroup({ parent: world.cgroup, id })),
     signal(leader, signal) {
-      // As in containerd, the first program alone is asked. When it ends, the kernel ends all others of the container, and only then do
-      // those who started it, and wait for its exit code.
+      // As in containerd, only the first program gets the signal. When it ends, the kernel ends the container's other
+      // processes. Only then do the programs end that started it and wait for its exit code.
       const first = firstOfNamespace(leader);
       if (first !== undefined) sendSignal(first, signal);
       else if (signal === 'SIGKILL') signalGroup(leader, signal);

@@ -65,7 +65,7 @@ export function pluginLinks(world: World, cni: Cni): PodLinks {
       const pod = { id, metadata, namespacePath: podNetwork(world, id) };
       return cni.add(pod).catch((error: unknown) => endAfter(error, [() => removePodNetwork(world, id)]));
     },
-    // The plugins keep their own books.
+    // The plugins track the addresses themselves.
     hold: () => undefined,
     remove: ({ id, isInWorld }) => (isInWorld ? discard(id) : cni.remove(id)),
     discard,

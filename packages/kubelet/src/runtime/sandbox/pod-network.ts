@@ -10,7 +10,7 @@ export interface PodLink {
   readonly address: string;
   /** The node's address on the links of its pods. */
   readonly router: string;
-  /** The same two addresses of IPv6, in a dual-stack cluster. */
+  /** The two IPv6 addresses, in a dual-stack cluster. */
   readonly ipv6: { readonly address: string; readonly router: string } | undefined;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The PID namespace that the containers of a pod share if the pod wants so (`shareProcessNamespace`). Its first process does nothing but hold it:
- * a shell, which collects the ends of orphans while it waits for its own child. A container may kill that child.
+ * The PID namespace that the containers of a pod share if the pod wants so (`shareProcessNamespace`). Its first process
+ * does nothing but hold it: a shell, which reaps orphaned processes while it waits for its own child. A container may
+ * kill that child.
  */
 import { existsSync } from 'node:fs';
 import type { World } from './world.ts';

@@ -27,9 +27,9 @@ const toEnter: readonly string[] = ['setgid', 'setpcap', 'setuid', 'sys_chroot']
 export interface Rights {
   /** For the container's own program. */
   readonly final: string;
-  /** For the programs on the way into an image, which need a few more. */
+  /** The capabilities of the programs that enter an image, which need a few more. */
   readonly entering: string;
-  /** The container may not have those few. */
+  /** Whether those extra capabilities must be dropped, because the container may not have them. */
   readonly mustDrop: boolean;
 }
 

@@ -40,14 +40,14 @@ export interface SandboxRuntimeOptions {
   readonly podCidr: string;
   /** Address of pods in the node's network. Default: that of the router. */
   readonly nodeAddress?: string;
-  /** The same of IPv6, in a dual-stack cluster: pods have an address of each family. */
+  /** The IPv6 range and address, in a dual-stack cluster. Pods then have an address of each family. */
   readonly ipv6?: Ipv6Place | undefined;
   /** Plugins that connect the pods and give them addresses; for a world with the machine's network. Default: the runtime does both. */
   readonly cni?: CniSettings | undefined;
   /** Directory of the images; other nodes of the machine may share it. Default: the image directory of this process's user. */
   readonly imageDirectory?: string | undefined;
   readonly registries?: RegistrySettings | undefined;
-  /** Socket in the file system of a proxy that leads to registries. Default: the network of this process does. */
+  /** Socket in the file system of a proxy that leads to registries. Default: registries are reached directly. */
   readonly registryProxy?: string | undefined;
   /** Files and directories that containers must not see, even below /usr or /opt. The home, `directory` and the images are private anyway. */
   readonly privatePaths?: readonly string[];

@@ -1,7 +1,7 @@
 /**
- * Sockets of a network that this process is not in. A process in that network makes them and hands them over, so that no data passes
- * through it: it connects for whoever is outside, and listens at addresses that only the inside knows. It is started by the first call,
- * and ends with its world or its owner.
+ * Sockets of a network that this process is not in. A process in that network makes them and hands them over, so that
+ * no data passes through it: it connects on behalf of this process, and listens at addresses that exist only inside. It
+ * is started by the first call, and ends with its world or its owner.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { Socket as DatagramSocket, type SocketType } from 'node:dgram';
@@ -38,7 +38,7 @@ type Answer = { readonly id: number } & (
 type Settle = (answer: Answer | Error, handle?: unknown) => void;
 
 export interface SocketMaker extends NetworkAccess {
-  /** The same at an address of the network, for IPv4. */
+  /** Like `listen`, but a UDP socket, for IPv4. */
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
   /** A listener whose connections come to this process. Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
   listen(target: DialTarget): Promise<Server>;

@@ -1,6 +1,7 @@
 /**
- * The few programs of the machine that begin the program of an image: a shell, which finds it, `env`, which gives it its variables, and
- * `setpriv`, which takes the last rights from it. They bring their libraries, and are begun by their own loader, because an image may have others or none. They run as the container's user.
+ * The few programs of the machine that start the program of an image: a shell, which finds it, `env`, which gives it
+ * its variables, and `setpriv`, which takes the last rights from it. They bring their libraries, and are started by
+ * their own loader, because an image may have others or none. They run as the container's user.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -32,7 +32,7 @@ function isProgram(file: string): boolean {
     accessSync(file, constants.X_OK);
     return true;
   } catch {
-    // Not there, or not for us: both mean that another directory must have it.
+    // The program is missing here or not executable. Either way, try the next directory.
     return false;
   }
 }

@@ -40,7 +40,7 @@ sub socketAt {
   socket($socket, $family, $type, 0) && setsockopt($socket, $level, $transparent, 1) && bind($socket, $address) && $socket;
 }`;
 
-/** Opens the listener and becomes Node, which hands the listener over. Number: F_SETFD. */
+/** Opens the listener and then executes Node, which hands the listener over. Number: F_SETFD. */
 const listenerProgram = `${prelude}
 my $socket = socketAt(SOCK_STREAM, $loopback) or die "transparent socket: $!\\n";
 listen($socket, 511) or die "listen: $!\\n";
@@ -91,7 +91,10 @@ while (select(my $ready = $watched, undef, undef, undef) > 0) {
 const recvmsgNumbers: Readonly<Record<string, number>> = { x64: 47, ia32: 372, arm: 297, ppc64: 342, s390x: 372 };
 const genericRecvmsgNumber = 212;
 
-/** A listener whose connections have the address that was wanted as their own. @throws OperatingError `WAY_OUT_FAILED` */
+/**
+ * A listener whose connections have the original destination as their local address. @throws OperatingError
+ * `WAY_OUT_FAILED`
+ */
 export async function openTransparentListener(
   world: World,
   family: IpFamily,

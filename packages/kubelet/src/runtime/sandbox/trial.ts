@@ -1,4 +1,7 @@
-/** Whether this machine lets its user have pods of their own: one is tried, because no setting tells for sure. */
+/**
+ * Checks whether this user can run sandboxed pods on this machine. It starts a trial pod, because no setting tells for
+ * sure.
+ */
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +13,7 @@ import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { missingPackages } from './tools.ts';
 import { type OwnWorld, openWorld } from './world.ts';
 
-/** Why there can be no pods of their own here. Both are sentences without their full stop. */
+/** Why sandboxed pods do not work here. Both fields are sentences without a full stop. */
 export interface SandboxRefusal {
   readonly works: false;
   readonly reason: string;
@@ -56,7 +59,7 @@ async function openTriedWorld(): Promise<OwnWorld> {
 const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
 
 async function startTrialPod(world: OwnWorld): Promise<void> {
-  // The will comes before the directory, so that there is no moment in which a kill leaves the directory.
+  // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
   const directory = join(tmpdir(), `flotilla-trial-${randomUUID()}`);
   const will = leaveLastWill(removal, [directory]);
   const endings: EndStep[] = [() => will.execute()];
@@ -100,7 +103,7 @@ const readSetting: ReadSetting = (path) => {
   try {
     return readFileSync(join('/proc/sys', path), 'utf8').trim();
   } catch {
-    // Kernels have them or not, and some systems hide them: then they are not the reason we know.
+    // The kernel may lack the setting, or the system may hide it. Then it is not a known reason.
     return undefined;
   }
 };

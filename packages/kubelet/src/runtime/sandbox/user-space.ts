@@ -1,6 +1,6 @@
 /**
- * The users of a world. Root's worlds have those of the machine. An ordinary user is root in a world of their own; other users are there
- * only if the machine lends some: by a range in /etc/subuid and /etc/subgid, which the programs of the package uidmap hand over.
+ * The users of a world. Root's worlds have those of the machine. An ordinary user is root in a world of their own;
+ * other users exist only if /etc/subuid and /etc/subgid give that user a range, and the package uidmap is installed.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -9,7 +9,10 @@ import { userName } from '../user-name.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface UserSpace {
-  /** The same for worlds with the same users: files that one leaves on disk belong to whom the other expects. */
+  /**
+   * Equal for worlds with the same users. Files that one such world leaves on disk have the owners that the other
+   * expects.
+   */
   readonly id: string;
   /** Processes can change their user. */
   readonly hasOtherUsers: boolean;
@@ -51,7 +54,9 @@ export function newUserSpace(): readonly string[] {
   return ['--user', '--map-root-user', ...(lent ? ['--map-auto'] : [])];
 }
 
-/** Nothing but a trial tells whether the range, the programs and an `unshare` that knows them (util-linux 2.38) are all there. */
+/**
+ * Only a trial shows whether the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
+ */
 function isLent(): boolean {
   const words = ['--user', '--map-root-user', '--map-auto', 'true'];
   return spawnSync('unshare', words, { env: toolEnvironment(), stdio: 'ignore' }).status === 0;

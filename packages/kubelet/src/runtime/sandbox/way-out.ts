@@ -1,6 +1,7 @@
 /**
- * The way out of a world, for one IP family: the kernel hands the TCP connections that leave the world to one listener, and the UDP datagrams
- * to one socket. The owner of the two goes on from the machine's network. It takes nftables and Perl. Other protocols have no way out.
+ * The way out of a world, for one IP family: the kernel hands the TCP connections that leave the world to one listener,
+ * and the UDP datagrams to one socket. The owner of the two sockets forwards the traffic in the machine's network. This
+ * needs nftables and Perl. Other protocols have no way out.
  */
 import type { Server } from 'node:net';
 import { type EndStep, type IpFamily, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
@@ -17,7 +18,7 @@ export interface WayOutOptions {
 
 /** The caller closes both parts. */
 export interface WayOut {
-  /** Its connections have the address that was wanted as their own (`localAddress`, `localPort`). */
+  /** Its connections have the original destination as their local address (`localAddress`, `localPort`). */
   readonly connections: Server;
   readonly datagrams: TransparentDatagrams;
 }

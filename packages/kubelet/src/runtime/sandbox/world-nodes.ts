@@ -20,9 +20,9 @@ export interface WorldNodesOptions {
   readonly nodes: readonly WorldNode[];
   /** The world's own address on the bridge, and the length of the prefix that it shares with the nodes, e.g. `10.243.0.1/24`. */
   readonly gateway: string;
-  /** Range of services: each node keeps what is sent there, for its proxy to answer. */
+  /** The range of services. Each node delivers traffic for it locally, to its proxy. */
   readonly serviceCidr: string;
-  /** The same two of IPv6, in a dual-stack cluster. */
+  /** The IPv6 gateway and range, in a dual-stack cluster. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string } | undefined;
 }
 
@@ -89,8 +89,8 @@ shift
 for network; do printf "%s" "$commands" | ip -n "$network" -batch -; done`;
 
 /**
- * Lets the nodes keep what is sent to further ranges of services, as they do for the first one. A range that overlaps the addresses of nodes
- * or pods is left out, because its route would swallow their traffic.
+ * Makes the nodes deliver traffic for further service ranges locally, as they do for the first one. A range that
+ * overlaps the addresses of nodes or pods is left out, because its route would swallow their traffic.
  * @returns a function that takes all ranges that there are; one call at a time
  */
 export function serviceRangeRoutes(

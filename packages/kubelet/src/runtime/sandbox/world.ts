@@ -35,7 +35,7 @@ export interface World {
   readonly cgroup: string | undefined;
   /** Runs a program of `sh` in the node's network; it finds `args` in $1, $2 and so on. @throws OperatingError `WORLD_COMMAND_FAILED` */
   run(script: string, args: readonly string[]): Promise<void>;
-  /** The node's network, for whoever talks to its addresses. */
+  /** Connections into the node's network. */
   readonly access: NetworkAccess;
 }
 
@@ -51,8 +51,8 @@ export interface OwnWorld extends World {
 }
 
 /**
- * Orphans of the world become children of its first process, a shell that collects their ends while it waits for `cat`. `ip netns`
- * keeps its names below /run, which the world has for itself.
+ * Orphans of the world become children of its first process, a shell that reaps them while it waits for `cat`.
+ * `ip netns` keeps its names below /run, which the world has for itself.
  */
 const firstProcess = `set -e
 mount -t tmpfs none /run
@@ -83,7 +83,7 @@ export async function openWorld({ hasMachineNetwork = false, cgroupParent }: Wor
   // Later mounts of the machine reach the world; those of the world never reach the machine.
   const child = spawn('unshare', [...namespaces, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
-    // A signal to the owner's group, such as Ctrl-C, is for the owner to answer.
+    // A signal to the owner's process group, such as Ctrl-C, must not reach the world.
     detached: true,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
@@ -117,7 +117,7 @@ export async function openWorld({ hasMachineNetwork = false, cgroupParent }: Wor
   };
 }
 
-/** The ways into a world that runs and has a network of its own. To close them leaves the world running. */
+/** Connects to a running world that has its own network. Closing the result leaves the world running. */
 export function reachWorld(identity: ProcessIdentity): OwnWorld {
   const network = `/proc/${identity.pid}/ns/net`;
   const sockets = createSocketMaker(enterWorld({ identity, network }));
@@ -192,7 +192,10 @@ export function enterContainer(world: ProcessIdentity, pid: number): string[] {
   return [...enterUser(world.pid), ...paths];
 }
 
-/** Root's worlds have the machine's users, and who joined a world is its root. */
+/**
+ * The arguments that enter the world's user namespace. Root needs none: root's worlds use the machine's users, and a
+ * process that joined a world is already root there.
+ */
 function enterUser(pid: number): string[] {
   return process.getuid?.() === 0 ? [] : [`--user=/proc/${pid}/ns/user`, '--preserve-credentials'];
 }

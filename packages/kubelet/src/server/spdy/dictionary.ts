@@ -1,4 +1,4 @@
-/** The text that both sides of SPDY/3 know before the first header: names and values that headers often have. */
+/** The compression dictionary of SPDY/3: names and values that headers often have. */
 
 const words = [
   ...'options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age'.split(

@@ -1,4 +1,7 @@
-/** The frames of SPDY/3.1, as far as streams of kubectl need them. Headers are compressed by whoever has the connection's history. */
+/**
+ * The frames of SPDY/3.1, as far as streams of kubectl need them. `header-codec.ts` compresses the headers, because
+ * that needs the connection's history.
+ */
 
 export const FrameType = { synStream: 1, synReply: 2, rstStream: 3, settings: 4, ping: 6, goAway: 7 } as const;
 

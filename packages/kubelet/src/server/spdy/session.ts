@@ -1,6 +1,7 @@
 /**
- * One connection that carries many streams, by SPDY/3.1: how kubectl forwards ports, and how its older versions run commands. There is no flow
- * control a stream, as in Kubernetes' own implementation: a stream that nobody reads holds up the connection.
+ * One connection that carries many streams, by SPDY/3.1: how kubectl forwards ports, and how its older versions run
+ * commands. Streams have no flow control of their own, as in Kubernetes' own implementation: a stream that nobody reads
+ * holds up the connection.
  */
 import { Duplex } from 'node:stream';
 import { createAsyncQueue } from '@flotilla/base';
@@ -44,7 +45,7 @@ export class SpdyStream extends Duplex {
     });
   }
 
-  /** The other side is gone. Whoever reads still gets all that came before. */
+  /** Called when the other side is gone. The reader still gets everything that arrived before. */
   leave(): void {
     const isRead = this.readableFlowing !== null && !this.readableEnded;
     if (!isRead) return void this.destroy();
@@ -124,17 +125,17 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
       case FrameType.synStream:
         return accept(frame);
       case FrameType.synReply:
-        // Its headers say nothing, but those after them build on them.
+        // These headers are not needed, but must be decoded because later ones build on them.
         await codec.decode(payload.subarray(4));
         return;
       case FrameType.rstStream:
         streams.get(payload.readUInt32BE(0))?.leave();
         return;
       case FrameType.ping:
-        // This side sends none, so each is a question.
+        // This side sends no pings, so each ping is a request and is echoed.
         return send(controlFrame(frame));
       default:
-        // Settings, windows, farewells: the connection's end says enough.
+        // Settings, window updates and GOAWAY are ignored. The end of the connection is signal enough.
         return undefined;
     }
   };
@@ -153,7 +154,7 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
     codec.close();
     connection.destroy();
   };
-  // A connection that breaks, or that speaks another language, ends like any other.
+  // A connection that breaks, or that speaks another protocol, ends like any other.
   connection.on('error', end);
   serve().then(end, end);
 

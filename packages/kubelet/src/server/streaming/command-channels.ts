@@ -53,7 +53,7 @@ export async function joinProgram(
     // This fails only when the program has ended, and its status is sent below.
     pipeline(channels.stdin, program.stdin).catch(() => undefined);
   }
-  // A client may be gone long before its program ends: its outputs then fail at once, and nobody is to be told.
+  // A client may be gone long before its program ends: its outputs then fail at once, and that is not an error.
   const outputs = Promise.allSettled([
     passOn(program.stdout, channels.stdout, signal),
     ...(program.stderr ? [passOn(program.stderr, channels.stderr, signal)] : []),

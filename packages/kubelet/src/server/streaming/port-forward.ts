@@ -44,7 +44,7 @@ function problemText(port: number, problem: unknown): string {
   return `an error occurred forwarding ${port}: ${messageOf(problem)}`;
 }
 
-/** A byte names the channel, and each port has two. */
+/** One byte identifies the channel, and each port has two channels. */
 const portsMax = 128;
 
 /** @throws HttpProblem */

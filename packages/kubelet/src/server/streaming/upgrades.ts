@@ -24,7 +24,7 @@ export interface StreamingOptions {
   readonly logger: Logger;
 }
 
-/** The connection, with what has come of the next protocol. */
+/** The connection, with the bytes of the new protocol that have already arrived. */
 export interface Upgrade {
   readonly request: IncomingMessage;
   readonly socket: Duplex;
@@ -123,7 +123,7 @@ function headerWords(field: string | readonly string[] | undefined): readonly st
   return [field ?? []].flat().flatMap((text) => text.split(',').map((word) => word.trim()));
 }
 
-/** Answers a request that offered another protocol in the present one, and ends its connection. */
+/** Refuses an upgrade with a plain HTTP answer, and closes the connection. */
 export function refuseUpgrade(socket: Duplex, error: unknown): void {
   const status = error instanceof HttpProblem ? error.status : 500;
   const text = messageOf(error);

@@ -10,7 +10,7 @@ import type { CommandChannels, WantedStreams } from './command-channels.ts';
 
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
-/** Newest first. The last one tells failures in plain words. */
+/** Newest first. The oldest version reports failures as plain text. */
 export const commandProtocols = ['v5.channel.k8s.io', 'v4.channel.k8s.io', 'channel.k8s.io'] as const;
 
 export function websocketChannels(socket: WebSocket, wanted: WantedStreams): CommandChannels {
@@ -82,7 +82,7 @@ export function parseSize(text: string): TerminalSize | undefined {
       ? { width: Number(width), height: Number(height) }
       : undefined;
   } catch {
-    // Sizes are a matter of comfort: a broken one changes nothing.
+    // A terminal size is not essential, so an invalid one is ignored.
     return undefined;
   }
 }
