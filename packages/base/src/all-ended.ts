@@ -1,4 +1,7 @@
-/** The results of what was begun, once all of it has ended. @throws the first failure of the list, and then nothing is under way */
+/**
+ * Waits until all promises have settled, and returns their results. @throws the first failure in the list, after all
+ * have settled
+ */
 export async function allEnded<T extends readonly unknown[] | []>(
   begun: T,
 ): Promise<{ -readonly [P in keyof T]: Awaited<T[P]> }> {

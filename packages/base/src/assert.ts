@@ -1,9 +1,9 @@
 /**
- * Assertions that stay on in production. A failed one is a bug of ours, never bad input: it must stop
- * the component, so nobody catches it on the way up.
+ * Assertions that stay on in production. A failed assertion is a bug of ours, never bad input. It must stop the
+ * component, so do not catch the error.
  */
 
-/** Thrown when the program's own reasoning is broken. */
+/** Thrown when an assertion fails. */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';
 }

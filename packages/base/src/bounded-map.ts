@@ -1,4 +1,4 @@
-/** A map that holds at most `capacity` entries: a new one pushes out the one that was not used for longest. */
+/** A map of at most `capacity` entries. A new entry evicts the least recently used one. */
 
 export interface BoundedMap<K, V> {
   readonly size: number;
@@ -6,7 +6,7 @@ export interface BoundedMap<K, V> {
   set(key: K, value: V): void;
 }
 
-/** @param dropped hears of each value that is pushed out */
+/** @param dropped called with each value that is evicted */
 export function createBoundedMap<K, V>(capacity: number, dropped?: (value: V) => void): BoundedMap<K, V> {
   // A Map iterates in the order of insertion, so the first key is the oldest.
   const entries = new Map<K, V>();

@@ -1,4 +1,4 @@
-/** Makes a key and the request (PKCS #10) by which somebody else signs a certificate for it. The library is loaded only when one has to be made. */
+/** Makes a key and a certificate signing request (PKCS #10) for it. The library is loaded on first use. */
 import { webcrypto } from 'node:crypto';
 import { type Subject, algorithms, hostNames, keyPem, nameOf } from './certificate.ts';
 

@@ -10,7 +10,7 @@ export interface KeyPair {
 
 export interface Subject {
   readonly commonName?: string;
-  /** Groups, to an API server. */
+  /** An API server reads this as the user's group. */
   readonly organization?: string;
 }
 
@@ -20,9 +20,9 @@ export type Purpose =
   | { readonly type: 'client' }
   /** Names and addresses under which the server is reached. */
   | { readonly type: 'server'; readonly hosts: readonly string[] }
-  /** A server that comes to its like as a client with the same certificate. */
+  /** A server that also connects to its peers as a client, with the same certificate. */
   | { readonly type: 'peer'; readonly hosts: readonly string[] }
-  /** A server that no CA vouches for: whoever is to trust it is given the certificate itself, which is a CA for their sake. */
+  /** A server without a CA. Its clients are given the certificate itself, so it is marked as a CA. */
   | { readonly type: 'self-signed-server'; readonly hosts: readonly string[] };
 
 export interface CertificateRequest {

@@ -1,7 +1,7 @@
 /**
- * CRC-32 (the polynomial of zlib and Ethernet), the checksum of everything Flotilla writes to disk. The checksum of a log
- * record is paid for on the path of every write: Node's own zlib does it at about 6 GB/s, but a call into it costs as much as
- * 200 bytes do here, eight a step from eight tables. Both give the same number, so each is used where it is the faster.
+ * CRC-32 (the polynomial of zlib and Ethernet), the checksum of everything Flotilla writes to disk. Every write pays
+ * for a checksum. Node's zlib computes about 6 GB/s, but one call into it costs as much as 200 bytes take with the
+ * tables here (eight bytes a step). Both give the same number, so the faster one is chosen by length.
  */
 import * as zlib from 'node:zlib';
 
@@ -27,7 +27,7 @@ function makeTables(): Uint32Array {
   return table;
 }
 
-/** The checksum of `bytes`; give that of what came before as `previous` to continue it. */
+/** The checksum of `bytes`; pass the checksum of the preceding bytes as `previous` to continue it. */
 export function crc32(bytes: Uint8Array, previous = 0): number {
   return native && bytes.length >= nativeFromBytes ? native(bytes, previous) : crc32FromTables(bytes, previous);
 }

@@ -1,4 +1,4 @@
-/** Ways into a network, as whoever talks to its addresses asks for them. Some are reached in another way than by a plain connect. */
+/** Interfaces for connecting into a network. Some networks cannot be reached by a plain connect. */
 import { type Socket as DatagramSocket, type SocketType, createSocket } from 'node:dgram';
 import { Socket, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -10,7 +10,7 @@ export interface DialTarget {
 }
 
 export interface DialOptions {
-  /** Gives the attempt up; a connection that is there is not touched. */
+  /** Aborts the attempt. An established connection is not affected. */
   readonly signal?: AbortSignal;
 }
 
@@ -42,8 +42,9 @@ export const dialTcp: Dial = ({ host, port }, { signal } = {}) =>
   });
 
 /**
- * A connection as the `socket` of a TLS client that an HTTP request is about to get. Since Node 22 a request refuses a socket at which
- * bytes wait, and those of a quick server's handshake would. So it counts as connecting for one more turn, which puts the handshake off.
+ * Prepares a connection as the `socket` of a TLS client for an HTTP request. Since Node 22 a request refuses a socket
+ * with unread bytes, and a fast server's handshake would leave some. So the socket is marked as connecting for one more
+ * turn, which delays the handshake.
  */
 export function underHttps(connection: Duplex): Duplex {
   if (!(connection instanceof Socket)) return connection;

@@ -1,10 +1,10 @@
-/** The end of something that has several parts, when each of them may fail to end. */
+/** Shuts down several parts, even if some of them fail to close. */
 
 export type EndStep = () => Promise<void> | void;
 
 /**
- * Takes the steps one after the other, each whatever became of those before it: what can't end must not keep the rest open.
- * @throws the first failure. Those behind it are mostly its consequences.
+ * Runs the steps in order, even after one has failed: a part that cannot close must not keep the others open.
+ * @throws the first failure. Later ones are mostly its consequences.
  */
 export async function endAll(steps: readonly EndStep[]): Promise<void> {
   const failures = await failuresOf(steps);
@@ -12,8 +12,8 @@ export async function endAll(steps: readonly EndStep[]): Promise<void> {
 }
 
 /**
- * The same for what was begun before `failure` came.
- * @throws `failure`, whatever becomes of the steps.
+ * Like `endAll`, to clean up after `failure`.
+ * @throws `failure`, whether or not the steps succeed.
  */
 export async function endAfter(failure: unknown, steps: readonly EndStep[]): Promise<never> {
   await failuresOf(steps);

@@ -3,7 +3,7 @@
  * on, a message that says what to do, and the `cause` it came from.
  */
 
-/** An error of operation, never of programming. */
+/** An error that can happen in a correct program; never a bug. */
 export class OperatingError extends Error {
   override readonly name = 'OperatingError';
   readonly code: string;

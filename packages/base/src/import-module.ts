@@ -1,6 +1,6 @@
 /**
- * Imports a module that a user names. Code that V8 kept from an earlier start can't import anything, so the first file of the
- * program, which is never kept, lends its own import.
+ * Imports a module that a user names. Code from V8's code cache cannot import anything. So the program's first file,
+ * which is never cached, provides its own `import`.
  */
 type Import = (url: string) => Promise<unknown>;
 

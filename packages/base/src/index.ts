@@ -1,4 +1,4 @@
-/** Code that all packages share and no domain owns. */
+/** Code that all packages share: time, randomness, errors, logging, options and other basics. */
 export { allEnded } from './all-ended.ts';
 export { AssertionFailure, assert, unreachable } from './assert.ts';
 export { type AsyncQueue, createAsyncQueue } from './async-queue.ts';

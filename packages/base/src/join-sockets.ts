@@ -1,12 +1,12 @@
-/** Two connections that pass on what each of them receives, as proxies do. */
+/** Joins two connections so that each forwards what it receives to the other, as in a proxy. */
 import type { Socket } from 'node:net';
 
-/** A connection whose one side has ended may stay silent for this time, milliseconds: the other side may be gone without a word. */
+/** A half-closed connection may stay silent for this long. After that the other side is assumed to be gone. */
 const halfClosedIdleMs = 300_000;
 
 /**
- * Pipes both ways, with back-pressure, until both sides have ended and everything was written. The end of one side ends the other side's
- * reading alone, and a connection that breaks breaks the other one.
+ * Pipes both ways, with back-pressure, until both sides have ended and everything was written. When one side ends, the
+ * other is only half-closed. When one connection breaks, the other is cut off.
  */
 export function joinSockets(one: Socket, other: Socket): void {
   passOn(one, other);

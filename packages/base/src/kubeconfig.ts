@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, messageOf } from './errors.ts';
 
-/** How to reach a server, and what to show it. Certificates and keys are PEM. */
+/** How to reach a server, and the credential for it. Certificates and keys are PEM. */
 export interface KubeconfigOptions {
   readonly server: string;
   readonly token: string | undefined;
@@ -75,7 +75,7 @@ async function parse(text: string): Promise<unknown> {
 
 interface Where {
   readonly contextName: string | undefined;
-  /** Relative file names in a kubeconfig start where it lies. */
+  /** Relative file names in a kubeconfig start at its directory. */
   readonly directory: string;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Warnings about what anybody can cause who reaches a port. A minute has only so many of them, for they would fill the disk; how many
- * were left out is said with the next one after that.
+ * Rate-limited warnings, for problems that any client of a port can cause. Without a limit for each minute they could
+ * fill the disk. The next warning says how many were left out.
  */
 import type { Clock } from './clock.ts';
 import type { LogFields, Logger } from './logging.ts';

@@ -37,7 +37,7 @@ export interface LoggerOptions {
   readonly fd?: number;
 }
 
-/** A logger that writes as soon as it is told. */
+/** A logger that writes each line at once. */
 export function createLogger(options: LoggerOptions): Logger {
   return wrap(
     pino(

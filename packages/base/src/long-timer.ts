@@ -1,6 +1,6 @@
 /**
- * Timers of any length. Node keeps the delay of a timer in 32 bits and takes what is longer (24.8 days and more) for 1 ms, so every delay
- * that a flag, an object or a caller decides goes through here; a Clock does.
+ * Timers of any length. Node stores a timer's delay in 32 bits, and treats 24.8 days or more as 1 ms. So every delay
+ * that comes from a flag, an object or a caller must go through this file. A Clock does that already.
  */
 import type { Timer } from './clock.ts';
 

@@ -3,8 +3,8 @@ import type { Clock } from './clock.ts';
 
 export interface ManualClock extends Clock {
   /**
-   * Moves time on, calling what falls due in order of its time; before each call and at the end, everything that is ready to
-   * run gets its turn, so that a timer set meanwhile is met as well.
+   * Advances the time, and calls the timers that become due, in order. Before each call and at the end, all ready work
+   * gets to run, so a timer that it sets is called too.
    */
   advance(ms: number): Promise<void>;
   /** Timers that are pending. */

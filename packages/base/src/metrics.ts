@@ -1,6 +1,6 @@
 /**
- * Prometheus metrics, as `@flotilla/base/metrics`: a door of its own, since most processes of a cluster serve none and would
- * load the library in vain. Each running component has a registry of its own, so that several fit in one process.
+ * Prometheus metrics, as `@flotilla/base/metrics`: a separate entry point, because most processes serve no metrics and
+ * need not load the library. Each running component has a registry of its own, so that several fit in one process.
  */
 export { Counter, Gauge, Histogram, Registry } from 'prom-client';
 export { type HealthServer, startHealthServer } from './health-server.ts';

@@ -1,6 +1,6 @@
 /**
- * One typed table of options a program: flags, environment variables, defaults, help text and docs all come
- * from it. All problems of a command line are reported at once.
+ * Each program has one typed table of options: flags, environment variables, defaults, help text and docs all come from
+ * it. All problems of a command line are reported at once.
  */
 import { OperatingError } from './errors.ts';
 
@@ -160,7 +160,7 @@ function boundsText({ min, max }: IntegerOption): string {
   return max === undefined ? '' : ` of at most ${max}`;
 }
 
-/** The help text of a table, a line an option. */
+/** The help text of a table, one line for each option. */
 export function describeOptions(table: OptionTable, envPrefix?: string): string {
   const rows = Object.entries(table).map(([name, option]) => {
     const value = option.kind === 'boolean' ? '' : ` ${option.placeholder ?? option.kind.toUpperCase()}`;

@@ -1,6 +1,7 @@
 /**
- * Metrics of the resources that the process uses, under the names that every Prometheus client gives. Read when somebody asks, and nothing else: the
- * library's own collection starts observers that nobody can stop again, one of which wakes the process a hundred times a second.
+ * Metrics of the resources that the process uses, under the names that every Prometheus client gives. They are computed
+ * only when scraped. The library's own collection is not used: it starts observers that cannot be stopped, and one of
+ * them wakes the process a hundred times a second.
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { Counter, Gauge, type Registry } from 'prom-client';

@@ -13,7 +13,8 @@ export interface Randomness {
 
 /** Cryptographically strong randomness of the machine. */
 export const systemRandomness: Randomness = {
-  // To ask OpenSSL takes microseconds, so both draw from a store of bytes: `randomInt` keeps its own.
+  // A call to OpenSSL takes microseconds, so both functions draw from a buffer of random bytes. `randomInt` has its
+  // own.
   next: () => randomInt(2 ** 47) / 2 ** 47,
   bytes: (length) => (length > poolBytes ? randomBytes(length) : fromPool(length)),
 };

@@ -1,4 +1,4 @@
-/** Answers that stay good for a while. Equal questions at the same time are asked once; failures are not remembered. */
+/** A cache of answers with a time to live. Equal questions at the same time are asked once. Failures are not cached. */
 import { createBoundedMap } from './bounded-map.ts';
 import type { Clock } from './clock.ts';
 
@@ -9,7 +9,7 @@ export interface RememberedAnswers<T> {
 
 export interface Remembering<T> {
   readonly clock: Clock;
-  /** More answers than that are not remembered: the one that was not used for longest goes first. */
+  /** The most answers that are cached. The least recently used one is dropped first. */
   readonly capacity: number;
   /** How long an answer stays good, milliseconds. */
   readonly ttlMs: (answer: T) => number;

@@ -85,7 +85,7 @@ export function record<T extends object>(fields: { readonly [K in keyof T]: Sche
     }
     const read: Partial<T> = {};
     for (const key in fields) {
-      // Without a mapping one problem was reported for all fields.
+      // If the value is not a mapping, that one problem was reported for all fields.
       read[key] = fields[key](given?.[key], [...path, key], given ? report : () => undefined);
     }
     return read as T;

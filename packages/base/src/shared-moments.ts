@@ -1,17 +1,20 @@
 /**
- * Timer coalescing: what recurs in several programs of a machine happens there at the same moments. It wakes the machine once, and what
- * the programs ask of a server arrives together, so that the server answers and writes it together. Every machine has moments of its
- * own: a server of hundreds is asked all the time, not by all at once.
+ * Timer coalescing: periodic work in the programs of one machine runs at the same moments. The machine then wakes only
+ * once, and the requests reach a server together, so that it can batch them. Each machine has different moments, so the
+ * requests of hundreds of machines are still spread evenly.
  */
 import { hostname } from 'node:os';
 import type { Clock } from './clock.ts';
 import { crc32 } from './crc32.ts';
 
-/** Longer than what recurs, so that the moments of two machines differ whatever the period is. */
+/** Longer than any period, so that two machines get different moments whatever the period is. */
 const machineMoments = 3_600_000;
 const ownMomentMs = crc32(Buffer.from(hostname())) % machineMoments;
 
-/** A timer may ring a little early, or the clock may have been set: what has only this share of the period left is the moment that was waited for. */
+/**
+ * A timer may fire a little early, or the clock may have been set. A moment that is less than this share of the period
+ * away counts as reached.
+ */
 const earlyShare = 1 / 16;
 
 /**

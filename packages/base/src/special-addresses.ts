@@ -5,7 +5,7 @@ import { ipFamilyOf } from './ip-range.ts';
 /** The families as Node spells them. */
 const listTypes = { IPv4: 'ipv4', IPv6: 'ipv6' } as const;
 
-/** Addresses that no other machine has: they mean something else to each one. */
+/** Addresses whose meaning depends on the machine that uses them. */
 const special = blockList([
   ['0.0.0.0', 8],
   ['169.254.0.0', 16],

@@ -4,7 +4,7 @@ import { closeSync, fsync, fsyncSync, openSync } from 'node:fs';
 /** Windows refuses to sync a directory that is open for reading. Its file system writes names to a journal by itself. */
 const needsSync = (): boolean => process.platform !== 'win32';
 
-/** Only the sync is waited for; to open a directory takes less than to have it opened. */
+/** Only the sync is asynchronous: opening the directory is faster than a trip to the thread pool. */
 export function syncDirectory(path: string): Promise<void> {
   if (!needsSync()) return Promise.resolve();
   return new Promise((resolve, reject) => {
@@ -17,7 +17,7 @@ export function syncDirectory(path: string): Promise<void> {
   });
 }
 
-/** The same for a thread that may wait. */
+/** The blocking form, for a thread that may wait. */
 export function syncDirectoryNow(path: string): void {
   if (!needsSync()) return;
   const descriptor = openSync(path, 'r');

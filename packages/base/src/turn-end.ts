@@ -1,24 +1,27 @@
 /**
- * The end of a turn of the event loop: when the sockets that had something were read, and before they are asked again. What is
- * gathered over a turn is worked on then, and what comes of that still leaves with the same turn.
+ * The end of a turn of the event loop: after the sockets were read, and before they are polled again. Work that was
+ * collected during the turn is done then, and its output is still sent in the same turn.
  */
 
-/** From the first word until all promises that followed have run: what goes behind them. */
+/** The callbacks that wait for the current callback and all its promises; undefined outside of such a run. */
 let behind: (() => void)[] | undefined;
 
 const settled = Promise.resolve();
 
-/** Runs `callback` at the end of this turn. One asked for at the end runs at that of the next turn. */
+/** Runs `callback` at the end of this turn. If called during that end, it runs at the end of the next turn. */
 export function atTurnEnd(callback: () => void): void {
   setImmediate(runAtEnd, callback);
 }
 
-/** Runs `callback` as at the end of this turn, but as soon as what runs now has returned: there is nothing to gather. */
+/**
+ * Like `atTurnEnd`, but runs `callback` as soon as the current callback has returned, because there is nothing to
+ * batch.
+ */
 export function withoutGathering(callback: () => void): void {
   process.nextTick(runAtEnd, callback);
 }
 
-/** Runs `callback` once what runs now, and all that its promises lead to, has nothing more to say. */
+/** Runs `callback` after the current callback and all the promise callbacks that follow from it. */
 export function behindPromises(callback: () => void): void {
   gather().push(callback);
 }
@@ -31,7 +34,7 @@ function runAtEnd(callback: () => void): void {
 function gather(): (() => void)[] {
   if (behind) return behind;
   behind = [];
-  // A tick that is asked for by a microtask runs behind all microtasks.
+  // A `nextTick` that a microtask schedules runs after all microtasks.
   void settled.then(endAfterPromises);
   return behind;
 }

@@ -1,7 +1,7 @@
 import { OperatingError } from './errors.ts';
 
 /**
- * Waits for work that does not hear the signal. The work goes on after an abort, and its later failure is nobody's error.
+ * Waits for work that does not take a signal. After an abort the work continues, and its later failure is ignored.
  * @throws what the work throws, OperatingError `ABORTED` when the signal comes first.
  */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {

@@ -24,7 +24,7 @@ export function isUsableCertificate(pair: KeyPair, wanted: WantedCertificate): b
       isFor(certificate, wanted)
     );
   } catch (error) {
-    // OpenSSL says by a code what it could not read.
+    // An error with a code is OpenSSL's report that it could not read the input.
     if (error instanceof Error && 'code' in error) return false;
     throw error;
   }
