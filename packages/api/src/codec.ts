@@ -1,6 +1,6 @@
 /**
- * How the objects of a served version come and go on the wire. Whoever reads or writes objects asks the codec of the kind that the registry has at
- * that moment, and nothing asks which kinds are built in: a custom resource brings a codec of its own.
+ * Encodes and decodes the objects of a served version. All code uses the codec of the kind that the registry has at
+ * that moment. No code asks which kinds are built in, because a custom resource has its own codec.
  */
 import { type Decoded, decode } from './schema/decode.ts';
 import type { Model } from './schema/schema.ts';
@@ -13,11 +13,14 @@ export interface Codec<T = unknown> {
   decode(value: unknown): Decoded<T>;
   /** A typed object with what its version fills in, where that is less than decoding does. */
   complete?(object: T): T;
-  /** Kubernetes was compiled with the type: it has a protobuf message, and strategic merge patches. Others have JSON and YAML. */
+  /**
+   * Whether the type is built into Kubernetes, and so has a protobuf message and strategic merge patches. Other types
+   * have only JSON and YAML.
+   */
   readonly isCompiled: boolean;
 }
 
-/** That of a type of Kubernetes itself. */
+/** Returns the codec of a built-in type. */
 export function compiledCodec<T>(model: Model<T>): Codec<T> {
   return { decode: (value) => decode(model, value), isCompiled: true };
 }

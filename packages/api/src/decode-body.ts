@@ -22,7 +22,7 @@ export function bodyType<T>(apiVersion: string, kind: string, model: Model<T>): 
   return { apiVersion, kind, model, codec: compiledCodec(model) };
 }
 
-/** How unknown and duplicate fields are met: the query parameter `fieldValidation`. */
+/** How unknown and duplicate fields are handled: the query parameter `fieldValidation`. */
 export type FieldValidation = 'Ignore' | 'Warn' | 'Strict';
 
 /** `Pod in version "v1" cannot be handled as a Pod: …`, as the apiserver introduces every decoding failure. */
@@ -71,7 +71,7 @@ export function decodeObject<T extends Partial<Pick<KubeObject, 'apiVersion' | '
   }
 }
 
-/** Whether a server would store the same for both: what a field leaves out when it is empty counts as absent, for one. */
+/** Whether a server would store the same for both objects. For example, an empty optional field counts as absent. */
 export function sameWhenStored<T extends KubeObject>({ codec }: { readonly codec: Codec<T> }, a: T, b: T): boolean {
   return deepEqual(a, b) || deepEqual(codec.decode(apartFrom(a, b)).object, codec.decode(apartFrom(b, a)).object);
 }

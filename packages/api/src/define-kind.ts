@@ -1,5 +1,5 @@
 /**
- * Makes a kind and its resource from what is particular to them: names, verbs, prefix and rules that follow from others are
+ * Makes a kind and its resource from a short definition. Names, verbs, the prefix and rules that can be derived are
  * filled in. A resource that is served in several versions names the others in `otherVersions`.
  */
 import type { FieldError } from './field-error.ts';
@@ -18,7 +18,7 @@ export interface VersionDefinition<T extends KubeObject, Stored extends KubeObje
   readonly group?: string;
   readonly version: string;
   readonly model: Model<T>;
-  /** That of a type of Kubernetes itself by default. */
+  /** Default: the codec of a built-in type. */
   readonly codec?: Codec<T>;
   /** As in `Kind`. */
   readonly fieldLabels?: Kind['fieldLabels'];
@@ -35,7 +35,7 @@ export interface KindDefinition<T extends KubeObject> {
   readonly categories?: readonly string[];
   readonly namespaced: boolean;
   readonly model: Model<T>;
-  /** That of a type of Kubernetes itself by default. */
+  /** Default: the codec of a built-in type. */
   readonly codec?: Codec<T>;
   /** `/registry/` and the plural, unless Kubernetes lays this kind out otherwise. */
   readonly storagePrefix?: string;
@@ -63,7 +63,7 @@ export interface KindDefinition<T extends KubeObject> {
   validateStatusUpdate?(object: T, old: T): readonly FieldError[];
   /** The same as `warnings` of `Resource`. */
   warnings?(object: T, old: T | undefined): readonly string[];
-  /** Whether an update raises `metadata.generation`; a kind without this counts none. */
+  /** Whether an update raises `metadata.generation`; a kind without this function has no generation. */
   raisesGeneration?(object: T, old: T): boolean;
   /** The creator of the object reports its first status too, as a kubelet does with its node. */
   readonly isCreatedWithStatus?: boolean;

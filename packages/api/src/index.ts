@@ -1,4 +1,7 @@
-/** The resource kinds and the machinery of objects: the only door of the package. */
+/**
+ * The resource kinds, and the code that decodes, validates and patches their objects. This file is the package's entry
+ * point.
+ */
 export { accessReviewScope, readAccessReview } from './cel/access-review.ts';
 export { claimsScope, readUser, userScope } from './cel/claims.ts';
 export { conditionScope, conditionScopeWithParams, policyScope, readNamespace } from './cel/admission.ts';

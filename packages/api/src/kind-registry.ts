@@ -1,7 +1,7 @@
 /**
- * Finds kinds by what a request or an object names. `KindRegistry` is a plain value; `LiveKinds` holds the one that is in force,
- * and replaces it when a custom resource comes or goes. Whatever is derived from the kinds is derived anew when the value is
- * another one.
+ * Finds kinds by what a request or an object names. `KindRegistry` is a plain value; `LiveKinds` holds the one that is
+ * in force, and replaces it when a custom resource comes or goes. Everything that is derived from the kinds is computed
+ * again when the value is replaced.
  */
 import type { GroupVersionKind, GroupVersionResource, Kind } from './kind.ts';
 

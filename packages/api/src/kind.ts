@@ -1,7 +1,7 @@
 /**
- * A kind: one served version of a resource, the shape that objects have on the wire. Data and functions, no state, so that a
- * custom resource is the same row made at run time. Discovery, OpenAPI, tables and patches follow from the row; how objects are
- * stored and what is allowed stands in its `resource`, which all its versions share.
+ * A kind: one served version of a resource, the shape that objects have on the wire. Data and functions, no state, so
+ * that a custom resource is the same row made at run time. Discovery, OpenAPI, tables and patches follow from the row;
+ * how objects are stored and what is allowed is defined by its `resource`, which all its versions share.
  */
 import type { Codec } from './codec.ts';
 import type { KubeObject } from './object.ts';
@@ -37,8 +37,8 @@ export interface Column<T extends KubeObject = KubeObject> {
 type Awaitable<T> = T | Promise<T>;
 
 /**
- * How objects come from the store and go there whose rules speak the version of the request, not the stored one: those of custom resources. They may lie in
- * the store in any version that was the storage version once.
+ * Converts custom resources from and to their stored form. Their rules apply to the version of the request, not to the
+ * stored one. They may be stored in any version that was once the storage version.
  */
 export interface Conversion {
   /** The strategy `None` changes only the `apiVersion`; fields that the other version does not know are dropped. */
@@ -72,10 +72,10 @@ export interface Kind<T extends KubeObject = KubeObject, Stored extends KubeObje
   readonly columns: readonly Column<T>[];
   /** For a version with its own words: each label that its field selectors may name, and the resource's label for that field. */
   readonly fieldLabels?: Readonly<Record<string, string>> | undefined;
-  /** Since when clients should use another kind, told with each answer in a warning. */
+  /** A text that tells clients to use another kind. It is sent as a warning with each answer. */
   readonly deprecation: string | undefined;
   readonly resource: Resource<Stored>;
-  /** Both ways lose nothing: what a version can't say travels in annotations. */
+  /** The conversion is lossless in both directions: fields that a version lacks are kept in annotations. */
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
   /** Absent for built-in kinds: their rules know the stored shape. */

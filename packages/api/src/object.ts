@@ -1,6 +1,7 @@
 /**
- * The types of all built-in objects, made from `facts/fields.tsv`, and what every object has. One that was read has a name; before it is
- * created with `generateName` that is the empty string. A type whose name several groups have is reached by its group: `eventsV1.Event`.
+ * The types of all built-in objects, made from `facts/fields.tsv`, and what every object has. An object that was read
+ * has a name. Before an object with `generateName` is created, its name is the empty string. A type whose name several
+ * groups have is reached by its group: `eventsV1.Event`.
  */
 import type { KubeList, KubeObject } from '../gen/types/index.d.ts';
 import { modelOf } from './schema/model-of.ts';

@@ -1,4 +1,4 @@
-/** JSON from the wire. Its depth is bounded, because what walks it later does so by recursion. */
+/** JSON from the wire. Its depth is bounded, because later code walks it recursively. */
 
 /** Kubernetes stops at 10,000; no object of any kind comes near either. */
 export const jsonMaxDepth = 1000;

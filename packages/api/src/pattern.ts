@@ -1,6 +1,6 @@
 /**
- * Patterns that strangers write. They run on an engine whose time grows with the text only: with JavaScript's own, one bad pattern would stop the
- * thread that all requests share. Syntax and meaning are those of Go's `regexp`.
+ * Patterns from untrusted users. They run on an engine that takes linear time: with JavaScript's own, one bad pattern
+ * would stop the thread that all requests share. Syntax and meaning are those of Go's `regexp`.
  */
 import { messageOf } from '@flotilla/base';
 import { RE2JS } from 're2js';
@@ -28,7 +28,7 @@ function compile(source: string): Compiled {
   }
 }
 
-/** @param charge is told the weight of a pattern before the pattern is compiled, and may throw. */
+/** @param charge is called with the weight of a pattern before the pattern is compiled, and may throw. */
 export function compiledPattern(source: string, charge?: (weight: number) => void): Compiled {
   const known = compiled.get(source);
   if (known) return known;

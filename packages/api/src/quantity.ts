@@ -16,7 +16,7 @@ const nanosPerUnit = 1_000_000_000n;
 const nanosPerMilli = 1_000_000n;
 /** Larger binary quantities count as this, as in Kubernetes. Decimal ones may be larger. */
 const maxBinaryUnits = 2n ** 63n - 1n;
-/** Longer texts are refused: exact numbers cost more than their digits. */
+/** Longer texts are refused, because exact arithmetic on long numbers is slow. */
 const maxLength = 200;
 /** Larger exponents count as this, whatever the digits: Kubernetes works for hours on `1e999999999`. */
 const exponentLimit = maxLength + 40;

@@ -12,7 +12,7 @@ import type { Model } from './schema/schema.ts';
 
 export type Verb = 'create' | 'delete' | 'deletecollection' | 'get' | 'list' | 'patch' | 'update' | 'watch';
 
-/** A method's type, so that a row of one kind is a row of any kind. */
+/** Declared as a method, so that TypeScript accepts a specific kind wherever any kind is expected. */
 type FieldValue<T> = { value(object: T): string }['value'];
 /** Reads the fields that a field selector may ask for, by label. */
 export type FieldLabels<T extends KubeObject = KubeObject> = Readonly<Record<string, FieldValue<T>>>;
@@ -43,7 +43,7 @@ export interface Part {
 
 /** Rules that hold at one endpoint only. */
 export interface PartRules {
-  /** Paths of the fields that a write here leaves as they are: no writer owns them by it. */
+  /** Paths of the fields that a write to this endpoint leaves unchanged. The writer does not become their owner. */
   readonly keeps: readonly (readonly string[])[];
   /** The object as it is to be stored; what `keeps` names comes from `old`. `now` is RFC 3339. */
   prepare(object: KubeObject, old: KubeObject, now: string): KubeObject;

@@ -131,7 +131,7 @@ export function leaderFenced(resource: GroupResource, name: string, election: st
   return failure({ reason: 'LeaderFenced', message, details: about(resource, name) });
 }
 
-/** A body can hold more mistakes than anybody reads, and each is told in many times its own length. */
+/** The most errors that are reported. A body can have very many, and each message is much longer than the mistake. */
 const toldErrorsMax = 100;
 
 /** Validation failed. `group` and `kind` name the kind, as in `Deployment.apps "web" is invalid: …`. */

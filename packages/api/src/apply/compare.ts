@@ -21,7 +21,7 @@ export function isSame({ added, modified, removed }: Comparison): boolean {
 
 /** Undefined stands for absent. */
 export function compare(place: Place, before: unknown, after: unknown): Comparison {
-  // Most of an object is as it was, and to find that out takes less than to take it apart.
+  // Most of an object is unchanged, and checking that is faster than comparing it part by part.
   if (deepEqual(before, after)) return nothing;
   const shape = shapeOf(place);
   const old = partsOf(shape, before);
@@ -53,7 +53,7 @@ export function compare(place: Place, before: unknown, after: unknown): Comparis
   };
 }
 
-/** Something that is there and has no parts. */
+/** Whether a value exists and has no parts. */
 function isWhole(value: unknown, parts: ReadonlyMap<string, Inner> | undefined): boolean {
   return value !== undefined && parts === undefined;
 }

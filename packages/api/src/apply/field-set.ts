@@ -100,7 +100,7 @@ export function fieldsV1Of({ member, children }: FieldSet): FieldsV1 {
   return fields;
 }
 
-/** @returns undefined for what is no such JSON. */
+/** @returns undefined for JSON of any other form. */
 export function setOfFieldsV1(value: unknown): FieldSet | undefined {
   return isObject(value) ? placesIn(value, { isRoot: true }) : undefined;
 }

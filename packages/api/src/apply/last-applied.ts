@@ -1,7 +1,7 @@
 /**
- * The way over from client-side apply. `kubectl apply` used to keep what it had applied in an annotation. When kubectl applies
- * server-side, the fields that are still as that annotation says are its own, whoever is recorded for them; and the annotation stays
- * true for clients that go on reading it.
+ * The migration from client-side apply. `kubectl apply` used to keep what it had applied in an annotation. When kubectl
+ * applies server-side, the fields that are still as that annotation says are its own, even if another manager is
+ * recorded for them. The annotation is kept up to date for clients that still read it.
  */
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
@@ -12,14 +12,14 @@ import { setOfValue } from './set-of-value.ts';
 import { isRecord, rootOf } from './shape.ts';
 
 const annotation = 'kubectl.kubernetes.io/last-applied-configuration';
-/** The only manager that means client-side apply's fields. */
+/** The only manager that takes over the fields of client-side apply. */
 export const kubectl = 'kubectl';
 
 function parsed(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // Anybody may write annotations: what is no JSON names no fields.
+    // Any client may write annotations. Invalid JSON names no fields.
     return undefined;
   }
 }

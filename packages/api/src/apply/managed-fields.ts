@@ -1,9 +1,11 @@
 /**
- * Server-side apply: every field of an object remembers who set it. An update takes the fields that it changes. An apply states
- * all fields that its manager wants: it takes them, unless others have set them to something else, and gives up those that it
- * named before and names no more. (apimachinery `managedfields`, sigs.k8s.io/structured-merge-diff `merge`)
+ * Server-side apply: each field of an object records the manager that set it. An update takes the fields that it
+ * changes. An apply states all fields that its manager wants: it takes them, unless others have set them to something
+ * else, and gives up those that it named before and names no more. (apimachinery `managedfields`,
+ * sigs.k8s.io/structured-merge-diff `merge`)
  *
- * Objects are those of one served version. The fields of a manager that wrote in another version are compared in that version.
+ * Objects are those of one served version. The fields of a manager that wrote in another version are compared in that
+ * version.
  */
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
@@ -39,7 +41,7 @@ export interface TrackedWrite {
   readonly resetFields: readonly (readonly string[])[];
 }
 
-/** Set by the server, whoever writes. */
+/** Fields that the server sets, so no manager owns them. */
 const unmanaged = setOfPaths([
   ['apiVersion'],
   ['kind'],
@@ -91,7 +93,10 @@ function comparisons(
   };
 }
 
-/** The object with its managers after an update: the writer has what it changed, the others have lost that. */
+/**
+ * The object with its managers after an update: the writer owns the fields that it changed, and the other managers lose
+ * them.
+ */
 export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: readonly Manager[]): KubeObject {
   const { writer } = write;
   const comparisonIn = comparisons(write, object);
@@ -121,11 +126,11 @@ export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject):
 export interface Configuration {
   /** The fields that the manager wants, as it sent them. */
   readonly fields: unknown;
-  /** Takes fields over that others have set otherwise. */
+  /** Whether to take over fields that other managers have set to different values. */
   readonly force: boolean;
 }
 
-/** The name under which fields stand that were there before anybody applied. */
+/** The manager name for fields that existed before the first apply. */
 const beforeFirstApply = 'before-first-apply';
 
 /**
@@ -170,7 +175,7 @@ function conflictsOutside(conflicts: readonly Manager[], allowed: FieldSet): rea
     .filter(({ set }) => !isEmptySet(set));
 }
 
-/** Fields of an object that nobody's are become those of its past. */
+/** If the object has no managers, its existing fields go to the manager `before-first-apply`. */
 function managersBefore({ kind, live, resetFields }: TrackedWrite): readonly Manager[] {
   if (!live) return [];
   const managers = managersOf(live) ?? [];

@@ -17,7 +17,7 @@ export interface Manager {
 export type Writer = Omit<Manager, 'set'>;
 
 export function isSameWriter(a: Writer, b: Writer): boolean {
-  // An applier stays the same when it moves to another version: it must not conflict with its own past.
+  // An applier stays the same when it moves to another version: it must not conflict with its own earlier apply.
   const isSameVersion = a.operation === 'Apply' || a.apiVersion === b.apiVersion;
   return a.name === b.name && a.operation === b.operation && isSameVersion && a.subresource === b.subresource;
 }
@@ -64,11 +64,11 @@ function byOrder(a: Manager, b: Manager): number {
   return 0;
 }
 
-/** Entries of updates that are kept apart; older ones become one for each version. */
+/** The most update entries that are kept separately. Older ones are merged into one for each version. */
 const updatersMax = 10;
 const ancientName = 'ancient-changes';
 
-/** Bounds how many entries an object has, whoever writes it. */
+/** Limits the number of entries of an object, however many writers it has. */
 export function capped(managers: readonly Manager[]): readonly Manager[] {
   const updaters = managers.filter(({ operation }) => operation === 'Update').toSorted(byOrder);
   let excess = updaters.length - updatersMax;

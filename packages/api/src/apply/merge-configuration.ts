@@ -1,4 +1,4 @@
-/** Laying an applied configuration over an object, and taking out what it no longer names. */
+/** Merges an applied configuration into an object, and removes the fields that it no longer names. */
 import type { FieldSet } from './field-set.ts';
 import { type Place, isRecord, partsOf, shapeOf } from './shape.ts';
 import { innerPlace } from './set-of-value.ts';
@@ -48,7 +48,7 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
       order.add(old);
       l++;
     } else if (old !== undefined && own !== undefined && nextShared < shared.length && shared[nextShared] !== old) {
-      // A shared item whose turn comes later, or has been.
+      // Skip a shared item: it is placed in the configuration's order, earlier or later.
       l++;
     } else {
       if (old !== undefined && order.has(old)) l++;

@@ -1,10 +1,10 @@
-/** The fields that a value names: what an applied configuration lays claim to. */
+/** The fields that a value names. An applied configuration takes ownership of them. */
 import { type FieldSet, memberAlone, setOf } from './field-set.ts';
 import { type Place, type Shape, isRecord, partsOf, placeOf, shapeOf } from './shape.ts';
 
 /**
- * Leaves, items of lists and entries of maps belong to the set; an object or map with something in it is there because of that,
- * and does not.
+ * Leaves, items of lists and entries of maps belong to the set; a non-empty object or map does not, because it exists
+ * only for its content.
  */
 export function setOfValue(place: Place, value: unknown): FieldSet {
   const shape = shapeOf(place);
@@ -19,13 +19,13 @@ export function setOfValue(place: Place, value: unknown): FieldSet {
   );
 }
 
-/** Whether a part is a claim of its own: all but the fields of a struct that hold something. */
+/** Whether a part is owned by itself. All parts are, except non-empty fields of a struct. */
 function isNamed(shape: Shape, element: string, value: unknown): boolean {
   if (shape.type !== 'struct') return true;
   return value === null || (isRecord(value) && Object.keys(value).length === 0) || !shape.field(element.slice(2));
 }
 
-/** The set with the fields of structs that lead to its members: the owner of a part owns the way to it. */
+/** The set with the fields of structs that lead to its members: the owner of a part also owns the path to it. */
 export function withNamedFields(place: Place, set: FieldSet): FieldSet {
   const shape = shapeOf(place);
   if (shape.type === 'leaf' || set.children.size === 0) return set;

@@ -1,6 +1,6 @@
 /**
- * How a value of a schema falls apart into what can have owners of its own: the fields of an object, the entries of a map, the
- * items of a list; or not at all, for leaves and for what is atomic.
+ * Splits a value into the parts that can have their own owners: the fields of an object, the entries of a map, the
+ * items of a list. Leaves and atomic values have no parts.
  */
 import type { Field, Merging, Schema } from '../schema/schema.ts';
 
@@ -48,14 +48,14 @@ export function shapeOf({ schema, merging }: Place): Shape {
     case 'list':
       return listShape({ schema: schema.items, merging: schema.merging ?? {} }, merging);
     case 'raw':
-      // Any JSON: its first level has owners, what is below has not.
+      // Any JSON. Only its first level has separate owners.
       return { type: 'map', values: anyLeaf };
     default:
       return leaf;
   }
 }
 
-/** Lists are atomic unless something says otherwise; where `listType` is silent, the keys of strategic merge patches speak. */
+/** Lists are atomic by default. Without a `listType`, the merge key of strategic merge patches decides. */
 function listShape(item: Place, { listType, mapKeys, patchStrategy, patchMergeKey }: Merging): Shape {
   if (listType === 'map' && mapKeys) return { type: 'items', keys: mapKeys, item };
   if (listType === 'set') return { type: 'set' };
@@ -129,7 +129,7 @@ export function keyElement({ keys, item }: Extract<Shape, { type: 'items' }>, va
   if (!isRecord(value) || schema.type !== 'model') return undefined;
   const pairs: [string, unknown][] = [];
   for (const key of [...keys].sort()) {
-    // A key that is null is a key all the same: validation then tells its writer about the type.
+    // A null key still counts as a key. Validation then reports the wrong type.
     const given = value[key] ?? schema.fields[key]?.initial ?? value[key];
     if (given !== undefined) pairs.push([key, given]);
   }

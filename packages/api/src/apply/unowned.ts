@@ -1,4 +1,4 @@
-/** Lays a configuration over an object for which nobody becomes the owner of a field, as admission policies do. */
+/** Merges a configuration into an object without recording owners, as admission policies do. */
 import type { KubeObject } from '../object.ts';
 import { merged } from './merge-configuration.ts';
 import { innerPlace } from './set-of-value.ts';
@@ -20,7 +20,7 @@ function wholesIn(place: Place, value: unknown, path: string): readonly string[]
   );
 }
 
-/** @throws Error when the configuration names parts of what has none. */
+/** @throws Error when the configuration names a part of an atomic value. */
 export function withFields(kind: { readonly model: Place['schema'] }, object: object, fields: object): KubeObject {
   const place = rootOf(kind);
   const wholes = wholesIn(place, fields, '');

@@ -1,4 +1,6 @@
-/** Discovery as it was: one document a level (`APIVersions`, `APIGroupList`, `APIGroup`, `APIResourceList`). */
+/**
+ * Legacy discovery, with one document for each level (`APIVersions`, `APIGroupList`, `APIGroup`, `APIResourceList`).
+ */
 import { apiVersionOf } from '../kind-registry.ts';
 import type { Kind } from '../kind.ts';
 import type { Subresource } from '../resource.ts';

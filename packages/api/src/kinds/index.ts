@@ -1,4 +1,6 @@
-/** Every kind that is built in. Adding one is a file beside these and a line here; all else follows from the row. */
+/**
+ * The list of all built-in kinds. To add one, add a file beside this one and a line here; everything else is derived.
+ */
 import { type KindRegistry, kindRegistry } from '../kind-registry.ts';
 import type { Kind } from '../kind.ts';
 import { mutatingAdmissionPolicies, validatingAdmissionPolicies } from './admissionregistration/policies.ts';

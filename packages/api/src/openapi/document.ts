@@ -1,4 +1,4 @@
-/** OpenAPI v3: one document a group and version. */
+/** OpenAPI v3: one document for each group and version. */
 import { createHash } from 'node:crypto';
 import type { Kind } from '../kind.ts';
 import type { Descriptions } from './descriptions.ts';

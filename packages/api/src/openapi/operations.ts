@@ -1,6 +1,7 @@
 /**
- * The paths of a kind and what may be done on each, in no version's words: one item a URL, one operation a verb, with the
- * parameters that kubectl looks for. `paths.ts` says it in OpenAPI v3, `v2/paths.ts` in v2.
+ * The paths of a kind and what may be done on each, independent of the OpenAPI version: one item for each URL, one
+ * operation for each verb, with the parameters that kubectl looks for. `paths.ts` says it in OpenAPI v3, `v2/paths.ts`
+ * in v2.
  */
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import type { Strategy, Subresource, Verb } from '../resource.ts';

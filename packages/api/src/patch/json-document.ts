@@ -1,12 +1,12 @@
 /**
- * A JSON value that a JSON patch changes in place: places are named by JSON pointers (RFC 6901), changes are those of RFC 6902.
- * Each change answers false, and changes nothing, when its place is not there.
+ * A JSON value that a JSON patch changes in place: places are named by JSON pointers (RFC 6901), changes are those of
+ * RFC 6902. Each change returns false, and changes nothing, when its place is not there.
  *
- * Kubernetes allows three things more than the RFC, and its users rely on them: `replace` of an absent key adds the key, `test` takes an absent
- * key for null, and a negative index counts from the end of its list.
+ * Kubernetes allows three things more than the RFC, and its users rely on them: `replace` of an absent key adds the
+ * key, `test` takes an absent key for null, and a negative index counts from the end of its list.
  *
- * The cost of a change is bounded by its size, with two exceptions, which have limits of their own: copies can double the
- * document each time, and an item that is put into a long list moves all behind it.
+ * The cost of a change is bounded by its size, with two exceptions, which have limits of their own: copies can double
+ * the document each time, and an item that is put into a long list moves all behind it.
  */
 import { deepEqual } from '../object-rules.ts';
 import { jsonMaxDepth } from '../parse-json.ts';
@@ -45,7 +45,7 @@ function isWithinDepth(value: unknown, depth: number): boolean {
   return depth > 0 && Object.values(value).every((inner) => isWithinDepth(inner, depth - 1));
 }
 
-/** @throws ApiError when moves have put values into each other until none could walk them. */
+/** @throws ApiError when moves have nested the values too deeply. */
 function checkDepth(value: unknown): void {
   if (!isWithinDepth(value, jsonMaxDepth)) throw unprocessable('exceeded max depth');
 }

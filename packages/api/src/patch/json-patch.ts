@@ -1,4 +1,7 @@
-/** JSON patch (RFC 6902): checks the operations, bounds their number, applies them in order, and words the failures. */
+/**
+ * JSON patch (RFC 6902): checks the operations, bounds their number, applies them in order, and builds the error
+ * messages.
+ */
 import { ApiError, badRequest, requestEntityTooLarge, unprocessable } from '../status.ts';
 import { JsonDocument } from './json-document.ts';
 import { isJsonObject } from './json-value.ts';

@@ -12,7 +12,7 @@ import { isJsonObject } from './json-value.ts';
 import { applyMergePatch } from './merge-patch.ts';
 import { applyStrategicMergePatch } from './strategic-merge-patch.ts';
 
-/** Server-side apply. Its body is JSON here; what is YAML is read at the edge. */
+/** Server-side apply. Its body is JSON here; the API server converts YAML before. */
 export const applyPatchType = 'application/apply-patch+yaml';
 
 const strategicMergeType = 'application/strategic-merge-patch+json';

@@ -14,7 +14,7 @@ interface ObjectListPatch {
   fresh(item: JsonObject): unknown;
 }
 
-/** Whether an object says `$patch`: what becomes of its place, in a list of the item with its key. */
+/** Whether an object has a `$patch` directive. In a list, the directive applies to the item with the same key. */
 export function isMarked(value: unknown): boolean {
   return isJsonObject(value) && value['$patch'] !== undefined;
 }

@@ -38,7 +38,7 @@ function listDirective(patch: JsonObject, key: string): readonly unknown[] | und
   return value as readonly unknown[];
 }
 
-/** A value that the target does not have is taken as it is, but for nulls and for what is only a message to the merge. */
+/** A value that the target lacks is taken as it is, except for nulls and merge directives. */
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutDirectives);
   if (!isJsonObject(value)) return value;

@@ -2,7 +2,7 @@
 import { type FieldError, forbidden } from '../field-error.ts';
 import type { Pod } from '../object.ts';
 
-/** Marks what the API server has of a static pod. Its value is that pod's uid. */
+/** Marks a mirror pod, the API server's copy of a static pod. Its value is the static pod's uid. */
 export const mirrorPodAnnotation = 'kubernetes.io/config.mirror';
 const appArmorPrefix = 'container.apparmor.security.beta.kubernetes.io/';
 

@@ -1,13 +1,14 @@
 /**
- * `matchLabelKeys`: others of the same revision, without its name in the template. When a pod is made, its own values of those labels go
- * into the selector, so whoever reads the selector need not know of the keys.
+ * `matchLabelKeys` lets a pod select the other pods of its revision without naming that revision in the template. When
+ * a pod is created, its own values of those labels are added to the selector, so readers of the selector need not know
+ * the keys.
  */
 import type { LabelSelectorRequirement, Pod, PodAffinity, PodAffinityTerm, StringMap } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
 
 type WithKeys = Pick<PodAffinityTerm, 'labelSelector' | 'matchLabelKeys' | 'mismatchLabelKeys'>;
 
-/** Making a pod runs twice, before admission and after it: what is there already is not added again. */
+/** This runs twice for a new pod, before and after admission, so existing values are not added again. */
 function withOwnValues<T extends WithKeys>(term: T, labels: StringMap): T {
   const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } = term;
   if (!labelSelector || matchLabelKeys.length + mismatchLabelKeys.length === 0) return term;

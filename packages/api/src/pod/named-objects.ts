@@ -28,7 +28,7 @@ export function namedObjects(pod: Pod): NamedObjects {
 }
 
 function gather({ metadata, spec, status }: Pod): NamedObjects {
-  // A kubelet makes these itself: they must not open anything to it.
+  // A kubelet creates mirror pods itself, so they must not give it access to anything.
   if (isMirrorPod({ metadata })) return nothing;
   const { volumes = [], imagePullSecrets = [], resourceClaims = [] } = spec;
   const containers = [...spec.containers, ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])];

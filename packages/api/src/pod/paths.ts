@@ -1,4 +1,4 @@
-/** Paths of files in a pod: which of them stay where they belong. */
+/** Checks that file paths in a pod stay inside their directory. */
 import { invalid, type FieldError } from '../field-error.ts';
 
 /** No part of the path leads up. */

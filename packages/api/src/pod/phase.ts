@@ -1,7 +1,7 @@
-/** How far a pod has come. */
+/** The phase of a pod. */
 import type { Pod } from '../object.ts';
 
-/** It ran to its end: it will never run again. */
+/** Whether the pod has finished. It will never run again. */
 export function isFinished({ status }: Pick<Pod, 'status'>): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }

@@ -50,7 +50,7 @@ function defaultProbe(probe: Probe): Probe {
   };
 }
 
-/** In a probe, zero means "not set"; a pod that ends at once is a wish. */
+/** In a probe, zero means "not set", except for `terminationGracePeriodSeconds`. */
 function nonZero(probe: Probe): Probe {
   const isSet = ([key, value]: readonly [string, unknown]): boolean =>
     value !== 0 || key === 'terminationGracePeriodSeconds';
@@ -75,7 +75,7 @@ function defaultVariable(variable: EnvVar): EnvVar {
   };
 }
 
-/** A signal for the end is forgotten: Kubernetes does so too, as long as its gate `ContainerStopSignals` is off. */
+/** The stop signal is dropped, as in Kubernetes while its gate `ContainerStopSignals` is off. */
 function defaultLifecycle({ postStart, preStop }: Lifecycle): Lifecycle {
   return {
     ...(postStart && { postStart: defaultHandler(postStart) }),
@@ -197,7 +197,7 @@ function requestsFromLimits(resources: ResourceRequirements | undefined): Resour
   return { ...resources, requests: { ...resources.limits, ...resources.requests } };
 }
 
-/** On the machine's own network a port is a port of the machine. */
+/** On the host's network, each container port is also a host port. */
 function withHostPorts({ ports, ...container }: Container): Container {
   return {
     ...container,
@@ -207,7 +207,7 @@ function withHostPorts({ ports, ...container }: Container): Container {
 
 const sharedByPod: readonly string[] = ['cpu', 'memory'];
 
-/** A pod that has limits of its own asks for what its containers ask for together, or else for all that it may have. */
+/** A pod with pod-level limits requests the sum of its containers' requests, or else its whole limit. */
 function withPodRequests(spec: PodSpec): PodSpec {
   const { limits } = spec.resources ?? {};
   if (!limits || Object.keys(limits).length === 0) return spec;
@@ -217,7 +217,7 @@ function withPodRequests(spec: PodSpec): PodSpec {
   return { ...spec, resources: { ...spec.resources, requests } };
 }
 
-/** These defaults are for pods only: in a template, they would look like the user's wish. */
+/** These defaults are for pods only: in a template, they would look as if the user had set them. */
 export function defaultPodOnly(spec: PodSpec): PodSpec {
   const defaulted = (container: Container): Container => {
     const resources = requestsFromLimits(container.resources);

@@ -93,7 +93,7 @@ function plainStatus({ status }: Pod): string {
   return status?.reason || (status?.phase ?? '');
 }
 
-/** Deletion outshines all but the end that the pod has already come to. */
+/** A deletion overrides every other status, except that of a pod that has already finished. */
 function deletionStatus({ metadata, status }: Pod): string | undefined {
   if (metadata.deletionTimestamp === undefined) return undefined;
   if (status?.reason === 'NodeLost') return 'Unknown';

@@ -1,4 +1,4 @@
-/** The quality-of-service class of a pod: what is sacrificed first when a node runs short. */
+/** The quality-of-service class of a pod: it decides which pods are evicted first when a node runs short. */
 import type { PodSpec, ResourceList } from '../object.ts';
 import { compareQuantities, parseQuantity } from '../quantity.ts';
 

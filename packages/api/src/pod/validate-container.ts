@@ -34,7 +34,7 @@ function validatePorts(ports: Container['ports'], path: string): readonly FieldE
   ]);
 }
 
-/** A port of the machine is one container's. */
+/** A host port may be used by only one container. */
 function hostPortErrors(containers: readonly Container[], path: string): readonly FieldError[] {
   const taken = new Set<string>();
   return each(containers, path, ({ ports }, at) =>

@@ -1,4 +1,4 @@
-/** Validation of how a pod is called, and how it finds others by name. */
+/** Validation of a pod's host name and DNS settings. */
 import type { PodSpec } from '../object.ts';
 import { forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
 import { ipErrors } from '../validation/addresses.ts';
@@ -54,7 +54,10 @@ function hostnameErrors({ hostnameOverride, setHostnameAsFQDN, hostNetwork }: Po
   ];
 }
 
-/** On the machine's own network a port is what it is. Templates may leave out the port of the host; pods are given it. */
+/**
+ * On the host's network, the host port must equal the container port. A template may leave out the host port; pods get
+ * it as a default.
+ */
 export function validateHostPorts(
   { hostNetwork, containers }: PodSpec,
   path: string,

@@ -50,7 +50,7 @@ function addressErrors(
   ];
 }
 
-/** Status writes don't move a pod, and what its containers ended with stays told. */
+/** Checks a status write. For example, it cannot nominate a node for a bound pod, nor undo the end of a container. */
 export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): readonly FieldError[] {
   const { spec, status: old = {} } = oldPod;
   const { nominatedNodeName: nominated = '', observedGeneration = 0, hostIP = '', hostIPs = [] } = status;

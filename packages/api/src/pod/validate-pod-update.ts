@@ -62,7 +62,7 @@ function gateErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   );
 }
 
-/** A deadline may come closer, never go further away or vanish. */
+/** A deadline may be shortened, but never extended or removed. */
 function deadlineErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const field = 'spec.activeDeadlineSeconds';
   const { activeDeadlineSeconds: before } = old;

@@ -83,7 +83,7 @@ const sysctlSegment = '[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
 const sysctlPattern = `^(${sysctlSegment}[\\./])*${sysctlSegment}$`;
 const sysctlMaxLength = 253;
 
-/** Settings of a namespace that the pod shares with the machine are the machine's. */
+/** A sysctl of a namespace that the pod shares with the host would change the host. */
 function sharedSysctl(name: string, { hostNetwork, hostIPC }: PodSpec): string | undefined {
   const plain = name.replaceAll('/', '.');
   if (hostNetwork === true && plain.startsWith('net.')) return 'hostNetwork';

@@ -20,7 +20,7 @@ function selectorErrors(selector: LabelSelector | undefined, path: string, owner
   return isEmptySelector(selector) ? [invalid(path, selector, `empty selector is invalid for ${named}`)] : [];
 }
 
-/** No selector selects nothing. */
+/** A missing selector selects nothing. */
 function matchErrors({ selector, template }: Workload, path: string): readonly FieldError[] {
   const labels = template.metadata?.labels;
   if (selector && matchesLabels(requirementsOf(selector), labels ?? {})) return [];

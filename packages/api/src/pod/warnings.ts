@@ -44,7 +44,7 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
 }
 
 /**
- * The `warnings` of a kind that makes pods. They are told when the object is new, or its spec has changed.
+ * The `warnings` of a kind that makes pods. They are given when the object is new, or its spec has changed.
  * @param path of the template.
  */
 export function workloadWarnings<T extends KubeObject>(

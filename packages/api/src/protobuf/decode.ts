@@ -1,9 +1,9 @@
 /**
- * Kubernetes' protobuf as JSON. Typed Go clients write the built-in kinds in it. What is decoded here goes the way of any JSON body from
- * then on, so nothing is checked but the wire format.
+ * Kubernetes' protobuf as JSON. Typed Go clients write the built-in kinds in it. The result is then handled like any
+ * JSON body, so nothing is checked but the wire format.
  *
- * A body is the magic `k8s\0` and a message `Unknown` that names the type of the message inside. The work and the memory grow with the size
- * of the body, up to `protobufMaxFields`.
+ * A body is the magic `k8s\0` and a message `Unknown` that names the type of the message inside. The work and the
+ * memory grow with the size of the body, up to `protobufMaxFields`.
  */
 import { scalarZeros } from '../schema/scalar.ts';
 import { type FieldType, type Message, type MessageField, layoutOf, objectMessage } from './message.ts';

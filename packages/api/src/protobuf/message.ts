@@ -9,7 +9,10 @@ export interface MessageField {
   readonly number: number;
   readonly shape: 'one' | 'list' | 'map';
   readonly type: FieldType;
-  /** Its zero value says something that absence doesn't; any other field is always written. */
+  /**
+   * Whether the field is a pointer in Go, so that its zero value differs from its absence. Any other field is always
+   * written.
+   */
   readonly isPointer: boolean;
 }
 

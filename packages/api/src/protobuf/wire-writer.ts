@@ -1,6 +1,7 @@
 /**
- * Writes the protobuf wire format from the end to the beginning: the length of a message is known once its content is there, and nothing is
- * measured or copied first. So whoever writes begins with the last field, and writes a value before its tag.
+ * Writes the protobuf wire format from the end to the beginning: the length of a message is known once its content is
+ * there, and nothing is measured or copied first. So the caller begins with the last field, and writes a value before
+ * its tag.
  */
 import { wireTypes } from './wire-reader.ts';
 

@@ -95,7 +95,7 @@ function specInUse({ spec, status }: Pod): PodSpec {
   return { ...spec, containers: spec.containers.map(inUse), initContainers: (spec.initContainers ?? []).map(inUse) };
 }
 
-/** Ports of nodes are allotted after this is asked: what counts is that they will be. */
+/** Node ports are allocated after this check, so count the ports that will be allocated. */
 function ofService({ spec }: Service): Iterable<readonly [string, Quantity]> {
   const { type, ports = [], allocateLoadBalancerNodePorts = true } = spec;
   const isBalanced = type === 'LoadBalancer';

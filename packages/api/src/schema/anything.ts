@@ -1,4 +1,4 @@
-/** The schema of values of which nothing is known: objects have owners a field, at any depth, and all else is one value. */
+/** The schema of unknown values. Each field of an object has its own owner, at any depth; any other value is atomic. */
 import type { Schema } from './schema.ts';
 
 export const anything: Schema = {

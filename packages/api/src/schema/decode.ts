@@ -1,9 +1,11 @@
 /**
- * Decoding: unknown JSON in, a typed object out. It does what Kubernetes' decoder does: wrong types are an error, unknown fields
- * are dropped and reported (strict mode refuses them), nulls and empty optional lists and maps count as absent, required fields
- * get their zero value, quantities and times their canonical text. Value rules are validation, not decoding.
+ * Decoding: unknown JSON in, a typed object out. It does what Kubernetes' decoder does: wrong types are an error,
+ * unknown fields are dropped and reported (strict mode refuses them), nulls and empty optional lists and maps count as
+ * absent, required fields get their zero value, quantities and times their canonical text. Value rules are validation,
+ * not decoding.
  *
- * Every write passes here, so the walk visits what is given, not all that could be, and builds a path only to tell it.
+ * Every write passes here, so the walk visits what is given, not all that could be, and builds a path only for an error
+ * message.
  */
 import type { OperatingError } from '@flotilla/base';
 import { shownPath, strictProblemsMax } from './duplicate-keys.ts';

@@ -1,6 +1,6 @@
 /**
- * The facts about Kubernetes' structs, from `facts/fields.tsv`: JSON names, types, protobuf numbers, how values merge. They are texts until
- * somebody asks; `scripts/write-fields.js` writes them and tells their form.
+ * The facts about Kubernetes' structs, from `facts/fields.tsv`: JSON names, types, protobuf numbers, how values merge.
+ * They are parsed on first use. `scripts/write-fields.js` writes them and describes their format.
  */
 import { fields as texts, publishedNames } from '../../gen/fields.js';
 import type { Merging } from './schema.ts';
@@ -20,11 +20,11 @@ export interface FieldFacts {
   readonly number: number;
   readonly required: boolean;
   readonly filled: boolean;
-  /** Go tells its absence from its zero value. */
+  /** Whether Go can tell the field's absence from its zero value. */
   readonly isPointer: boolean;
   /** Go's encoder leaves it out when it is empty. */
   readonly isOmittable: boolean;
-  /** Even a struct, which Go never takes for empty otherwise. */
+  /** Whether Go's encoder leaves out even an empty struct, which it otherwise never does. */
   readonly isOmittableStruct: boolean;
   readonly merging: Merging;
   /** The default that the type itself declares, if it is no constant of Go. */
@@ -81,7 +81,7 @@ function fieldFacts(section: string, line: string): FieldFacts {
 
 function mergingOf(markers: readonly string[]): Merging {
   const mapKeys = valuesOf(markers, '+listMapKey');
-  // Each is undefined or one of the words that the type allows: a test holds the facts against it.
+  // Each is undefined or one of the words that the type allows: a test checks that for all facts.
   return Object.fromEntries(
     Object.entries({
       patchStrategy: valuesOf(markers, 'patchStrategy')[0],

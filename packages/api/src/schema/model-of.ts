@@ -84,7 +84,7 @@ function schemaOf(type: string): Schema {
 
 const objectMeta = modelOf('meta/v1', 'ObjectMeta');
 
-/** As the metadata of a template, but a name is always there, if only the empty one. */
+/** Like the metadata of a template, but it always has a name, which may be empty. */
 const namedMeta = lazyModel(objectMeta.name, () => {
   const { name, ...others } = objectMeta.fields;
   return { atomic: false, fields: { ...others, ...(name && { name: { ...name, filled: true } }) } };

@@ -44,7 +44,7 @@ function isMapped(ip: string): boolean {
   return (ipNumber(ip) ?? 0n) >> 32n === 0xffffn;
 }
 
-/** @returns the errors of an address that is none, or that programs read differently. */
+/** @returns the errors of an invalid address, or of one that programs read differently. */
 export function ipErrors(field: string, ip: string): readonly FieldError[] {
   if (hasLeadingZeros(ip)) return [invalid(field, ip, 'must not have leading 0s')];
   if (isIP(ip) === 0 || ip.includes('%')) {

@@ -107,7 +107,9 @@ export function domainPrefixedPath(field: string, value: string): readonly Field
   ];
 }
 
-/** An asterisk among other values says nothing that it does not say alone. `what` names the others: `API groups`. */
+/**
+ * An asterisk must not stand beside other values, because it includes them. `what` names those values: `API groups`.
+ */
 export function wildcardAlone(
   field: string,
   values: readonly string[] | undefined,

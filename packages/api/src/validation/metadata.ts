@@ -67,7 +67,7 @@ function validateOwners(owners: readonly OwnerReference[], path: string): readon
 
 const ownFinalizers = ['kubernetes', 'orphan', 'foregroundDeletion'];
 
-/** The name of whoever holds up the deletion of an object. */
+/** Checks the name of a finalizer. */
 export function finalizerErrors(field: string, name: string, ownField = field): readonly FieldError[] {
   const isKnown = name.includes('/') || ownFinalizers.includes(name);
   return [

@@ -5,7 +5,7 @@ import { invalidAll } from './metadata.ts';
 import { qualifiedNameProblems } from './names.ts';
 
 const ofContainers = ['cpu', 'memory', 'ephemeral-storage'] as const;
-/** Objects that a quota counts: there are no halves of them. */
+/** Resources that count objects, so their amounts must be whole numbers. */
 const counted = [
   'pods',
   'resourcequotas',
@@ -37,7 +37,7 @@ export function isExtended(name: string): boolean {
   return !isNative(name) && !name.startsWith('requests.') && qualifiedNameProblems(`requests.${name}`).length === 0;
 }
 
-/** Whether a node may have promised more of it than it has. */
+/** Whether a node may promise more of this resource than it has. */
 export function isOvercommitAllowed(name: string): boolean {
   return isNative(name) && !isHugePages(name);
 }

@@ -17,7 +17,7 @@ export function accessModesText(modes: readonly string[] | undefined): string {
     .join(',');
 }
 
-/** One pod alone excludes all other modes. */
+/** `ReadWriteOncePod` cannot be combined with other modes. */
 export function accessModeErrors(modes: readonly string[] = [], path: string): readonly FieldError[] {
   const known = modes.filter((mode) => accessModes.includes(mode));
   const isMixed = known.includes('ReadWriteOncePod') && known.some((mode) => mode !== 'ReadWriteOncePod');

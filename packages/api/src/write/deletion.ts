@@ -1,7 +1,7 @@
 /**
- * How an object ends. A delete either removes it at once, or marks it (`deletionTimestamp`) and leaves it to those who hold
- * it: finalizers, and for pods the kubelet, which deletes it once more with grace 0. The write that lets the last one go
- * removes the object.
+ * The deletion of an object. A delete either removes the object at once, or marks it with `deletionTimestamp`. A marked
+ * object stays while it has finalizers; a marked pod also stays until its kubelet deletes it again with grace period 0.
+ * The write that removes the last of these holds also removes the object.
  */
 import type { DeleteOptions, KubeObject, NamedMeta } from '../object.ts';
 import type { Resource, Strategy } from '../resource.ts';
@@ -15,7 +15,7 @@ const graceMaxSeconds = 9_223_372_036;
 
 type WithSpecFinalizers = KubeObject & { readonly spec?: { readonly finalizers?: readonly string[] } };
 
-/** Namespaces alone have finalizers in their spec too. */
+/** Whether finalizers keep the object. Only namespaces also have finalizers in their spec. */
 function isHeld(object: KubeObject): boolean {
   if ((object.metadata.finalizers ?? []).length > 0) return true;
   return isNamespace(object) && ((object as WithSpecFinalizers).spec?.finalizers ?? []).length > 0;
@@ -73,7 +73,7 @@ function mark(object: KubeObject, graceSeconds: number, nowMs: number): KubeObje
   return { ...object, metadata };
 }
 
-/** A second delete may only hasten the end: its grace counts from the first one. */
+/** A second delete can only shorten the grace period, which counts from the first delete. */
 function shortened(object: KubeObject, graceSeconds: number, requested: number | undefined, nowMs: number): KubeObject {
   const { deletionTimestamp = '', deletionGracePeriodSeconds: left = 0 } = object.metadata;
   if (requested === undefined && graceSeconds !== 0) return object;
@@ -111,7 +111,7 @@ function finalizersAfter(
     case 'Orphan':
       return [...others, orphanFinalizer];
     default:
-      // One of the collector's finalizers on the object counts more than the default of its kind.
+      // One of the collector's finalizers on the object overrides the default of its kind.
       return dependents === 'orphaned' && others.length === finalizers.length
         ? [...others, orphanFinalizer]
         : finalizers;

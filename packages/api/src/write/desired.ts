@@ -38,7 +38,7 @@ function desiredByPatch(request: WriteRequest, { type, view, draft = view }: Ser
   };
 }
 
-/** Tells the caller of what was ignored. */
+/** Warns the caller about ignored fields. */
 function accepted<T>({ object, strictProblems }: Decoded<T>, { warn }: WriteRequest): T {
   for (const problem of strictProblems) warn(problem);
   return object;

@@ -88,7 +88,7 @@ export function checkPreconditions(preconditions: ObjectPreconditions, { metadat
   }
 }
 
-/** The version that a written object names must be the present one. @throws ApiError Conflict, Invalid. */
+/** The resourceVersion of a written object must be the current one. @throws ApiError Conflict, Invalid. */
 export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target, part: Part): void {
   const { uid, resourceVersion = '' } = sent.metadata;
   checkPreconditions({ uid }, stored, target);

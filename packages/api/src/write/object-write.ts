@@ -1,13 +1,14 @@
 /**
- * The one way in which an object is written: create, update and patch, of the object or of a part of it. Pure: the registry adds
- * the store, the in-memory server a map, and both get the same objects and the same refusals.
+ * The one way in which an object is written: create, update and patch, of the object or of a part of it. Pure: the
+ * registry adds the store, the in-memory server a map, and both get the same objects and the same refusals.
  *
  * A write has two halves, with mutating admission between them:
  *
  *     propose(stored)            decode, patch or apply, defaults, strategy, managed fields
  *     settle(stored, proposed)   defaults and strategy again, validation
  *
- * Both may run again with a newer stored object, when somebody else was faster. `stored` is undefined where there is none.
+ * Both may run again with a newer stored object, after a conflict with another writer. `stored` is undefined where
+ * there is none.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import type { FieldValidation } from '../decode-body.ts';
@@ -37,10 +38,10 @@ export interface WriteRequest {
   readonly contentType: string;
   /** Under whose name the written fields are recorded. */
   readonly fieldManager: string;
-  /** An apply takes fields over that others have set otherwise. */
+  /** Whether an apply takes over fields that other managers have set to different values. */
   readonly force: boolean;
   readonly fieldValidation: FieldValidation;
-  /** Takes a text for the caller, for a `Warning` header. */
+  /** Adds a `Warning` header to the response. */
   warn(text: string): void;
 }
 
@@ -51,7 +52,7 @@ export interface Settled {
 }
 
 export interface ObjectWrite {
-  /** Each `propose` draws another name: one that is taken is no reason to give up. */
+  /** Whether each `propose` generates another name, so that a name clash can be retried. */
   readonly drawsName: boolean;
   /** @throws ApiError when the request can't be done on what is stored. */
   propose(stored: KubeObject | undefined): KubeObject;
@@ -133,7 +134,7 @@ function replacement(request: WriteRequest, part: ServedPart, desired: Desired, 
         throw absent();
       }
       const sent = desired(stored);
-      // An apply says what it wants of the newest version, unless it names one.
+      // An apply works on the newest version, unless it names a resourceVersion.
       if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
       const nowMs = surroundings.clock.wallMs();
       const object = defaulted(part.merged(sent, stored, timestamp(nowMs)));
@@ -189,8 +190,8 @@ function replacement(request: WriteRequest, part: ServedPart, desired: Desired, 
 }
 
 /**
- * An update that creates: the version that it names is that of an object which is gone. One that names the uid as well means that
- * object and no other.
+ * For an update that creates the object: its resourceVersion belongs to a deleted object, and is dropped. If it names a
+ * uid too, it means only that deleted object.
  * @throws ApiError Conflict.
  */
 function withoutVersion(target: Target, desired: Desired): Desired {

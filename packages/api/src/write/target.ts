@@ -10,7 +10,7 @@ export interface Target {
   readonly name: string;
 }
 
-/** As failures name it. */
+/** The group and resource, as error messages name them. */
 export function resourceOf({ kind }: Pick<Target, 'kind'>): GroupResource {
   return { group: kind.group, resource: kind.plural };
 }

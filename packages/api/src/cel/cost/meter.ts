@@ -8,7 +8,7 @@
 export const callLimit = 1_000_000;
 /** The most elements that all expressions about one object may read. An expression that costs little may read much. */
 export const objectTouchesMax = 2_000_000;
-/** Characters are read and copied faster than elements are looked at. */
+/** This many characters count as one element, because characters are faster to read and copy. */
 const charactersPerElement = 50;
 
 /** Thrown by the meter, caught where the evaluation began. */

@@ -1,6 +1,7 @@
 /**
- * Asks whether somebody may do something: `authorizer.group('apps').resource('deployments').check('create').allowed()`. An answer may
- * take a while, an expression can't wait. It stops at a question without an answer; the caller finds the answer, and runs the expression again.
+ * Permission checks in expressions: `authorizer.group('apps').resource('deployments').check('create').allowed()`. An
+ * answer may take a while, but an expression cannot wait. So it stops at a question without an answer; the caller finds
+ * the answer, and runs the expression again.
  */
 import { constant, type CostModel, listCost, objectCost, perCharacter } from '../cost/model.ts';
 import { exactly, nothing, type Range, scaled, sum } from '../cost/range.ts';
@@ -10,9 +11,9 @@ import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.t
 import { failure, type Opaque, sizeOf } from '../values/value.ts';
 import { opaqueType, string } from './parameters.ts';
 
-/** May it? Either about a path or about a resource. */
+/** A permission check, for either a path or a resource. */
 export interface Question {
-  /** Undefined: the one who sent the request. */
+  /** Undefined: the user who sent the request. */
   readonly serviceAccount?: { readonly namespace: string; readonly name: string };
   readonly verb: string;
   readonly path?: string;

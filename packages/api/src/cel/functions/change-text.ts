@@ -1,4 +1,4 @@
-/** Texts made from others. */
+/** Functions that transform strings. */
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, literalNumber, perCharacter, scan, type Sized, sizeOfFirst } from '../cost/model.ts';
 import { exactly, nothing, product, type Range, scaled, sum, unbounded } from '../cost/range.ts';
@@ -44,7 +44,10 @@ function replace([text, old, fresh, limit]: readonly [string, string, string, bi
   );
 }
 
-/** As long as the result may get if the longest text replaces the shortest one, and as short as the other way round. */
+/**
+ * The size of the result. It is largest if the longest text replaces the shortest one, and smallest the other way
+ * round.
+ */
 function replacedSize([text, old, fresh]: readonly Sized[]): Range {
   if (!text || !old || !fresh) return nothing;
   const bound = (size: number, found: number, isKept: boolean): readonly [count: number, kept: number] => {

@@ -1,10 +1,10 @@
-/** Joins lists. Those of an object's JSON that are sets, or have keys, stay so. */
+/** Joins lists. A list of an object that is a set, or has keys, keeps that property. */
 import type { Meter } from '../cost/meter.ts';
 import { identityOf } from '../values/equal.ts';
 import { jsonList } from '../values/json.ts';
 import { elementsOf, type JsonList, type List, listOf, type Value } from '../values/value.ts';
 
-/** A list that a macro fills: nobody else holds it before it is done. */
+/** A list that a macro fills. Nothing else refers to it before it is complete. */
 interface GrowingList extends List {
   readonly values: Value[];
 }

@@ -1,6 +1,6 @@
 /**
- * `'%s of %d'.format([name, 3])`: the clauses of cel-go's strings in their second version, with numbers as English writes them. What the
- * types of the arguments tell is refused before the expression runs.
+ * `'%s of %d'.format([name, 3])`: the clauses of cel-go's strings in their second version, with numbers as English
+ * writes them. Errors that follow from the arguments' types are reported before the expression runs.
  */
 import { quoted } from '../../field-error.ts';
 import type { Meter } from '../cost/meter.ts';

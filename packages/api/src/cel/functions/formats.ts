@@ -54,7 +54,7 @@ const formats: Readonly<Record<string, Format>> = {
   datetime: { problems: unless('invalid datetime', isTime), patternSize: 77 },
 };
 
-/** All formats are reckoned with a pattern of this size before they are known. */
+/** When the format is not known yet, the estimate assumes a pattern of this size. */
 const estimatedPatternSize = 128;
 const perPatternCharacter = 0.25;
 

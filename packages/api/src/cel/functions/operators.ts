@@ -1,4 +1,4 @@
-/** Operators, `size`, and what the evaluator does itself because not all operands are always wanted. */
+/** Operators, `size`, and the forms that the evaluator implements itself because they may skip operands. */
 import { comparing, type CostModel, joining, joiningLists, lookingUp, one } from '../cost/model.ts';
 import { operators } from '../syntax/expression.ts';
 import { type Functions, member, type Overload, type Parameter, plain } from '../types/function.ts';

@@ -1,6 +1,6 @@
 /**
- * Patterns that users write, on an engine whose time grows with the text and not with what the pattern could try: one bad pattern must
- * not stop the only thread. Syntax and messages are those of RE2, which Kubernetes uses.
+ * Patterns that users write, on an engine that runs in linear time, without backtracking: one bad pattern must not stop
+ * the only thread. Syntax and messages are those of RE2, which Kubernetes uses.
  */
 import type { RE2JS } from 're2js';
 import { compiledPattern } from '../../pattern.ts';

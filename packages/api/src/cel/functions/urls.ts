@@ -48,7 +48,7 @@ function parseUrl(text: string): Value {
 
 export const isUrl = (text: string): boolean => urlType.accepts(parseUrl(text));
 
-/** The way through bytes replaces half a surrogate pair, for which `encodeURIComponent` would throw. */
+/** The conversion through bytes replaces a lone surrogate, for which `encodeURIComponent` would throw. */
 const escaped = (path: string): string =>
   Buffer.from(path)
     .toString()

@@ -23,7 +23,7 @@ import {
 /** Functions of one constant are worked out when the expression is planned. */
 const foldable = new Set(['bool', 'bytes', 'double', 'dyn', 'duration', 'int', 'string', 'timestamp', 'type', 'uint']);
 
-/** `true` ends an `or`, `false` an `and`, whatever fails before or behind it. */
+/** `true` decides an `or`, and `false` an `and`, even if the other operand fails. */
 function planLogic(ending: boolean, [left, right]: readonly Run[]): Step {
   return {
     run(frame) {
@@ -61,7 +61,7 @@ function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step 
   };
 }
 
-/** `x in [1, 2]` with a list that is written out costs what `x` costs. */
+/** `x in [1, 2]` with a literal list costs only as much as `x`. */
 function planMembership(item: Run, items: readonly Value[]): Step {
   if (items.length === 0) return constantStep(false);
   return {
@@ -85,7 +85,7 @@ function invoke(name: string, overloads: readonly Overload[], args: readonly Val
   return mismatch(name, args);
 }
 
-/** A pattern that is written out is read when the expression is planned. */
+/** A literal pattern is compiled when the expression is planned. */
 function checkPattern(name: string, pattern: Value | undefined): void {
   if (!patternFunctions.includes(name) || typeof pattern !== 'string') return;
   const ready = compilePattern(pattern);

@@ -24,7 +24,7 @@ function missing(container: Value, key: Value): Failure {
   return failure(`${is(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
 }
 
-/** Below an optional value all is optional. */
+/** A step below an optional value is optional too. */
 function step(
   container: Value,
   key: Value,

@@ -1,6 +1,6 @@
 /**
- * Turns a checked expression into functions that run. What needs no variables is worked out once, here; what is wrong with it is
- * told before the expression ever runs.
+ * Turns a checked expression into functions that run. Constant parts are evaluated once, here, so their errors are
+ * reported before the expression ever runs.
  */
 import { listCost, mapCost, objectCost } from '../cost/model.ts';
 import type {

@@ -18,7 +18,7 @@ const unitNanos: readonly (readonly [RegExp, bigint])[] = [
   [/^(?:w|wk|week.*)$/iu, 604_800_000_000_000n],
 ];
 
-/** Schemas take more than expressions do: `2 weeks 3 days`. */
+/** Schemas accept more forms than expressions do, such as `2 weeks 3 days`. */
 function parseFreeDuration(text: string): Duration | undefined {
   const parts = Array.from(text.matchAll(/(?<!\d)(\d+)\s*([A-Za-zµ]+)/gu), ([, count = '', unit = '']) => {
     const scale = unitNanos.find(([pattern]) => pattern.test(unit))?.[1];
@@ -27,7 +27,7 @@ function parseFreeDuration(text: string): Duration | undefined {
   return parts.length === 0 ? undefined : { kind: 'duration', nanos: parts.reduce((sum, nanos) => sum + nanos, 0n) };
 }
 
-/** Times without a zone count as those of Greenwich. */
+/** Times without a zone count as UTC. */
 const readTime = (text: string): Value =>
   parseTimestamp(text) ?? parseTimestamp(`${text}Z`) ?? failure(`Invalid date-time formatted string ${text}`);
 

@@ -1,4 +1,4 @@
-/** The words of an OpenAPI schema that say what a value looks like to an expression. */
+/** The keywords of an OpenAPI schema that decide how an expression sees a value. */
 
 export interface SchemaWords {
   readonly type?: string | undefined;

@@ -167,7 +167,7 @@ class Parser {
     return this.#balanced(mark === '||' ? operators.or : operators.and, terms, marks);
   }
 
-  /** A hundred conditions in a row make a tree seven deep. */
+  /** Builds a balanced tree, so that a hundred conditions in a row are only seven deep. */
   #balanced(name: string, terms: readonly Expression[], marks: readonly number[]): Expression {
     const [first] = terms;
     if (first && terms.length === 1) return first;

@@ -1,4 +1,4 @@
-/** Finds the patterns that are compiled together with an expression, so that they can be weighed before. */
+/** Finds the patterns that are compiled together with an expression, so that their cost can be checked first. */
 import { type Expression, partsOf } from './expression.ts';
 import { parseExpression } from './parser.ts';
 

@@ -265,7 +265,7 @@ class Checker {
     return inner ?? type;
   }
 
-  /** The type of all elements; `dyn` if they have none in common, which is for `literals.ts` to judge. */
+  /** The type of all elements; `dyn` if they have none in common, which `literals.ts` may then report. */
   #common(types: readonly CelType[]): CelType {
     const join = (a: CelType, b: CelType): CelType => (this.#unifier.fits(a, b) ? moreGeneral(a, b) : dyn);
     return types.length === 0 ? this.#unifier.fresh() : types.reduce(join);

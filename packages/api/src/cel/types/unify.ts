@@ -1,6 +1,6 @@
 /**
- * Whether a value of one type may stand where another is wanted, and what that says about types that are still open. A failed try
- * leaves nothing behind.
+ * Whether a value of one type may stand where another is wanted, and what that says about types that are still open. A
+ * failed attempt changes no binding.
  */
 import { type CelType, dyn, partsOfType, sameType, withParts } from './type.ts';
 

@@ -1,4 +1,4 @@
-/** Lists and maps that read an object's JSON where they are asked. Without a declared type, whole numbers are `int`. */
+/** Lists and maps that read an object's JSON on demand. Without a declared type, whole numbers are `int`. */
 import { isJsonObject, type JsonObject } from '../../patch/json-value.ts';
 import { escapeName, unescapeName } from './field-name.ts';
 import { type JsonList, type List, type Value, type ValueMap } from './value.ts';

@@ -52,10 +52,10 @@ export function doubleText(value: number): string {
   return plainText(value);
 }
 
-/** With that many digits behind the point. What lies in the middle goes to the even neighbour, as in Go. */
+/** Formats a number with that many decimal digits. A tie is rounded to the even neighbour, as in Go. */
 export function fixedText(value: number, digits: number): string {
   const text = value.toFixed(digits);
-  // In the middle, the next digit is a 5 and all further ones are zeros; thirty would show any that is none.
+  // In a tie, the next digit is 5 and all further digits are 0. Thirty digits are enough to tell.
   const further = value
     .toFixed(Math.min(digits + 30, 100))
     .slice(text.length)

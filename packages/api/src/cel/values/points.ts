@@ -1,6 +1,6 @@
 /** Texts by code points, which is how expressions count them. JavaScript counts a character of two units twice. */
 
-/** Without such characters, units and points are the same. */
+/** Whether the text has no surrogates. Code units and code points are then the same. */
 const isPlain = (text: string): boolean => !/[\ud800-\udfff\u{10000}-\u{10ffff}]/u.test(text);
 
 /** @returns undefined when the range does not lie in the text. */

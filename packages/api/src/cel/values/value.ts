@@ -57,7 +57,7 @@ export interface TypeValue {
   readonly name: string;
 }
 
-/** Outcome of an operation that failed. `&&` and `||` may pass over it. */
+/** Outcome of an operation that failed. `&&` and `||` may ignore it. */
 export interface Failure {
   readonly kind: 'failure';
   readonly message: string;

@@ -1,4 +1,7 @@
-/** How a definition ends: its objects go first, and until they are gone its finalizer holds it. */
+/**
+ * The deletion of a definition: its objects are deleted first, and a finalizer keeps the definition until they are
+ * gone.
+ */
 import type { CustomResourceDefinition } from '../../object.ts';
 import { conditionOf, withCondition } from './conditions.ts';
 
@@ -15,7 +18,7 @@ const steps = {
   NeverEstablished: ['False', 'resource was never established'],
 } as const;
 
-/** The definition with the condition `Terminating` as it is at a step of its end. */
+/** Returns the definition with the condition `Terminating` for one step of its deletion. */
 export function atDeletionStep(
   definition: CustomResourceDefinition,
   reason: keyof typeof steps,

@@ -15,7 +15,7 @@ import { conditionOf, isTrue, withCondition } from './conditions.ts';
 type Status = NonNullable<CustomResourceDefinition['status']>;
 
 interface Claims {
-  /** Plurals, singulars and short names share one space. */
+  /** Plurals, singulars and short names must all differ from each other. */
   readonly resources: ReadonlySet<string>;
   readonly kinds: ReadonlySet<string>;
 }

@@ -7,7 +7,7 @@ import type { JsonSchema } from '../schema/json-schema.ts';
 import { hasForeignWords, structuralErrors } from '../schema/structural-rules.ts';
 import { wordErrors } from '../schema/word-rules.ts';
 
-/** Go's names of the words that may stand at the root when `status` is validated alone. */
+/** Go's names of the keywords that are allowed at the root when `status` is validated separately. */
 const rootWords = [
   'Description',
   'Type',
@@ -60,7 +60,7 @@ function structureErrors(schema: JsonSchema, path: string, checkDefault: Default
   return errors.length > 0 ? errors : defaultErrors(schema, path, checkDefault);
 }
 
-/** Only the first problem is told. */
+/** Only the first problem is reported. */
 function rootErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   if (schema.type !== undefined && schema.type !== 'object') {
     const detail =

@@ -36,7 +36,7 @@ export function sharedParts(versions: readonly CustomResourceDefinitionVersion[]
 interface Siblings {
   readonly isFirst: boolean;
   readonly shared: ReadonlySet<Shared>;
-  /** One for all versions, which share its budget. */
+  /** All versions share this check, and its budget. */
   readonly checkDefault: DefaultCheck;
 }
 

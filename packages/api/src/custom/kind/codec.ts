@@ -59,7 +59,7 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
   return {
     isCompiled: false,
     known: (object) => known({ ...object }, schema, { report: () => undefined, dropsMalformed: true }),
-    // Nulls stay: what an applied configuration says is judged as it is.
+    // Nulls stay, because an applied configuration is checked as it was sent.
     complete: (object) => defaulted(object, schema) as KubeObject,
     decode(value) {
       if (!isObject(value)) {

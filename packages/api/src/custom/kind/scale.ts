@@ -1,4 +1,4 @@
-/** `scale` of a custom resource: its definition says where the replicas stand. */
+/** `scale` of a custom resource: its definition says which field holds the replicas. */
 import { appliedReplicas, scaleSubresource } from '../../kinds/autoscaling/scale-part.ts';
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { CustomResourceSubresourceScale, KubeObject, Scale } from '../../object.ts';

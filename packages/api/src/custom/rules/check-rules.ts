@@ -1,6 +1,6 @@
 /**
- * Holds an object against the rules of its schema, within a budget: what one object's rules may cost together. A rule that a value broke before is not
- * held against a write that leaves the value as it was, unless it compares the two.
+ * Checks an object against the rules of its schema, within one cost budget for all rules. If a write leaves a value
+ * unchanged, a rule that the value already broke is not reported, unless the rule compares old and new value.
  */
 import { objectTouchesMax } from '../../cel/cost/meter.ts';
 import { isProgram, type Program } from '../../cel/program.ts';
@@ -23,9 +23,9 @@ const spent = 'failed due to running out of cost budget, no further validation r
 interface Place {
   readonly path: string;
   readonly isRoot: boolean;
-  /** Undefined for a new value, and where it can't be told what stood there. */
+  /** Undefined for a new value, and when the earlier value is unknown. */
   readonly earlier: EarlierValue | undefined;
-  /** That of the nearest value above it that was found again. */
+  /** The earlier value of the nearest ancestor that was found in the old object. */
   readonly above: EarlierValue | undefined;
 }
 
@@ -91,7 +91,7 @@ class Examination {
     }
   }
 
-  /** Nothing else is examined after it. */
+  /** Reports an error and stops all further checks. */
   #end(error: FieldError): void {
     this.errors.push(error);
     this.#isOver = true;
@@ -190,7 +190,7 @@ export function ruleCheck(
 /** Returns the problems that the rules of a schema find in its default. */
 export type DefaultCheck = (schema: JsonSchema, at: Pick<Place, 'path' | 'isRoot'>) => readonly FieldError[];
 
-/** A default must pass as a value that stays, and as a new one. All defaults that one check sees share one budget. */
+/** A default must pass both as an unchanged value and as a new one. All defaults of one check share one budget. */
 export function defaultCheck(): DefaultCheck {
   const examination = new Examination({ excusesUnchanged: false });
   return (schema, at) => {

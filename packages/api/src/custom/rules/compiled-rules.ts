@@ -12,7 +12,7 @@ import { entrySchema, fieldSchema, isEmbedded, type JsonSchema } from '../schema
 export interface CompiledRule {
   readonly rule: v1.ValidationRule;
   readonly judge: Compiled;
-  /** Works out the text for a value that breaks the rule. */
+  /** Computes the message for a value that breaks the rule. */
   readonly message: Compiled | undefined;
   readonly usesOldSelf: boolean;
 }

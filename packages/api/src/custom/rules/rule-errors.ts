@@ -45,7 +45,7 @@ interface Place {
   readonly isRoot: boolean;
   /** The most values in one object that the schema describes; undefined without a bound. */
   readonly count: number | undefined;
-  /** The part above it whose items can't be found again in the old object. */
+  /** The enclosing part whose items cannot be matched with those of the old object. */
   readonly lostWithin: string | undefined;
 }
 

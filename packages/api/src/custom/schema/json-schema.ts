@@ -45,7 +45,7 @@ function isSchema(value: unknown): value is JsonSchema {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A word's schemas, whether it takes one, a list of them or a map. */
+/** The schemas of a keyword, whether it takes one schema, a list or a map. */
 function schemasOf(word: string, value: unknown): readonly InnerSchema[] {
   if (Array.isArray(value)) {
     return value.flatMap((schema: unknown, index) =>
@@ -109,7 +109,7 @@ export function fieldSchema({ properties }: JsonSchema, name: string): JsonSchem
   return properties && Object.hasOwn(properties, name) ? properties[name] : undefined;
 }
 
-/** Numbers and texts stand side by side in such a value, as in ports. */
+/** The types that a schema allows. An int-or-string value, such as a port, has two. */
 export function typesOf(schema: JsonSchema): readonly string[] {
   if (schema['x-kubernetes-int-or-string'] === true) return ['integer', 'string'];
   return schema.type === undefined ? [] : [schema.type];

@@ -31,7 +31,7 @@ export function structuralErrors(schema: JsonSchema, path: string): readonly Fie
   return errors.toSorted((a, b) => (fieldErrorText(a) < fieldErrorText(b) ? -1 : 1));
 }
 
-/** Words that no structural schema has. They have errors of their own, but for `$schema`. */
+/** Whether the schema has keywords that no structural schema may have. All but `$schema` have their own errors. */
 export function hasForeignWords(schema: JsonSchema): boolean {
   for (const one of everySchema(schema)) {
     const { id, $ref, $schema, patternProperties, dependencies, additionalItems, definitions, items } = one;
@@ -165,7 +165,7 @@ const skeletonWords = {
   'x-kubernetes-validations': 'must be empty to be structural',
 } as const;
 
-/** A schema that only judges may say nothing of the skeleton, nor anything of metadata. */
+/** A schema that only checks values must not describe the skeleton, nor mention metadata. */
 function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   const { properties = {}, items, additionalProperties } = schema;
   const words = Object.entries(skeletonWords).filter(([word]) => Object.hasOwn(schema, word));
@@ -184,7 +184,7 @@ function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] 
   ];
 }
 
-/** Every field that a judging schema names must also be in the skeleton. */
+/** Every field that a checking schema names must also be in the skeleton. */
 function undescribedErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   return judgementsOf(schema).flatMap(({ step, schema: inner }) =>
     undescribed({ judging: inner, judgedAt: path + step }, { skeleton: schema, path }),

@@ -1,4 +1,4 @@
-/** Which words a definition's schema may use, and what they may say about lists and maps. */
+/** Which keywords a definition's schema may use, and the rules for lists and maps. */
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { type JsonSchema, isEmbedded, judgementsOf, metaFields, structureOf } from './json-schema.ts';
 

@@ -28,7 +28,10 @@ interface Place {
 /** As many steps as one call of `matches` in CEL may take. The time is linear, but a long text and a large pattern would still take minutes. */
 const patternStepsMax = 50_000_000;
 
-/** The check of a list or map ends at so many problems. An answer tells fewer, and each text may be as long as its schema. */
+/**
+ * The check of a list or map stops at this many problems. An answer reports fewer, and each message may be as long as
+ * its schema.
+ */
 const problemsMax = 200;
 
 /** Ends the whole check: within `not` or `oneOf`, a mere problem could make a value pass. */

@@ -22,7 +22,7 @@ interface Room {
 }
 
 /**
- * The value with the defaults of its schema, as a new one if there are any. Twice is as good as once.
+ * The value with the defaults of its schema, as a new one if there are any. It is idempotent.
  * @throws ApiError RequestEntityTooLarge
  */
 export function defaulted(

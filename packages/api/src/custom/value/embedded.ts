@@ -169,7 +169,7 @@ function metadataErrors(value: unknown, path: string): readonly FieldError[] {
   }
   const { name = '', namespace = '' } = metadata;
   const rules = { namespaced: namespace !== '', nameRule: pathSegmentProblems, takesPlainFinalizers: true };
-  // It may do without a name.
+  // An embedded object needs no name.
   const errors = validateMetadata({ ...metadata, name: name === '' ? 'unnamed' : name }, rules);
   return errors.map((error) => ({ ...error, field: error.field.replace(/^metadata/u, path) }));
 }

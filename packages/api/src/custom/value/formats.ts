@@ -17,7 +17,7 @@ function isHostname(text: string): boolean {
   return isShort && matchesPattern(hostnamePattern, text);
 }
 
-/** Leading zeros are taken as they always were. */
+/** Leading zeros are accepted, as they always were. */
 function isDotted(text: string): boolean {
   return isIPv4(text.replace(/(^|\.)0+(?=\d)/gu, '$1'));
 }

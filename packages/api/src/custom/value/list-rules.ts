@@ -1,4 +1,4 @@
-/** Lists whose items are told apart, as a whole (`set`) or by some of their fields (`map`), must not hold one twice. */
+/** A list of type `set` must not hold an item twice, and one of type `map` must not hold the same keys twice. */
 import { type FieldError, duplicate, invalid } from '../../field-error.ts';
 import { inOrder } from '../../in-order.ts';
 import { childPath, isObject } from '../json.ts';
@@ -56,7 +56,7 @@ export function keysOf(item: unknown, schema: JsonSchema): Readonly<Record<strin
   return Object.fromEntries(keys.flatMap((key) => (Object.hasOwn(item, key) ? [[key, item[key]]] : [])));
 }
 
-/** Each value that was there before is told once, where it comes back first. */
+/** Reports each repeated value once, at its first repetition. */
 function repetitions(values: readonly unknown[], path: string): readonly FieldError[] {
   const times = new Map<string, number>();
   return values.flatMap((value, index) => {

@@ -21,7 +21,7 @@ export function defaultRule<R extends v1.Rule>(rule: R): R {
   return { ...rule, scope: rule.scope ?? '*' };
 }
 
-/** `pods` beside `*`, `pods/log` beside `pods/*`: the one is in the other. */
+/** Reports overlapping entries, such as `pods` beside `*`, or `pods/log` beside `pods/*`. */
 function resourceErrors(resources: readonly string[] = [], path: string): readonly FieldError[] {
   const wholes = new Set<string>();
   const everywhere = new Set<string>();

@@ -1,4 +1,4 @@
-/** Definitions of custom resources. What follows from one at run time stands in `custom/`. */
+/** Definitions of custom resources. The code that serves them at run time is in `custom/`. */
 import { createdColumn, nameColumn } from '../../columns.ts';
 import {
   acceptedNameErrors,
@@ -36,7 +36,7 @@ function withPort(conversion: NonNullable<Definition['spec']['conversion']>): De
   return { ...conversion, webhook: { ...webhook, clientConfig } };
 }
 
-/** Objects may lie in the store in each version that was the storage version once. */
+/** Objects may be stored in any version that was once the storage version. */
 function withStoredVersion(definition: Definition, status: Definition['status']): Definition {
   const { storedVersions = [], conditions = [], acceptedNames = { plural: '', kind: '' } } = status ?? {};
   const stored = definition.spec.versions.find(({ storage }) => storage)?.name;

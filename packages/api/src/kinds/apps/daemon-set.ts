@@ -1,4 +1,4 @@
-/** DaemonSets: a pod on every node that takes it. */
+/** DaemonSets: one pod on every eligible node. */
 import { ageColumn, integer, labelsText, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';

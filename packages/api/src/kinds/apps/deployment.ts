@@ -109,7 +109,7 @@ export const deployments = defineKind<Deployment>({
   ],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
-  // Annotations of a deployment are copied to its replica sets, so their change is work too.
+  // Annotations of a deployment are copied to its replica sets, so changing them raises the generation too.
   raisesGeneration: (object, old) =>
     !deepEqual(object.spec, old.spec) || !deepEqual(object.metadata.annotations, old.metadata.annotations),
   strategy: {

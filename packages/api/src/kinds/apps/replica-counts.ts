@@ -25,7 +25,7 @@ const parts = [
 /** Each kind has some of them. */
 type Counts = { readonly [Name in (typeof counts)[number]]?: number | undefined };
 
-/** How often names clashed is never forgotten: later names depend on it. */
+/** The count of name collisions must not go down, because later names depend on it. */
 export function collisionErrors(status: Counts, old: Counts): readonly FieldError[] {
   const { collisionCount: now = 0 } = status;
   return now < (old.collisionCount ?? 0) ? [invalid('status.collisionCount', now, 'cannot be decremented')] : [];

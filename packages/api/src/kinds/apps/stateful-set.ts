@@ -1,4 +1,4 @@
-/** StatefulSets: pods with names and claims of their own that stay. */
+/** StatefulSets: pods with stable names and their own claims. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, forbidden, invalid } from '../../field-error.ts';

@@ -1,4 +1,4 @@
-/** Questions about who somebody is. They are answered by the server and never stored. */
+/** Reviews that identify a user. The server answers them and never stores them. */
 import { defineKind } from '../../define-kind.ts';
 import type { SelfSubjectReview, TokenReview } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';

@@ -1,4 +1,4 @@
-/** Questions about what somebody may do. They are answered by the server and never stored. */
+/** Reviews that ask what a user may do. The server answers them and never stores them. */
 import { defineKind } from '../../define-kind.ts';
 import type {
   LocalSubjectAccessReview,

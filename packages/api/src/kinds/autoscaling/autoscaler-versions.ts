@@ -24,7 +24,7 @@ function text(value: readonly unknown[] | object | undefined): string | undefine
   return isNothing ? undefined : JSON.stringify(value);
 }
 
-/** Annotations are anybody's to write: what does not parse says nothing. */
+/** Any client may write annotations, so invalid JSON is ignored. */
 function parsed(json: string | undefined): unknown {
   if (json === undefined) return undefined;
   try {

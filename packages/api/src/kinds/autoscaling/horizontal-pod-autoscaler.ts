@@ -1,4 +1,7 @@
-/** HorizontalPodAutoscalers: replicas by the load. Stored as autoscaling/v2; v1 says a part of it. */
+/**
+ * HorizontalPodAutoscalers: they set the number of replicas by the load. Stored as autoscaling/v2; v1 has only some of
+ * the fields.
+ */
 import type { autoscalingV2 } from '../../object.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
@@ -28,7 +31,7 @@ const scaleUp = {
 };
 const scaleDown = { selectPolicy: 'Max', policies: [{ type: 'Percent', value: 100, periodSeconds: 15 }] };
 
-/** How fast an autoscaler scales, where it says nothing of it too. */
+/** The scaling behaviour of an autoscaler, with defaults for what it does not set. */
 export function scalingBehavior({ behavior }: Autoscaler['spec']) {
   return {
     scaleUp: withDefaults(scaleUp, behavior?.scaleUp ?? {}),

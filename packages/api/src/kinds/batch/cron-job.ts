@@ -1,4 +1,4 @@
-/** CronJobs: jobs by the clock. */
+/** CronJobs: jobs that run on a schedule. */
 import { age } from '../../duration.ts';
 import { ageColumn, integer, joined, nameColumn, none, text, wide } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
@@ -45,7 +45,7 @@ function timeZoneErrors(name: string | undefined): readonly FieldError[] {
   return isTimeZone(name) ? [] : [invalid(field, name, `unknown time zone ${name}`)];
 }
 
-/** A job gets eleven characters more, and its name must fit a label. */
+/** A job's name is eleven characters longer than this name, and must fit into a label. */
 const nameMaxLength = 52;
 
 function validateCronJob({ spec }: CronJob): readonly FieldError[] {
@@ -68,7 +68,7 @@ function nameErrors({ metadata: { name } }: CronJob): readonly FieldError[] {
   return name.length > nameMaxLength ? [invalid('metadata.name', name, 'must be no more than 52 characters')] : [];
 }
 
-/** The template of a job is no job yet, and gets only what its pods get. */
+/** A job template gets only the defaults of its pods, not those of a job. */
 function defaultCronJob(object: CronJob): CronJob {
   const counts = { successfulJobsHistoryLimit: 3, failedJobsHistoryLimit: 1 };
   const spec = withDefaults({ concurrencyPolicy: 'Allow', suspend: false, ...counts }, object.spec);

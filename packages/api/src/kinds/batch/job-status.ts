@@ -30,7 +30,7 @@ const needed: readonly (readonly [JobCondition, JobCondition])[] = [
 ];
 const final = ['Failed', 'Complete', 'FailureTarget', 'SuccessCriteriaMet'] as const;
 
-/** Looked at when one of the conditions changes: what an older controller wrote stays writable. */
+/** Checked only when a condition changes, so that a status from an older controller can still be updated. */
 function conditionErrors(job: Job, old: Job): readonly FieldError[] {
   const changes = (...types: readonly JobCondition[]): boolean =>
     types.some((type) => holds(job, type) !== holds(old, type));
@@ -105,7 +105,7 @@ function countErrors(job: Job, old: Job): readonly FieldError[] {
   ];
 }
 
-/** The start stays what it is, unless the job is suspended or goes on after that. */
+/** The start time must not change, unless the job is suspended or resumed. */
 function startErrors(job: Job, old: Job): readonly FieldError[] {
   const [now, before] = [job.status?.startTime, old.status?.startTime];
   const isResumed =

@@ -14,7 +14,7 @@ import { holds } from './job-status.ts';
 
 const parallelismMax = 100_000;
 const failedIndexesMax = 100_000;
-/** Above so many completions a job with a limit for each index keeps fewer of them in mind. */
+/** Above this many completions, a job with `backoffLimitPerIndex` has stricter limits. */
 const completionsSoftMax = 100_000;
 const highCompletionsMax = 10_000;
 const managerMaxLength = 63;
@@ -135,7 +135,7 @@ export function validateJob(job: Job): readonly FieldError[] {
   ];
 }
 
-/** The pods of a job that waits may still get other places and other resources, but no other work. */
+/** A suspended job may change the placement and resources of its pods, but nothing else. */
 function waitingWork({ containers, initContainers, affinity = {}, ...spec }: PodSpec): unknown {
   const { nodeSelector: _, tolerations: _tolerations, schedulingGates: _gates, ...others } = spec;
   const work = (all: PodSpec['containers'] | undefined): unknown => all?.map(({ resources: _own, ...rest }) => rest);
@@ -168,7 +168,7 @@ const fixed = [
   'successPolicy',
 ] as const;
 
-/** A job with indexes may grow and shrink, if all its pods run at a time. */
+/** An indexed job may grow and shrink if `completions` equals `parallelism`. */
 function completionErrors({ completions, parallelism, completionMode }: JobSpec, old: JobSpec): readonly FieldError[] {
   const field = 'spec.completions';
   if (completionMode !== 'Indexed') return immutable(field, completions, old.completions);

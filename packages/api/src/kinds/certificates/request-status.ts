@@ -10,7 +10,7 @@ import { certificateProblem } from './signing-request.ts';
 type Condition = CertificateSigningRequestCondition;
 
 const decisions: readonly string[] = ['Approved', 'Denied'];
-/** Conditions that are there or not; they are never False, and they stay. */
+/** Conditions that are either True or absent. They are never False, and cannot be removed. */
 const verdicts: readonly string[] = [...decisions, 'Failed'];
 
 export function conditionOf({ status }: CertificateSigningRequest, wanted: string): Condition | undefined {
@@ -44,7 +44,7 @@ export function datedConditions(
   });
 }
 
-/** A signer changes no decision. */
+/** A signer cannot change the approval decision. */
 export function signedStatus(
   object: CertificateSigningRequest,
   old: CertificateSigningRequest,

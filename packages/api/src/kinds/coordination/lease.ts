@@ -1,4 +1,7 @@
-/** Leases: who leads, and which nodes live. Written often and by one holder, so an update must name the version it replaces. */
+/**
+ * Leases: they record leaders and node heartbeats. One holder writes a Lease often, so an update must name the version
+ * that it replaces.
+ */
 import type { Lease } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';

@@ -4,10 +4,10 @@ import type { Secret } from '../../object.ts';
 export interface BootstrapToken {
   readonly id: string;
   readonly secret: string;
-  /** Milliseconds since the epoch; a date that can't be read is long over. */
+  /** Milliseconds since the epoch; an unreadable date counts as expired. */
   readonly endMs: number;
   readonly mayAuthenticate: boolean;
-  /** Whether it signs what the cluster says of itself. */
+  /** Whether the token signs the cluster's public description (`cluster-info`). */
   readonly maySign: boolean;
   /** The groups of the token's holder, besides the group of all holders. */
   readonly extraGroups: readonly string[];

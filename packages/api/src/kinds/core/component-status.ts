@@ -1,4 +1,4 @@
-/** Whether the parts of the control plane are at work. The server looks when it is asked, and stores nothing. */
+/** The health of the control plane's components. The server checks it on request, and stores nothing. */
 import { nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import type { ComponentStatus } from '../../object.ts';

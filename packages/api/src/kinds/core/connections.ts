@@ -1,4 +1,4 @@
-/** Subresources that are no part of the object, but a connection to what it stands for. */
+/** Subresources that are connections to the real pod, node or service, and not parts of the object. */
 import type { Subresource, Verb } from '../../resource.ts';
 
 function connecting(name: string, kind: string, verbs: readonly Verb[]): Subresource {

@@ -1,4 +1,4 @@
-/** Endpoints: the addresses behind a service, as they were told before there were slices. */
+/** Endpoints: the addresses behind a service, in the form that existed before EndpointSlices. */
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, missing } from '../../field-error.ts';

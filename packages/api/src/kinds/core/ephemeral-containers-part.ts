@@ -1,4 +1,4 @@
-/** `pods/ephemeralcontainers`: adds containers to a pod that runs, for people who look into it. They are never changed nor taken away. */
+/** `pods/ephemeralcontainers`: adds debugging containers to a running pod. They can never be changed or removed. */
 import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';

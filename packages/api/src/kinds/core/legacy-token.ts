@@ -1,4 +1,7 @@
-/** The marks on tokens in Secrets. API servers note each token's last use, and a controller cleans away tokens that nobody uses. */
+/**
+ * The marks on tokens in Secrets. API servers note each token's last use, and a controller deletes tokens that nobody
+ * uses.
+ */
 
 /** The ConfigMap whose key `since` has the day on which API servers began to note uses. */
 export const legacyTokenTracking = {

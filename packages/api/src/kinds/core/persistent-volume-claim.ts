@@ -13,7 +13,7 @@ import { accessModesText } from '../../volume/access-modes.ts';
 import { validateClaimSpec } from '../../volume/claim-spec.ts';
 import { fractionalByteWarnings, hasAnnotation, warnedOf } from '../../validation/warnings.ts';
 
-/** The old field for what a volume is filled with knows these only. */
+/** Whether the old field `dataSource` supports this kind of source. */
 function isOldSource({ apiGroup = '', kind }: TypedLocalObjectReference): boolean {
   return apiGroup === ''
     ? kind === 'PersistentVolumeClaim'
@@ -28,7 +28,7 @@ function withKnownSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClai
   return { ...others, ...(source && { dataSource: source }), ...(ref && { dataSourceRef: ref }) };
 }
 
-/** The old and the new field for what a volume is filled with say the same. */
+/** Keeps the old field `dataSource` and the new field `dataSourceRef` equal. */
 function withBothSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClaimSpec {
   const { dataSource, dataSourceRef } = spec;
   if (dataSource && !dataSourceRef) return { ...spec, dataSourceRef: dataSource };
@@ -48,7 +48,10 @@ function isAbove(a: string, b: string): boolean {
 const changeText =
   'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
 
-/** A claim that is bound may ask for more, and for less than it never got; the binder fills in the volume. */
+/**
+ * A bound claim may ask for more storage, and may lower a request that was never fulfilled. The binder may fill in the
+ * volume.
+ */
 function changeErrors({ spec }: PersistentVolumeClaim, { spec: before, status }: PersistentVolumeClaim) {
   const isBound = status?.phase === 'Bound';
   const requests = { ...spec.resources?.requests, storage: storageOf(before) };

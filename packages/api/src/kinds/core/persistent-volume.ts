@@ -74,7 +74,7 @@ const sources: SourceChecks<PersistentVolumeSource> = {
   ],
 };
 
-/** A volume is so large, and nothing else is counted of it. */
+/** A volume's capacity must name its storage size, and no other resource. */
 function capacityErrors({ capacity }: PersistentVolumeSpec): readonly FieldError[] {
   const names = Object.keys(capacity ?? {});
   return [

@@ -31,7 +31,7 @@ function gracePeriodSeconds(pod: Pod, requestedSeconds: number | undefined): num
   return seconds < 0 ? 1 : seconds;
 }
 
-/** A pod with gates is kept from the scheduler, and says so from its first day. */
+/** A pod with scheduling gates is kept from the scheduler, and its first status already says so. */
 function firstStatus({ metadata, spec }: Pod): PodStatus {
   const gated = {
     type: 'PodScheduled',
@@ -132,7 +132,7 @@ export const pods = defineKind<Pod>({
   strategy: {
     deleteAnswer: 'object',
     prepareForCreate: (object) => ({ ...withSelectedLabels(object), status: firstStatus(object) }),
-    // Owner references are not the kubelet's.
+    // A kubelet's status write cannot change owner references.
     prepareForStatusUpdate: (object, { metadata, status }) => ({
       ...object,
       metadata: { ...object.metadata, ownerReferences: metadata.ownerReferences },

@@ -1,4 +1,4 @@
-/** ReplicationControllers: what replica sets were before they had selectors with expressions. */
+/** ReplicationControllers: the predecessor of ReplicaSets. Their selectors have no expressions. */
 import { ageColumn, integer, joined, labelsText, nameColumn, text, wide } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';

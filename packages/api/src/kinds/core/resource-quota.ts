@@ -32,7 +32,7 @@ const opposites = [
   ['BestEffort', 'NotBestEffort'],
   ['Terminating', 'NotTerminating'],
 ];
-/** Scopes that an object has or has not; the others have a value. */
+/** Scopes that take no value: an object is either in them or not. */
 const withoutValue = ['BestEffort', 'NotBestEffort', 'Terminating', 'NotTerminating', 'CrossNamespacePodAffinity'];
 
 function amountsErrors(amounts: ResourceList | undefined, path: string): readonly FieldError[] {
@@ -47,7 +47,7 @@ function amountsErrors(amounts: ResourceList | undefined, path: string): readonl
   });
 }
 
-/** Whether a scope says nothing of a resource that the quota limits. */
+/** Whether a scope does not apply to one of the resources that the quota limits. */
 function fitsNot({ hard = {} }: ResourceQuotaSpec, scope: string): boolean {
   const fitting = entryOf(scopes, scope);
   return fitting !== undefined && Object.keys(hard).some((name) => isQuotaResource(name) && !fitting.includes(name));

@@ -1,4 +1,4 @@
-/** Secrets: settings that few should see. */
+/** Secrets: confidential settings. */
 import type { Secret, StringMap } from '../../object.ts';
 import { parseJson } from '../../parse-json.ts';
 import { modelOf } from '../../schema/model-of.ts';

@@ -81,7 +81,7 @@ function keptNodePorts(
   });
 }
 
-/** A client that sends a service anew need not repeat what the server allocated. */
+/** A client that sends a service again need not repeat the values that the server allocated. */
 function withAllocated(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   if (spec.type === 'ExternalName' || old.type === 'ExternalName') return spec;
   const { clusterIP, clusterIPs } = old;
@@ -105,7 +105,7 @@ const onlyOfSome: readonly (readonly [isOwner: (spec: ServiceSpec) => boolean, .
   [isExternal, 'externalTrafficPolicy'],
 ];
 
-/** A client that changes the type need not clear what the old type had: what it left as it was goes. */
+/** A client that changes the type need not clear the old type's fields. Those that it left unchanged are dropped. */
 function withoutOutgrown(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   const outgrown = onlyOfSome.flatMap(([isOwner, ...fields]) =>
     isOwner(old) && !isOwner(spec) ? fields.filter((field) => deepEqual(spec[field], old[field])) : [],
@@ -125,7 +125,7 @@ export function prepareServiceUpdate(object: Service, { spec: old }: Service): S
   return { ...object, spec, ...(!isLoadBalancer(spec) && { status: { ...object.status, loadBalancer: {} } }) };
 }
 
-/** How the addresses of a load balancer are reached: by their own rules, unless it says otherwise. */
+/** Sets the default `ipMode` of a load balancer's addresses. */
 export function defaultServiceStatus({ status, ...object }: Service): Service {
   const ingress = status?.loadBalancer?.ingress;
   if (!ingress || !isLoadBalancer(object.spec)) return { ...object, status };

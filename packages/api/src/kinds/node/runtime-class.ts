@@ -1,4 +1,4 @@
-/** RuntimeClasses: what runs the containers of a pod. */
+/** RuntimeClasses: they choose the runtime of a pod's containers. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { duplicate } from '../../field-error.ts';

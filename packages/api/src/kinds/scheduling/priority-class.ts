@@ -1,4 +1,4 @@
-/** PriorityClasses: how urgent pods are. */
+/** PriorityClasses: the priorities of pods. */
 import { ageColumn, boolean, integer, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../define-kind.ts';
 import { type FieldError, forbidden } from '../../field-error.ts';
@@ -9,7 +9,7 @@ import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 const userPriorityMax = 1_000_000_000;
-/** Kubernetes' own classes lie above what users may have. */
+/** Kubernetes' own classes have higher values than users may choose. */
 const systemClasses: Readonly<Record<string, number>> = {
   'system-cluster-critical': 2_000_000_000,
   'system-node-critical': 2_000_001_000,
@@ -17,7 +17,7 @@ const systemClasses: Readonly<Record<string, number>> = {
 
 const systemPrefix = 'system-';
 
-/** Why a class is none of Kubernetes' own; undefined if it is one. */
+/** Says why a class is not one of Kubernetes' own; undefined if it is one. */
 function strangeness({ metadata: { name }, value, globalDefault = false }: PriorityClass): string | undefined {
   const known = systemClasses[name];
   if (known === undefined) return `${name} is not a known system priority class`;

@@ -105,7 +105,7 @@ export const csiDrivers = defineKind<CSIDriver>({
   validate: validateDriver,
   validateUpdate: (object, old) => [
     ...validateDriver(object),
-    // So Kubernetes calls the field.
+    // Kubernetes' message spells the field like this.
     ...immutable('spec.attachedRequired', object.spec.attachRequired, old.spec.attachRequired),
     ...immutable('spec.volumeLifecycleModes', object.spec.volumeLifecycleModes, old.spec.volumeLifecycleModes),
   ],

@@ -22,7 +22,7 @@ export function parameterErrors(parameters: StringMap = {}): readonly FieldError
   ];
 }
 
-/** As `parameterErrors`, where a class without any would say nothing. */
+/** Like `parameterErrors`, for a class that needs at least one parameter. */
 export function requiredParameterErrors(parameters: StringMap = {}): readonly FieldError[] {
   const isEmpty = Object.keys(parameters).length === 0;
   return [
