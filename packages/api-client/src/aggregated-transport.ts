@@ -25,7 +25,7 @@ export function aggregatedTransport(transport: Transport, openRest: () => Transp
       try {
         yield* transport.watch(ref, options);
       } catch (error) {
-        // A resource that is not known has no events: nothing comes twice.
+        // An unknown resource has delivered no events, so the retry over REST repeats none.
         if (!isUnknownResource(error)) throw error;
         yield* rest().watch(ref, options);
       }
@@ -41,7 +41,7 @@ export function aggregatedTransport(transport: Transport, openRest: () => Transp
   };
 }
 
-/** The answer about an object that is absent names it; that about a resource names nothing. */
+/** A NotFound for a missing object names the object. One for an unknown resource names nothing. */
 function isUnknownResource(error: unknown): error is ApiError {
   if (!isNotFound(error)) return false;
   const { name, kind } = error.status.details ?? {};

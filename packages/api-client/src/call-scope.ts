@@ -1,18 +1,19 @@
 /**
- * The calls in flight on one connection. Each gets a signal that follows its caller's, the time it may take and the connection's
- * end, and lets go of all of them when it is over. (`AbortSignal.any` keeps growing on signals that live as long as a process.)
+ * The calls in flight on one connection. Each call gets a signal that is aborted by its caller's signal, its timeout or
+ * the connection's end. The listeners are removed when the call is over. (`AbortSignal.any` keeps growing on signals
+ * that live as long as a process.)
  */
 import { startTimer } from '@flotilla/base';
 
 export interface OpenCall {
   readonly signal: AbortSignal;
-  /** The call is over, one way or another. */
+  /** Call this when the call is over, whatever its result. */
   leave(): void;
 }
 
 export interface CallScope {
   enter(options: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined }): OpenCall;
-  /** Aborts all calls, those to come as well. */
+  /** Aborts all calls, including future ones. */
   close(): void;
 }
 

@@ -18,9 +18,9 @@ import type { CallOptions, Fence } from './transport.ts';
 
 /** A campaign that was won. */
 export interface Victory {
-  /** The leader's key and its create revision, which is when the candidate joined the line. */
+  /** The leader's key and its create revision, which is when the candidate entered the election. */
   readonly fence: Fence;
-  /** The store revision at which the candidate was seen to lead: no earlier leader's write is younger. */
+  /** The store revision at which the candidate was seen to lead: all writes of earlier leaders lie before it. */
   readonly electedRevision: number;
 }
 

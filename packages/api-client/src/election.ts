@@ -1,6 +1,6 @@
 /**
- * The seam between the elector and how a leader is found: `fenced-election.ts` over `flotilla.v1`, `plain-election.ts` over
- * Lease objects where there is nothing better.
+ * The interface between the elector and an election method: `fenced-election.ts` over `flotilla.v1`, or
+ * `plain-election.ts` over Lease objects for servers without it.
  */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { ApiClient } from './client.ts';
@@ -23,7 +23,7 @@ export interface ElectionOptions {
 export interface Leadership {
   /** Absent: nothing keeps a deposed leader from writing. */
   readonly fence: Fence | undefined;
-  /** A store revision at which this candidate already led: nothing that an earlier leader wrote is younger. */
+  /** A store revision at which this candidate already led: all writes of earlier leaders lie before it. */
   readonly electedRevision: number;
   /** Resolves with the reason when the leadership is lost; never rejects. */
   readonly lost: Promise<string>;

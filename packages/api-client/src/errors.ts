@@ -20,7 +20,7 @@ export const isInvalid = (error: unknown): error is ApiError => isReason(error, 
 export const isForbidden = (error: unknown): error is ApiError => isReason(error, 'Forbidden');
 /** The version asked for is compacted: list again. */
 export const isExpired = (error: unknown): error is ApiError => isReason(error, 'Expired') || isReason(error, 'Gone');
-/** Another leads: the term is over, and the write must never be tried again. */
+/** Another process leads: the term is over, and the write must never be retried. */
 export const isLeaderFenced = (error: unknown): error is ApiError => isReason(error, 'LeaderFenced');
 export const isTooManyRequests = (error: unknown): error is ApiError => isReason(error, 'TooManyRequests');
 

@@ -3,8 +3,8 @@
  *
  * - `record` never waits and never throws; events are for people, no work may depend on them.
  * - The same event again raises the count of the first instead of making another.
- * - An object that many events are about gets 25 at once and one every five minutes then; the rest is dropped. So is what
- *   arrives while 1,000 wait to be written.
+ * - One object gets a burst of 25 events, and then one every five minutes. The rest are dropped, and so are events that
+ *   arrive while 1,000 wait to be written.
  */
 import { type Event, type KubeObject, events, timestamp } from '@flotilla/api';
 import {
@@ -100,7 +100,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
         written.set(key, await resource.patch(previous.metadata, patch, { signal: closing.signal }));
         return;
       } catch (error) {
-        // Events live for an hour: a forgotten one begins anew.
+        // Events live for an hour. If this one has expired, a new one is created.
         if (!isNotFound(error)) throw error;
       }
     }

@@ -13,7 +13,10 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
   const { name, identity, ttlSeconds, clock, randomness, logger } = options;
   const pauses = (): Backoff => createBackoff({ initialMs: 100, maxMs: 1000 }, randomness);
 
-  /** A campaign whose connection broke goes on under the same lease: the key, and with it the place in the line, stays. */
+  /**
+   * A campaign whose connection broke goes on under the same lease: the key stays, and so does the candidate's place in
+   * the queue.
+   */
   const campaign = async (session: LeaseSession, signal: AbortSignal): Promise<Victory> => {
     const either = AbortSignal.any([signal, session.signal]);
     const backoff = pauses();
@@ -22,7 +25,7 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
         return await elections.campaign({ name, identity, lease: session.lease }, { signal: either });
       } catch (error) {
         if (either.aborted || isUnimplemented(error)) throw error;
-        // A missing permission does not pass by itself.
+        // A missing permission does not go away by itself, so it is worth a warning.
         const level = isForbidden(error) ? 'warn' : 'debug';
         logger[level]('the campaign goes on after a failure', { election: name, reason: messageOf(error) });
         await sleep(clock, backoff.nextMs(), either);
@@ -50,7 +53,7 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
   };
 }
 
-/** The election key hangs on the lease: revoking the lease resigns. */
+/** The election key is attached to the lease, so revoking the lease gives up the leadership. */
 function leadershipOf({ fence, electedRevision }: Victory, session: LeaseSession): Leadership {
   return {
     fence,

@@ -1,6 +1,6 @@
 /**
- * Creations that travel together: all that come while earlier ones are under way wait, and go in one call. A server that has much to do
- * thus gets fewer calls with more in each. Every creation has its own outcome, as if it had been alone.
+ * Batches creations: those that arrive while earlier ones are in flight wait, and are sent in one call. A busy server
+ * thus gets fewer, larger calls. Each creation has its own outcome, as if it had been sent alone.
  */
 import { atTurnEnd } from '@flotilla/base';
 import type { Creation, Transport, WriteOptions } from './transport.ts';
@@ -15,7 +15,7 @@ interface Waiting {
   readonly settle: (outcome: PromiseSettledResult<unknown>) => void;
 }
 
-/** @param transport the one that carries them. If it can't carry many in one call, it is given back as it is. */
+/** If the transport cannot send several creations in one call, it is returned unchanged. */
 export function withGatheredCreations(transport: Transport): Transport {
   const { createMany } = transport;
   if (!createMany) return transport;
@@ -65,7 +65,7 @@ export function withGatheredCreations(transport: Transport): Transport {
   };
 }
 
-/** How many may share the next call: it ends with one signal, and is about one resource. */
+/** How many waiting creations can share the next call. They need the same signal and the same resource. */
 function togetherAtFront(waiting: readonly Waiting[]): number {
   const [first] = waiting;
   const isOther = ({ signal, creation: { ref } }: Waiting): boolean =>

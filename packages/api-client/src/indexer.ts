@@ -27,7 +27,7 @@ export interface Indexer<T extends KubeObject> extends ReadonlyIndexer<T> {
   put(object: T): T | undefined;
   remove(key: string): T | undefined;
   keys(): readonly string[];
-  /** Further indexes, over what is there as well. A name that is taken keeps its index. */
+  /** Adds indexes, which also cover the existing objects. An existing index of the same name is kept. */
   addIndexers(indexers: Indexers<T>): void;
 }
 

@@ -1,4 +1,4 @@
-/** Informers shared by many readers: one list and one watch a collection, whoever asks for it. */
+/** Shared informers: each collection has one list and one watch, however many readers use it. */
 import type { KubeObject } from '@flotilla/api';
 import type { TaskGroup } from '@flotilla/base';
 import type { ApiClient, ResourceType } from './client.ts';
@@ -31,7 +31,7 @@ export function createInformerFactory(
     informer<T extends KubeObject>(type: ResourceType<T>, own: OwnOptions<T> = {}) {
       const key = `${type.group}/${type.version}/${type.plural}`;
       const known = informers.get(key);
-      // One key is one type: whoever asks with the same group, version and plural means the same T.
+      // Callers with the same group, version and plural mean the same type T.
       if (known) return known as unknown as Informer<T>;
       const made = createInformer<T>(client, type, { ...options, ...own });
       informers.set(key, made as unknown as Informer<KubeObject>);

@@ -1,14 +1,15 @@
 /**
- * An informer: a local cache of a collection, kept by a reflector, with handlers that are told of each change after the cache
- * shows it.
+ * An informer: a local cache of a collection, kept by a reflector, with handlers that are told of each change after the
+ * cache shows it.
  *
  * An informer promises:
- * - The states of one object that the cache shows are a subsequence of the states that it had, in order; the last one is never
- *   missed for good.
- * - Handlers run synchronously, in the order of the changes. A handler added later first gets `added` for all that is there.
- * - A deletion that was not seen happening (found by a relist) is told with `finalStateUnknown`: the object is then the last
- *   state that was known. A name that came back with another uid is a deletion and an addition.
- * An informer does not promise an order across kinds, or that every intermediate state is seen.
+ * - The states of one object that the cache shows are a subsequence of the states that it had, in order; the last one
+ *   always arrives in the end.
+ * - Handlers run synchronously, in the order of the changes. A handler added later first gets `added` for all that is
+ *   there.
+ * - A deletion that was not seen happening (found by a relist) is told with `finalStateUnknown`: the object is then the
+ *   last state that was known. A name that came back with another uid is a deletion and an addition. An informer does
+ *   not promise an order across kinds, or that every intermediate state is seen.
  *
  * A handler must not throw and must not change an object; it puts a key on a queue and returns.
  */
@@ -33,13 +34,19 @@ export interface ChangeHandlers<T extends KubeObject> {
   updated?(old: T, object: T): void;
   /** `finalStateUnknown`: the deletion was noticed late, and the object is older than its end. */
   deleted?(object: T, options: { readonly finalStateUnknown: boolean }): void;
-  /** The collection was listed again, and the differences have been told. An object that came and went meanwhile is never told. */
+  /**
+   * Called after the collection was listed again and the differences were reported. An object that was created and
+   * deleted meanwhile is never reported.
+   */
   relisted?(): void;
 }
 
 export interface InformerOptions<T extends KubeObject> extends Selectors, InNamespace {
   readonly indexers?: Indexers<T> | undefined;
-  /** Makes what the cache keeps of an object: for readers that need a small part of many. Name, uid and version must stay. */
+  /**
+   * Reduces an object before it is cached, for readers that need a small part of many objects. Name, uid and version
+   * must stay.
+   */
   readonly transform?: ((object: T) => T) | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
@@ -48,7 +55,7 @@ export interface InformerOptions<T extends KubeObject> extends Selectors, InName
 
 export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
   readonly type: ResourceType<T>;
-  /** Further indexes, at any time. A name that is taken keeps its index. */
+  /** Adds indexes, at any time. An existing index of the same name is kept. */
   addIndexers(indexers: Indexers<T>): void;
   /** Begins to list and watch, as a task of the group. Once only. */
   start(group: TaskGroup): void;
@@ -60,7 +67,7 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
   readonly revision: number;
   /** Resolves once the cache shows everything up to that store revision, even if nothing changes in its collection. */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
-  /** @returns what takes the handlers away again. */
+  /** @returns a function that removes the handlers. */
   onChange(handlers: ChangeHandlers<T>): () => void;
 }
 

@@ -1,4 +1,4 @@
-/** The edge where bytes of an API server become values: what has no place among objects is refused here, once. */
+/** Parses the API server's responses. Anything that is not an object is refused here, in one place. */
 import { ApiError, type KubeObject, type Status, statusCodes } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 

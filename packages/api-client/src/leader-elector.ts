@@ -1,14 +1,15 @@
 /**
  * Runs something only while this process leads.
  *
- * A term begins when an election is won and ends when the lease is lost, a write answers `LeaderFenced`, the work returns, or
- * the elector is stopped. Its signal is aborted first, the work is awaited, and only then is the leadership released and the
- * next campaign begun. All writes of a term must go through the term's own client: it carries the fence.
+ * A term begins when an election is won and ends when the lease is lost, a write answers `LeaderFenced`, the work
+ * returns, or the elector is stopped. Its signal is aborted first, the work is awaited, and only then is the leadership
+ * released and the next campaign begun. All writes of a term must go through the term's own client: it carries the
+ * fence.
  *
- * The work must first wait until its caches show the store as of `electedRevision`
- * (`InformerFactory.waitForRevision`). Everything that earlier leaders wrote lies before that revision, and their fences fail
- * from it on; so the new leader sees all that was done and nothing more will be done behind its back. The create revision of
- * its own key would not do: a candidate's key is made when it joins the line, and the leader of that time goes on writing.
+ * The work must first wait until its caches show the store as of `electedRevision` (`InformerFactory.waitForRevision`).
+ * Everything that earlier leaders wrote lies before that revision, and their fences fail from it on; so the new leader
+ * sees all that was done and no earlier leader can write any more. The create revision of its own key would not do: a
+ * candidate's key is made when it enters the election, while the current leader is still writing.
  */
 import { setMaxListeners } from 'node:events';
 import type { Lease } from '@flotilla/api';
@@ -85,7 +86,7 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
 
   const lead = async ({ fence, electedRevision, lost }: Leadership, signal: AbortSignal): Promise<void> => {
     const over = new AbortController();
-    // The work of a term listens to it in as many places as it likes.
+    // The work of a term may add any number of listeners to this signal.
     setMaxListeners(0, over.signal);
     const stop = (): void => over.abort();
     if (signal.aborted) stop();
@@ -140,8 +141,8 @@ function endingOf(work: Promise<void>): Promise<Ending> {
 }
 
 /**
- * The Lease object is for people to see, and decides nothing: it is written less often than the term's own lease is renewed, and says
- * so in its duration.
+ * The Lease object only informs people, and decides nothing. It is written less often than the real lease is renewed,
+ * and its duration is longer to match.
  */
 const shownTtls = 3;
 

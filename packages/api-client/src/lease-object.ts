@@ -13,7 +13,7 @@ export interface LeaseHolder {
   readonly nowMs: number;
 }
 
-/** The Lease as `holder` holds it: a change of hands counts as a transition. */
+/** Returns the Lease with `holder` as its holder. A new holder counts as a transition. */
 export function heldLease(old: Lease | undefined, { name, identity, ttlSeconds, nowMs }: LeaseHolder): Lease {
   const now = microTimestamp(nowMs);
   const previous = old?.spec;
@@ -34,7 +34,7 @@ export function heldLease(old: Lease | undefined, { name, identity, ttlSeconds, 
   };
 }
 
-/** The Lease as nobody holds it. */
+/** Returns the Lease without a holder. */
 export function releasedLease(old: Lease, nowMs: number): Lease {
   const now = microTimestamp(nowMs);
   return { ...old, spec: { ...old.spec, holderIdentity: '', leaseDurationSeconds: 1, renewTime: now } };

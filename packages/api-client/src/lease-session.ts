@@ -11,7 +11,10 @@ export interface LeaseSession {
   readonly lease: bigint;
   /** Aborted, with the reason, when the lease is lost. */
   readonly signal: AbortSignal;
-  /** Stops the keep-alives and revokes the lease (best effort), and with it all keys that hang on it. Never rejects. */
+  /**
+   * Stops the keep-alives and revokes the lease (best effort), and with it all keys that are attached to it. Never
+   * rejects.
+   */
   close(): Promise<void>;
 }
 
@@ -26,7 +29,7 @@ export interface LeaseSessionOptions {
 
 /** How long to wait before a broken keep-alive stream is opened again, milliseconds. */
 const reopenMs = 200;
-/** How long a farewell may take, milliseconds. */
+/** The time limit for revoking the lease, in milliseconds. */
 export const farewellMs = 1000;
 
 export async function openLeaseSession(options: LeaseSessionOptions): Promise<LeaseSession> {

@@ -1,6 +1,6 @@
 /**
- * Waits when the server says that it has too much to do, and asks again: a call that was refused for that reason was not begun, so any
- * may be repeated. As client-go does, it waits as long as it is told, and gives up after some tries.
+ * Retries calls that the server refused as too many. Such a call was never started, so any call may be repeated. Like
+ * client-go, it waits as long as the server asks, and gives up after some tries.
  */
 import { ApiError } from '@flotilla/api';
 import { type Clock, type Randomness, sleep } from '@flotilla/base';
@@ -20,7 +20,7 @@ export function patientTransport(
       } catch (error) {
         const seconds = waitOf(error);
         if (seconds === 0 || tries === triesMax || isAborted(signal)) throw error;
-        // Those that were refused together do not come back together.
+        // Add jitter, so that calls that were refused together are not retried together.
         await sleep(clock, seconds * 1_000 * (1 + randomness.next() / 2), signal);
         if (isAborted(signal)) throw error;
       }
@@ -41,7 +41,9 @@ export function patientTransport(
   };
 }
 
-/** Seconds; 0: asking again is not what the server has in mind, as where a disruption budget keeps a pod. */
+/**
+ * Returns the seconds to wait. 0: the server does not ask for a retry, as when a disruption budget blocks an eviction.
+ */
 function waitOf(error: unknown): number {
   if (!(error instanceof ApiError) || !isTooManyRequests(error)) return 0;
   return error.status.details?.retryAfterSeconds ?? 0;

@@ -33,7 +33,7 @@ export interface ReflectorSink<T extends KubeObject> {
 
 export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNamespace {
   readonly resource: ResourceClient<T>;
-  /** Makes what the sink gets of an object. */
+  /** Applied to each object before the sink gets it. */
   readonly transform: (object: T) => T;
   readonly sink: ReflectorSink<T>;
   readonly clock: Clock;

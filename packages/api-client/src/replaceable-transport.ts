@@ -1,9 +1,10 @@
 /**
- * A transport whose connection can be replaced while it is in use, as when a client gets a new certificate: a connection shows the one with
- * which it was opened for as long as it lives.
+ * A transport whose connection can be replaced while it is in use, as when a client gets a new certificate: a
+ * connection keeps the certificate with which it was opened.
  *
- * Calls that come later take the new connection. The old one is closed when its last call is answered; watches break off with it, and whoever
- * watches goes on over the new one, as after any lost connection. It has no elections: a term ends with its connection.
+ * Calls that come later take the new connection. The old one is closed when its last call is answered; its watches
+ * break, and their callers resume them on the new one, as after any lost connection. It has no elections: a term ends
+ * with its connection.
  */
 import type { Transport } from './transport.ts';
 
@@ -19,7 +20,7 @@ interface Connection {
 
 export function replaceableTransport(first: Transport): ReplaceableTransport {
   let current: Connection = { transport: first, calls: 0 };
-  /** Those that were replaced and still have calls. */
+  /** Replaced connections that still have calls. */
   const old = new Set<Connection>();
 
   const call = async <T>(send: (transport: Transport) => Promise<T>): Promise<T> => {

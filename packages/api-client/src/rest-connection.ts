@@ -37,7 +37,7 @@ export interface RestConnection {
   close(): void;
 }
 
-/** Watches hold one each; calls beyond the rest wait their turn. */
+/** Each watch holds one socket. When all sockets are in use, further calls wait. */
 const maxSockets = 100;
 
 export function openRestConnection(options: RestConnectionOptions): RestConnection {

@@ -2,9 +2,9 @@
  * The seam to an API server: the verbs on collections, objects and subresources, as plain JSON values. It has two
  * implementations, gRPC (`flotilla.v1`) and REST; nothing above this file knows which of them it uses.
  *
- * Every call takes a signal. A refused call throws `ApiError` with the server's Status; a call that found no server, or lost it
- * before the answer, throws an `OperatingError` with code `API_UNREACHABLE`: then a write may or may not have happened.
- * Nothing is tried again here: what is safe to repeat is the caller's knowledge.
+ * Every call takes a signal. A refused call throws `ApiError` with the server's Status; a call that found no server, or
+ * lost it before the answer, throws an `OperatingError` with code `API_UNREACHABLE`: then a write may or may not have
+ * happened. Nothing is tried again here: only the caller knows what is safe to repeat.
  */
 import type { DeleteOptions, GroupVersionResource, KubeObject } from '@flotilla/api';
 import type { ElectionService } from './election-service.ts';
@@ -45,7 +45,9 @@ export interface ListOptions extends CallOptions, Selectors {
   readonly resourceVersionMatch?: 'Exact' | 'NotOlderThan' | undefined;
   readonly limit?: number | undefined;
   readonly continue?: string | undefined;
-  /** Makes what the caller keeps of an item. Items are read one after the other, so a long list is never whole in memory. */
+  /**
+   * Reduces each item to what the caller keeps. Items are read one by one, so a long list is never in memory in full.
+   */
   readonly keep?: ((item: KubeObject) => KubeObject) | undefined;
 }
 

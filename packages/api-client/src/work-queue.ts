@@ -1,14 +1,14 @@
 /**
  * A queue of keys for reconcilers.
  *
- * - Stingy: a key waits at most once, however often it is added.
+ * - No duplicates: a key waits at most once, however often it is added.
  * - Exclusive: a key is never given to two workers at once; added while it is worked on, it comes again after `done`.
  * - Fair: keys come in the order in which they were added.
- * - `addAfter` keeps the earliest of several delays; `addRateLimited` delays by a back-off of its own for each key, which
- *   `forget` resets.
+ * - `addAfter` keeps the earliest of several delays; `addRateLimited` delays by a back-off of its own for each key,
+ *   which `forget` resets.
  *
- * Invariants: a key in `waiting` is in `dirty`; a key in `dirty` and in `processing` is not in `waiting`; `idle` workers exist
- * only while `waiting` is empty.
+ * Invariants: a key in `waiting` is in `dirty`; a key in `dirty` and in `processing` is not in `waiting`; `idle`
+ * workers exist only while `waiting` is empty.
  */
 import { type Backoff, type BackoffOptions, type Clock, type Randomness, type Timer } from '@flotilla/base';
 import { createBackoff, systemClock, systemRandomness } from '@flotilla/base';
@@ -30,14 +30,14 @@ export interface WorkQueue {
   add(key: string): void;
   addAfter(key: string, delayMs: number): void;
   addRateLimited(key: string): void;
-  /** The key was worked on well: its next back-off starts anew. */
+  /** Resets the key's back-off. Call it after a success. */
   forget(key: string): void;
   /** How often the key was rate-limited since it was last forgotten. */
   retries(key: string): number;
   /** The next key, as soon as there is one; undefined when the queue is closed or the signal aborted. `done` must follow. */
   next(signal?: AbortSignal): Promise<string | undefined>;
   done(key: string): void;
-  /** Drops what waits and lets all workers go. Idempotent. */
+  /** Drops the waiting keys, and ends all calls of `next`. Idempotent. */
   close(): void;
 }
 
@@ -45,7 +45,7 @@ const defaultBackoff: BackoffOptions = { initialMs: 5, maxMs: 1_000_000 };
 
 export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff } = options;
-  /** Since when, on the monotonic clock; the oldest first. */
+  /** Key → the monotonic time since which it waits; the oldest first. */
   const waiting = new Map<string, number>();
   /** Stands before the oldest key. A new iterator would step over all keys that were taken, which is quadratic in a long queue. */
   const line = waiting.keys();

@@ -1,8 +1,9 @@
 /**
  * Workers that take keys off a queue and reconcile them, at most `workers` at once.
  *
- * A reconcile that fails is tried again after the key's back-off: a conflict is everyday life and stays quiet, anything else is
- * logged. A server that asks for patience gets it. Two failures end the workers instead: a lost fence, which ends the leader's term, and an assertion, which is a bug.
+ * A reconcile that fails is tried again after the key's back-off: a conflict is normal and is not logged, anything else
+ * is. If the server asks for a delay, the retry waits that long. Two failures end the workers instead: a lost fence,
+ * which ends the leader's term, and an assertion, which is a bug.
  */
 import { setMaxListeners } from 'node:events';
 import { AssertionFailure, type Logger, messageOf, silentLogger } from '@flotilla/base';
@@ -28,7 +29,7 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
   const { workers, reconcile, logger = silentLogger } = options;
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
-  // Every call under way listens to it.
+  // Every running call adds a listener to this signal.
   setMaxListeners(0, signal);
   let failure: Error | undefined;
   let running = 0;
@@ -41,7 +42,7 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
       if (requeue) queue.addAfter(key, requeue.requeueAfterMs);
     } catch (error) {
       if (isLeaderFenced(error) || error instanceof AssertionFailure) {
-        // The others stop as well: nothing may be written after this.
+        // This stops the other workers too: nothing may be written after such a failure.
         failure ??= error;
         return stop.abort();
       }

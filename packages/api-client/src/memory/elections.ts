@@ -21,7 +21,7 @@ interface Candidacy {
 
 export interface MemoryElectionsOptions {
   readonly clock: Clock;
-  /** Lets a revision of the store pass. */
+  /** Advances the store's revision by one. */
   tick(): number;
   revision(): number;
 }

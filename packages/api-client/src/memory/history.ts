@@ -14,7 +14,7 @@ export interface Change {
   readonly object: KubeObject | undefined;
 }
 
-/** A change, or the word that nothing else happened up to a revision. */
+/** A change, or a bookmark that says that nothing else happened up to a revision. */
 export type HistoryEvent = Change | { readonly bookmark: number };
 
 export interface History {
@@ -23,7 +23,7 @@ export interface History {
   list(collection: string): readonly KubeObject[];
   /** Writes the object as it will be at the next revision, or deletes it. @returns the object as it was written. */
   put(collection: string, key: string, object: KubeObject | undefined): KubeObject | undefined;
-  /** Lets a revision pass in which no object changed, as a change of something else would. */
+  /** Advances the revision without changing an object, as a change of another key would. */
   tick(): number;
   /** The changes of a collection after that revision, as they come. With `bookmark`, one follows those that are there already. */
   follow(collection: string, after: number, options: { readonly bookmark: boolean }): AsyncQueue<HistoryEvent>;

@@ -1,6 +1,6 @@
 /**
- * The in-memory server's registry: the rules of `api` over a map. What is particular to it stands here and in history.ts; how an
- * object is written and how it ends is what every API server does.
+ * The in-memory server's registry: the rules of `api` over a map. Only this file and history.ts are specific to it. The
+ * rules for writing and deleting objects are those of the real API server.
  */
 import {
   type DeleteOptions,
@@ -24,7 +24,7 @@ import type { History } from './history.ts';
 export interface MemoryRegistry {
   read(target: Target, subresource: string): KubeObject;
   write(request: WriteRequest): KubeObject;
-  /** The object while it lives on, or undefined when nothing is left. */
+  /** Returns the object if it is still terminating; undefined if it is gone. */
   delete(target: Target, options: DeleteOptions): KubeObject | undefined;
 }
 

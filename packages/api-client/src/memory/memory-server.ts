@@ -40,7 +40,7 @@ export interface MemoryServer {
   readonly elections: MemoryElections;
   /** Runs before each call: may wait, and may throw what the call shall fail with. */
   intercept: (call: MemoryCall) => Promise<void> | void;
-  /** Runs after each write, before its answer leaves: what it throws is what the caller gets of a write that happened. */
+  /** Runs after each write, before the answer. If it throws, the caller gets that error although the write happened. */
   interceptAnswer: (call: MemoryCall) => Promise<void> | void;
   /** A client of its own; without `elections` it is like REST. */
   client(options?: { readonly elections?: boolean }): ApiClient;
@@ -130,7 +130,8 @@ function transportTo(server: MemoryServer, surroundings: Required<MemoryServerOp
       const { kind, namespace } = await begin('list', ref);
       const selected = selectorOf(kind, { ...options, namespace });
       const all = history.list(collectionOf(kind)).filter(selected);
-      // A page's token is where the next one begins; other than a real server's it shows the state of the later call.
+      // The token is the position of the next page. Unlike on a real server, that page shows the state at the later
+      // call.
       const start = Number(options.continue ?? 0);
       const end = start + (options.limit ?? all.length);
       const { keep = asItIs } = options;
