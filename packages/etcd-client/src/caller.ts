@@ -34,7 +34,7 @@ export interface CallerOptions {
 
 const leaderRequired: Readonly<Record<string, string>> = { hasleader: 'true' };
 
-/** Statuses after which another attempt, elsewhere, can fare better. */
+/** Statuses after which an attempt on another endpoint may succeed. */
 const passing: ReadonlySet<StatusCode> = new Set([
   StatusCode.UNAVAILABLE,
   StatusCode.DEADLINE_EXCEEDED,
@@ -69,7 +69,7 @@ export function createCaller(options: CallerOptions): Caller {
             await endpoint.connect({ timeoutMs: leftMs(), signal: limits?.signal });
           }
           throwIfAborted(limits?.signal);
-          // A write is not cut short: the attempt's end would leave its outcome unknown.
+          // A write has no time limit for the single attempt, because aborting it would leave its outcome unknown.
           const attemptMs =
             repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
           return await call.attempt(endpoint, attemptOptions(call, attemptMs));
@@ -78,7 +78,7 @@ export function createCaller(options: CallerOptions): Caller {
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);
           endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
-          // Only after a whole round of endpoints is there a reason to wait.
+          // Pause only after every endpoint was tried.
           const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
           if (pauseMs >= leftMs()) throw verdict(error, repeatable);
           if (pauseMs > 0) await sleep(clock, pauseMs, limits?.signal);

@@ -25,7 +25,7 @@ export interface EtcdClientOptions {
   /** Milliseconds after which a read that one endpoint does not answer is tried on the next. Default: 3,000. */
   readonly attemptTimeoutMs?: number;
   /**
-   * For a client that writes much, such as an API server: it moves to the leader, and writes that it makes at a time leave together.
+   * For a client that writes much, such as an API server: it moves to the leader, and sends concurrent writes together.
    * Default: false.
    */
   readonly isHeavyWriter?: boolean;

@@ -1,7 +1,7 @@
 /**
- * The set of endpoints, and which of them is in use. A client stays with one endpoint while it serves (so that it
- * reads its own writes from one place and batches well) and moves to the next when a call found it at fault. Where
- * it begins is drawn at random: many clients spread over the members.
+ * The set of endpoints, and which of them is in use. A client stays with one endpoint while it serves (so that it reads
+ * its own writes from one place and batches well) and moves to the next when a call fails because of it. The first
+ * endpoint is random, so that many clients spread over the members.
  */
 import { setMaxListeners } from 'node:events';
 import { type Logger, OperatingError, type Randomness } from '@flotilla/base';
@@ -36,9 +36,9 @@ export interface Endpoint {
   readonly maintenance: ServiceClient<typeof maintenanceService>;
   readonly cluster: ServiceClient<typeof clusterService>;
   /**
-   * Connects to it, unless that is done. Resolves early when the signal is aborted.
-   * @throws RpcError `UNAVAILABLE` (as a rejection) when it neither takes nor refuses the connection in this time, or in a second, as a
-   *   member that has not caught up yet: nothing was sent then.
+   * Connects to the endpoint, if it is not connected. Resolves early when the signal is aborted.
+   * @throws RpcError `UNAVAILABLE` (as a rejection) when the endpoint neither accepts nor refuses the connection within
+   * this time, or within a second. A member that has not caught up behaves like that. Nothing was sent then.
    */
   connect(limits: ConnectLimits): Promise<void>;
   /** Ends the connection. The calls on it fail with `UNAVAILABLE`, and the next call connects anew. */
@@ -51,11 +51,11 @@ export interface Endpoints {
   current(): Endpoint;
   /** The endpoint of that name. @throws OperatingError `ETCD_ENDPOINTS` when the client has none such. */
   named(name: string): Endpoint;
-  /** A call found `endpoint` at fault: if it is still the one in use, the next one is used from now on. */
+  /** Reports that a call failed because of `endpoint`. If it is still in use, the client moves to the next one. */
   failed(endpoint: Endpoint, reason: string): void;
   /** Uses this endpoint from now on. */
   moveTo(endpoint: Endpoint, reason: string): void;
-  /** Aborted when another endpoint is used than now. */
+  /** Aborted when the client moves to another endpoint. */
   readonly moved: AbortSignal;
   /** Aborted by `close`. */
   readonly closed: AbortSignal;
@@ -77,7 +77,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   }));
   const endpoints = channels.map(({ name, channel }) => connectEndpoint(name, channel));
   const closing = new AbortController();
-  // Calls to all endpoints may listen to it at a time.
+  // Calls to all endpoints may listen to this signal at the same time.
   setMaxListeners(0, closing.signal);
   let moving = new AbortController();
   let inUse = Math.floor(randomness.next() * endpoints.length);

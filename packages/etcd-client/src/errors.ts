@@ -48,7 +48,7 @@ const codeOfStatus: Partial<Record<StatusCode, string>> = {
   [StatusCode.RESOURCE_EXHAUSTED]: 'ETCD_RESOURCE_EXHAUSTED',
 };
 
-/** Statuses with which a server, or the way to it, leaves open whether a request was carried out. */
+/** Statuses that leave it unknown whether the request was carried out. */
 const undecided: ReadonlySet<StatusCode> = new Set([
   StatusCode.CANCELLED,
   StatusCode.UNKNOWN,
@@ -67,7 +67,7 @@ const refusedBeforeProposal: ReadonlySet<string> = new Set([
   'etcdserver: not capable',
 ]);
 
-/** Whether a write that failed so may nevertheless have been carried out, or may be later. */
+/** Whether a write that failed with this error may still have been carried out, or may be later. */
 export function mayHaveHappened(error: RpcError): boolean {
   return undecided.has(error.status) && !refusedBeforeProposal.has(error.message) && !error.wasNeverSent;
 }

@@ -1,4 +1,4 @@
-/** Headers and key-values from the wire. */
+/** Converts headers and key-values from their wire form. */
 import { type etcdserverpb, type mvccpb, toId, toSafeInteger } from '@flotilla/wire';
 import type { KeyValue, ResponseHeader } from './kv-shapes.ts';
 

@@ -1,4 +1,4 @@
-/** The way of writes for a client that makes many: they are gathered, and they go to the leader. */
+/** The write path of a client that writes much: writes are batched, and sent to the leader. */
 import type { Clock } from '@flotilla/base';
 import type { Caller, UnaryCall } from './caller.ts';
 import type { Endpoints } from './endpoints.ts';

@@ -72,7 +72,7 @@ export interface RangeResponse {
 export interface PutRequest {
   readonly key: BytesLike;
   readonly value?: BytesLike;
-  /** The lease the key hangs on; 0n or absent: none. */
+  /** The lease to attach the key to; 0n or absent: none. */
   readonly lease?: bigint;
   /** Return what the key held before. */
   readonly prevKv?: boolean;

@@ -1,9 +1,9 @@
 /**
- * Moves a client that writes much to the leader. A follower passes each write on to the leader and waits for the news of its commit,
- * which doubles the messages on the way of a write.
+ * Moves a client that writes much to the leader. A follower passes each write on to the leader and waits to hear that
+ * it is committed, which doubles the messages on the way of a write.
  *
- * A leader that hangs would then stop all such clients. So a client whose writes stay unanswered looks for the leader too, and gives up
- * its connection when the other members have elected a new one.
+ * A leader that hangs would then stop all such clients. So a client whose writes stay unanswered looks for the leader
+ * too, and gives up its connection when the other members have elected a new one.
  */
 import { type Clock, type Timer, assert } from '@flotilla/base';
 import { RpcError, type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
@@ -11,7 +11,10 @@ import type { Endpoint, Endpoints } from './endpoints.ts';
 
 /** The client looks for the leader after so many writes to one endpoint in one term, and again whenever that count has doubled. */
 const writesUntilSearch = 32;
-/** The client looks for a new leader when no write is answered for this time, milliseconds. A member has as long to tell its role. */
+/**
+ * The client looks for a new leader when no write is answered for this time, milliseconds. A member gets the same time
+ * to report its role.
+ */
 const silenceMs = 500;
 
 /** The answer to a write. */
@@ -33,7 +36,7 @@ interface Streak {
   writes: number;
 }
 
-/** An endpoint has one while it owes answers. Each answer begins a new one. */
+/** A period in which an endpoint has unanswered writes. Each answer starts a new period. */
 interface Silence {
   unanswered: number;
   /** The last term that the client had heard of when the silence began; 0 for none. */

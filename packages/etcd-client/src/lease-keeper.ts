@@ -1,6 +1,6 @@
 /**
- * Keeps one lease alive. It counts the TTL from the moment a confirmed renewal was *sent*: the server counted from
- * then or later, so while the keeper says nothing the lease lives. When a TTL has passed unconfirmed the lease may
+ * Keeps one lease alive. It counts the TTL from the moment a confirmed renewal was *sent*: the server counted from then
+ * or later, so the lease exists as long as the keeper reports no loss. When a TTL has passed unconfirmed the lease may
  * be gone, and the keeper says so even if no server can be asked.
  */
 import { type Clock, codeOf, sleep } from '@flotilla/base';
@@ -11,7 +11,7 @@ interface LeaseKeeperParts {
   readonly id: bigint;
   readonly clock: Clock;
   readonly options: KeepAliveOptions;
-  /** The client's end. */
+  /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
   readonly renew: (id: bigint, limits: CallLimits) => Promise<LeaseRenewal>;
 }

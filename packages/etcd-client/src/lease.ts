@@ -55,7 +55,7 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
       return (response.leases ?? []).map(({ ID }) => toId(ID));
     },
     keepAliveOnce: (id, limits) =>
-      // Renewing twice is renewing once: safe to repeat.
+      // A renewal is idempotent, so it is safe to repeat.
       caller.call({
         repeatable: true,
         needsLeader: true,
@@ -68,7 +68,7 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
   return lease;
 }
 
-/** To the end of the stream: a call that is broken off costs both sides more than its last frame. */
+/** Reads to the end of the stream, because cancelling a call costs both sides more than its last frame. */
 async function renew(endpoint: Endpoint, id: bigint, options: CallOptions): Promise<LeaseRenewal> {
   let renewal: LeaseRenewal | undefined;
   for await (const response of endpoint.lease.LeaseKeepAlive(single({ ID: fromId(id) }), options)) {

@@ -24,7 +24,7 @@ export interface WatchEvent {
 }
 
 /**
- * - `created`: the watch stands; it starts after `revision` when no start revision was given. Once, and first.
+ * - `created`: the watch is established; it starts after `revision` when no start revision was given. Once, and first.
  * - `events`: changes in order of revision; a revision is never split over two batches, nor delivered twice.
  * - `progress`: every event up to `revision` has been delivered.
  */

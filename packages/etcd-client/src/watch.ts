@@ -84,7 +84,7 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
 interface Position {
   /** The next revision to see; 0 until the server said where "now" is. */
   next: number;
-  /** Whether the consumer was told that the watch stands. */
+  /** Whether the consumer has received the `created` batch. */
   created: boolean;
 }
 

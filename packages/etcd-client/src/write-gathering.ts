@@ -1,6 +1,6 @@
 /**
- * Nagle's rule for writes. A round of the store's log costs its members about the same for one write as for ten. So while several
- * writes are unanswered, further ones wait, and leave together when the answers come:
+ * Batches writes, like Nagle's algorithm. A round of the store's log costs its members about the same for one write as
+ * for ten. So while several writes are unanswered, further ones wait, and leave together when the answers come:
  *
  *     1 2 leave at once; 3 4 5 6 7 wait
  *     1 is answered      -> 3 4 5 6 7 leave in one piece, and share a round
