@@ -1,4 +1,7 @@
-/** How a channel connects: to a port or a file, in clear text or over TLS, whom it trusts, what it shows. */
+/**
+ * How a channel connects: to a port or a file, in clear text or over TLS, with which trusted CAs and which client
+ * certificate.
+ */
 import { type Socket, connect as connectPlain, isIP } from 'node:net';
 import {
   type ConnectionOptions,
@@ -41,7 +44,7 @@ export function connectorTo(target: string, tls: ChannelTls | ChannelContext | u
     ...place,
     secureContext: context,
     ALPNProtocols: ['h2'],
-    // No name of a server may be an address (RFC 6066, section 3).
+    // A TLS server name (SNI) must not be an IP address (RFC 6066, section 3).
     ...(isIP(host) === 0 && { servername: host }),
     checkServerIdentity: (_, certificate) => check(host, certificate),
     rejectUnauthorized: verifies,

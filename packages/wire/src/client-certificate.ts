@@ -6,15 +6,19 @@ import type { ClientCertificate } from './service.ts';
 export type { ClientCertificate };
 
 /**
- * The `secureOptions` of every server that asks clients for certificates: one whole handshake a connection. A resumed session would bring
- * the verdict on an old certificate along. In a second handshake of TLS 1.2 a client may show another certificate, while
- * `socket.authorized` keeps its verdict on the first: the client could then take any name.
+ * The `secureOptions` of every server that asks clients for certificates: exactly one full handshake for each
+ * connection. A resumed session would reuse the verification of an old certificate. In a second handshake of TLS 1.2 a
+ * client may show another certificate, while `socket.authorized` keeps its verdict on the first: the client could then
+ * take any name.
  */
 export const oneHandshake: number = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
 
 const known = new WeakMap<TLSSocket, ClientCertificate | undefined>();
 
-/** The names that the client of a connection shows, signed by a trusted authority (`socket.authorized`) or not. Read once a connection. */
+/**
+ * The names that the client of a connection shows, signed by a trusted authority (`socket.authorized`) or not. They are
+ * read once for each connection.
+ */
 export function shownCertificate(socket: TLSSocket): ClientCertificate | undefined {
   if (!known.has(socket)) known.set(socket, clientCertificateOf(socket.getPeerCertificate()));
   return known.get(socket);

@@ -1,6 +1,6 @@
 /**
- * Calls service tables over a channel. One channel is one target; which target, when to try again and what is safe to repeat is
- * the caller's business.
+ * Calls service tables over a channel. One channel is one target; the caller chooses the target, and decides when to
+ * retry and what is safe to repeat.
  */
 import type { Socket } from 'node:net';
 import { type ChannelContext, type ChannelTls, connectorTo } from './channel-socket.ts';
@@ -32,7 +32,7 @@ export interface ChannelOptions {
 export interface Channel {
   readonly target: string;
   readonly calls: CallChannel;
-  /** No more calls; those under way may end. */
+  /** Accepts no more calls. Running calls may finish. */
   close(): void;
 }
 
@@ -105,7 +105,10 @@ function callOf(channel: CallChannel, method: Method): unknown {
   }
 }
 
-/** Calls of one method mostly begin alike: the last header block is kept, which servers know again by its bytes as well. */
+/**
+ * Calls of one method mostly have the same headers, so the last header block is reused. Servers recognise it by its
+ * bytes too.
+ */
 function headsOf({ options }: CallChannel, path: string): (call: CallOptions) => Uint8Array {
   let last: { readonly call: CallOptions; readonly head: Uint8Array } | undefined;
   return (call) => {

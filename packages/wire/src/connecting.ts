@@ -1,4 +1,4 @@
-/** How the connection of a channel comes to be. */
+/** Waits for a channel's connection attempt. */
 import { startTimer } from '@flotilla/base';
 import type { Channel } from './client.ts';
 
@@ -8,8 +8,8 @@ export interface ConnectLimits {
 }
 
 /**
- * Connects, unless that is done, and resolves with whether the target has taken or refused the connection within the limits. One that
- * does neither is off, cut off, or not ready to serve: a call would wait for it.
+ * Connects, if not connected yet. Resolves with whether the target accepted or refused the connection within the
+ * limits. A target that does neither is down, unreachable or not ready, and a call would wait for it.
  */
 export function hasAnswered({ calls }: Channel, { timeoutMs, signal }: ConnectLimits): Promise<boolean> {
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** The wire: messages, service tables, and what mounts or calls them. */
+/** The wire protocol: messages, service tables, and the gRPC server and client that use them. */
 export { authpb, etcdserverpb, flotilla, grpc, mvccpb, v3electionpb, v3lockpb } from '../gen/wire.js';
 export type { ChannelContext, ChannelTls } from './channel-socket.ts';
 export {

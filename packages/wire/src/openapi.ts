@@ -1,2 +1,4 @@
-/** The messages of OpenAPI documents: apart from the others, since only who writes such a document needs to load them. */
+/**
+ * The messages of OpenAPI documents: a separate entry point, because only code that writes such a document needs them.
+ */
 export { openapi } from '../gen/openapi.js';

@@ -6,7 +6,7 @@ import { FlotillaServer } from './grpc/server.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
 import type { StatusCode } from './status.ts';
 
-/** Hears of the calls of one method. */
+/** Observes the calls of one method. */
 export interface CallObserver {
   /** A handler begins. What this returns is given back at its end. */
   started(context: CallContext): number | undefined;
@@ -30,7 +30,7 @@ export interface RpcServerOptions {
   /** A client that pings more often than this, several times in a row, is cut off. Default: five seconds. Not with grpc-js. */
   readonly minPingIntervalMs?: number;
   /**
-   * About how long a connection without calls, a request whose rest does not come and an answer of which nothing is taken are kept.
+   * Roughly how long the server keeps an idle connection, an incomplete request, or an answer that is not read.
    * Default: for ever. Not with grpc-js.
    */
   readonly staleMs?: number;

@@ -98,8 +98,8 @@ export type BidiHandler<Req, ResIn> = (
 ) => AsyncIterable<ResIn | Encoded>;
 
 /**
- * The requests of a pushed stream: iterate them, or take each as it arrives without a promise a request. One of
- * both, and once.
+ * The requests of a pushed stream: iterate them, or take each as it arrives without a promise for each. Use only one of
+ * the two ways, and only once.
  */
 export interface RequestStream<Req> extends AsyncIterable<Req> {
   /**
@@ -112,21 +112,25 @@ export interface RequestStream<Req> extends AsyncIterable<Req> {
 /** The handler of a pushed stream puts its responses here. Nothing here throws; after the end of the call nothing happens. */
 export interface ResponseSink<ResIn> {
   /**
-   * Sends a response. False when more waits than the client takes: the caller is to stop until {@link drained}, for all
-   * that it writes meanwhile is kept in memory. The bytes of an {@link Encoded} must not change any more.
+   * Sends a response. Returns false when the client reads too slowly. The caller must then wait for {@link drained},
+   * because further writes are kept in memory. The bytes of an {@link Encoded} must not change any more.
    */
   write(response: ResIn | Encoded): boolean;
-  /** There where it costs less than as many calls of {@link write}. For some ten KiB at once, not more. */
+  /**
+   * Writes several similar responses. Present where that is cheaper than separate calls of {@link write}. Pass at most
+   * some tens of KiB.
+   */
   writeRun?(run: EncodedRun): boolean;
-  /** Resolves when little waits, or when the call is over. */
+  /** Resolves when the backlog is small again, or when the call is over. */
   drained(): Promise<void>;
   /** Ends the call after what was written: OK, or with the status of `error`. The first end counts. */
   end(error?: Error): void;
 }
 
 /**
- * A stream's handler that writes to a sink, at no cost of a promise a message. The call goes on until `sink.end`, which is
- * due soon after `context.signal` is aborted. An error that is thrown, or a promise that is rejected, ends it as well.
+ * A stream's handler that writes to a sink, without a promise for each message. The call goes on until `sink.end`,
+ * which is due soon after `context.signal` is aborted. An error that is thrown, or a promise that is rejected, ends it
+ * as well.
  */
 export type PushHandler<Input, ResIn> = (
   input: Input,

@@ -50,7 +50,7 @@ export function isRpcError(thrown: unknown, status?: StatusCode): thrown is RpcE
   return thrown instanceof RpcError && (status === undefined || thrown.status === status);
 }
 
-/** How a call ends that was cancelled. @param error what its handler threw then, if anything: whatever it is, it is no bug */
+/** The error of a cancelled call. @param error what its handler threw, if anything; that is never treated as a bug */
 export function cancelled(error?: unknown): RpcError {
   return error instanceof RpcError ? error : new RpcError(StatusCode.CANCELLED, 'context canceled', { cause: error });
 }

@@ -15,7 +15,7 @@ export function statusOfTrailers(fields: readonly HeaderField[], httpStatus: str
   });
 }
 
-/** An answer that ended without a status of gRPC, as from something between that knows only HTTP. */
+/** An answer that ended without a gRPC status, for example from a proxy that knows only HTTP. */
 export function withoutStatus(httpStatus: string): RpcError {
   if (httpStatus === '200') return new RpcError(StatusCode.INTERNAL, 'grpc: the answer ended without a status');
   const status = statusesOfHttp[httpStatus] ?? StatusCode.UNKNOWN;

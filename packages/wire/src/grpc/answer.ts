@@ -14,9 +14,15 @@ export interface AnswerTaker {
   readonly maxReceiveBytes: number;
   /** A message, and the bytes of the body that it came in. What this throws ends the call. */
   take(message: Buffer, bodyBytes: number): void;
-  /** So many bytes of the body were read. The server may send as many more once the taker gives them back to the stream. */
+  /**
+   * Called when this many bytes of the body were read. The server may send as many more once they are credited to the
+   * stream.
+   */
   taken(bytes: number): void;
-  /** The answer is over, or can't be read any further; without an error when its status is OK. May come more than once: the first counts. */
+  /**
+   * The answer is over, or can't be read any further; without an error when its status is OK. It may be called more
+   * than once; only the first call counts.
+   */
   ended(error: unknown): void;
   /** The server takes requests again. */
   onWritable(): void;
@@ -30,7 +36,7 @@ export function openCall(connection: ClientConnection, head: Uint8Array, taker: 
   return stream;
 }
 
-/** How a call ends that its caller gives up. */
+/** The error of a call that its caller cancelled. */
 export function cancelledByCaller(): RpcError {
   return new RpcError(StatusCode.CANCELLED, 'call was cancelled');
 }
@@ -55,7 +61,7 @@ class Answer implements AnswerReceiver {
       return this.#endWith(fields);
     }
     const status = valueOf(fields, ':status') ?? '';
-    // Something provisional; the head is still to come.
+    // An informational (1xx) response. The real headers are still to come.
     if (status.startsWith('1') && !ends) return;
     this.#httpStatus = status;
     if (ends) return taker.ended(statusOfTrailers(fields, status));
@@ -127,7 +133,10 @@ function errorOf(ending: Ending): RpcError {
   }
 }
 
-/** A name with several addresses fails with the errors of all of them, and says nothing itself. */
+/**
+ * Connecting to a name with several addresses fails with an error that has no message of its own, only those of each
+ * address.
+ */
 export function textOfLoss(error: Error): string {
   return error instanceof AggregateError ? error.errors.map(messageOf).join(', ') : error.message;
 }

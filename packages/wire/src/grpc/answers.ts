@@ -26,7 +26,7 @@ export function failureBlock(error: RpcError, { alone }: { readonly alone: boole
   return encodeHeaderBlock([...start, ...statusFields(error), ...trailerFields(error.trailers)]);
 }
 
-/** The answer to what is no call. */
+/** The answer to a request that is not a gRPC call. */
 export function httpRefusal(httpStatus: number, error: RpcError): Buffer {
   return encodeHeaderBlock([[':status', String(httpStatus)], contentType, ...statusFields(error)]);
 }

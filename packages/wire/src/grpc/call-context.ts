@@ -8,7 +8,10 @@ import { isTlsSocket } from '../tls-socket.ts';
 import { type Route, metadataOf } from './route.ts';
 
 const noBytes = new Uint8Array(0);
-/** Why a call's signal is aborted. To make a reason for each call, with its stack, would cost more than the rest of the call. */
+/**
+ * The shared abort reason of all calls. Creating an error with a stack for each call would cost more than the rest of
+ * the call.
+ */
 const callOver = new DOMException('This operation was aborted', 'AbortError');
 
 export class ServerCallContext implements CallContext {

@@ -13,7 +13,7 @@ export interface CallHead {
   readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Room in its frame for what the sender puts before a block. */
+/** Leaves room in the frame for the byte that the sender may put before a header block. */
 const maxHeadBytes = defaultMaxFrameBytes - 1;
 
 /** @throws RpcError INTERNAL for metadata that no header field can hold: nothing was sent then. */

@@ -1,8 +1,9 @@
 /**
- * A client's way to one server: one connection for all calls, opened when the first is made, and again after a loss when the next is.
+ * A client's connection to one server, shared by all calls. The first call opens it, and after a loss the next call
+ * opens it again.
  *
- * Invariants: a call waits here only before it has begun, and leaves by exactly one of `begin` and `refuse`, unless it is withdrawn;
- * after a connection that did not come to be, calls fail at once until it is time for the next attempt.
+ * Invariants: a call waits here only before it has begun, and ends its wait by exactly one of `begin` and `refuse`,
+ * unless it is withdrawn. After a failed connection attempt, calls fail at once until the next attempt is due.
  */
 import type { Socket } from 'node:net';
 import { type Backoff, type Timer, createBackoff, startTimer, systemRandomness } from '@flotilla/base';
@@ -12,16 +13,16 @@ import { RpcError, StatusCode } from '../status.ts';
 import { textOfLoss } from './answer.ts';
 import { Deadlines } from './deadlines.ts';
 
-/** A connection and the server's first words are due within this time. */
+/** The connection and the server's first SETTINGS must arrive within this time. */
 export const greetingTimeoutMs = 20_000;
 
 /** A call that has not begun. */
 export interface WaitingCall {
   /** Whether it waits for a connection where there is none. */
   readonly waitForReady: boolean;
-  /** There is room for it on the connection. */
+  /** Called when the connection has room for the call. */
   begin(connection: ClientConnection): void;
-  /** It never will. */
+  /** Called when the call cannot begin. */
   refuse(error: RpcError): void;
 }
 
@@ -50,7 +51,7 @@ export class CallChannel {
   #state: State = { kind: 'idle' };
   #attempts: (() => void)[] = [];
   #retry: Timer | undefined;
-  /** Whether a turn to come refuses those that wait. */
+  /** Whether a later turn is scheduled to refuse the waiting calls. */
   #isRefusing = false;
   /** Whether the connection keeps the process alive: while calls are under way. */
   #isHeld = true;
@@ -75,7 +76,7 @@ export class CallChannel {
     this.#connect();
   }
 
-  /** A call that may still wait is over. */
+  /** Removes a call that has ended, in case it is still waiting. */
   withdraw(call: WaitingCall): void {
     if (this.#waiting.size > 0) this.#waiting.delete(call);
   }
@@ -93,7 +94,7 @@ export class CallChannel {
     if ('socket' in this.#state) this.#state.socket.destroy(new Error(reason));
   }
 
-  /** No more calls; those under way may end. */
+  /** Accepts no more calls. Running calls may finish. */
   close(): void {
     const state = this.#state;
     this.#state = { kind: 'closed' };
@@ -116,7 +117,7 @@ export class CallChannel {
     });
   }
 
-  /** In a turn to come: a caller that tries again and again must not hold up the rest of the process. */
+  /** Refuses the waiting calls in a later turn, so that a caller that retries in a loop does not block the process. */
   #refuseSoon(): void {
     if (this.#isRefusing) return;
     this.#isRefusing = true;
@@ -170,7 +171,7 @@ export class CallChannel {
     call.begin(connection);
   }
 
-  /** The connection takes no more calls. One that served is replaced as soon as somebody calls. */
+  /** Called when the connection takes no more calls. If it had worked, the next call opens a new one at once. */
   #left(connection: ClientConnection, reason: Error): void {
     if (!this.#isCurrent(connection)) return;
     if (this.#state.kind === 'ready') {

@@ -1,7 +1,7 @@
 /**
- * A call with a stream each way, on a connection of its own, in push style: what arrives is handed on at once, what is written
- * leaves at the end of the turn, and neither costs a promise. For streams between members, which live long and carry many small
- * messages; everything else calls over a channel (`client.ts`).
+ * A call with a stream each way, on a connection of its own, in push style: incoming messages are delivered at once,
+ * outgoing ones are sent at the end of the turn, and neither creates a promise. For streams between members, which live
+ * long and carry many small messages; everything else calls over a channel (`client.ts`).
  */
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -17,7 +17,10 @@ import { greetingTimeoutMs } from './channel.ts';
 export interface StreamOptions<ReqIn, Res> {
   readonly host: string;
   readonly port: number;
-  /** A connection to there (over TLS); it ends with the stream. Absent: one in clear text is opened. */
+  /**
+   * An existing connection to the target, such as one over TLS. It ends with the stream. Absent: a clear-text
+   * connection is opened.
+   */
   readonly socket?: Duplex;
   readonly method: BidiMethod<ReqIn, unknown, unknown, Res>;
   readonly metadata?: Readonly<Record<string, string>>;
@@ -38,22 +41,22 @@ export interface StreamOptions<ReqIn, Res> {
   readonly onEnd: (error: Error | undefined) => void;
 }
 
-/** Nothing here throws for a stream that is over: then nothing happens. */
+/** After the stream is over, these methods do nothing and do not throw. */
 export interface ClientStream<ReqIn> {
   /** Bytes that were written and that the system has not taken yet. */
   readonly waitingBytes: number;
   /**
-   * Sends a message at the end of the turn. False when more waits than the server takes: the caller is to stop until
-   * {@link drained}, for all that it writes meanwhile is kept in memory. Encoded bytes must not change any more.
+   * Sends a message at the end of the turn. Returns false when the server is not reading fast enough. The caller must
+   * then wait for {@link drained}, because further writes are kept in memory. Encoded bytes must not change any more.
    */
   write(message: ReqIn): boolean;
-  /** The same at once, with all that was written before. */
+  /** Like `write`, but sends at once, together with all earlier writes. */
   writeNow(message: ReqIn): boolean;
-  /** Resolves when little waits, or when the stream is over. */
+  /** Resolves when the backlog is small again, or when the stream is over. */
   drained(): Promise<void>;
   /**
-   * Asks the server for a sign, which it gives at once, whatever the call does: tells how long the way there and back takes. Servers
-   * want no more than one in five seconds. Of several under way the last is called back.
+   * Sends an HTTP/2 ping, which measures the round-trip time. Servers allow at most one in five seconds. If several are
+   * in flight, only the last one is called back.
    */
   ping(onAnswer: () => void): void;
   /** No more messages; responses may go on. */

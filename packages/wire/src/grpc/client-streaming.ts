@@ -38,7 +38,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
   readonly #request: StreamingRequest;
   readonly #end: CallEnd;
   #stream: OpenRequest | undefined;
-  /** Read, and not given back yet to the server as room. */
+  /** Bytes that were read but not yet credited to the server's window. */
   #owedBytes = 0;
   #isOver = false;
   #stopRequests = (): void => undefined;

@@ -1,4 +1,4 @@
-/** The deadlines of all calls of a server, behind one timer, for most calls end long before theirs. */
+/** The deadlines of all calls of a server, behind one timer, because most calls end long before theirs. */
 import { startTimer, type Timer } from '@flotilla/base';
 
 export interface Expiring {

@@ -1,12 +1,12 @@
 /**
- * The messages of a stream between their arrival and whoever takes them: requests at a server, responses at a client. How many may
- * wait is the window of the stream: `consumed` is called as they are taken.
+ * The messages of a stream that have arrived and wait to be read: requests at a server, responses at a client. How many
+ * may wait is the window of the stream: `consumed` is called as they are taken.
  *
- * Invariant: there is never both a request that waits and somebody who waits for one.
+ * Invariant: a message and a reader never both wait.
  */
 import type { RequestStream } from '../service.ts';
 
-/** More may not wait before the other side is held up. */
+/** Beyond this many waiting bytes, the sender is paused. */
 export const maxWaitingBytes = 256 * 1024;
 
 interface Item {
@@ -28,7 +28,7 @@ export class MessageQueue implements RequestStream<unknown> {
   #items: Item[] = [];
   #waiter: Waiter | undefined;
   #take: ((message: unknown) => void) | undefined;
-  /** Nothing more is wanted. */
+  /** Whether the reader has stopped reading. */
   #abandoned = false;
   #ended = false;
   #failure: Error | undefined;

@@ -1,13 +1,13 @@
 /**
- * Puts messages together from the fragments of a body, however it was cut. Memory grows with what has arrived, not with what a
- * prefix announces: in steps, each a factor of what is there, so that little is copied twice.
+ * Puts messages together from the fragments of a body, however it was cut. Memory grows with what has arrived, not with
+ * what a prefix announces: the buffer grows by a constant factor, so that little is copied twice.
  */
 import { RpcError, StatusCode } from '../status.ts';
 import { type Encoding, decompress } from './compression.ts';
 
 const prefixBytes = 5;
 const firstBufferBytes = 16 * 1024;
-/** Larger steps leave less memory behind for V8's collector; what was announced is the most in any case. */
+/** Larger steps leave less garbage for V8. The buffer never exceeds the announced length. */
 const growthFactor = 8;
 
 export interface MessageReaderOptions {

@@ -30,7 +30,7 @@ const headersTooLarge = failureBlock(
   { alone: true },
 );
 
-/** So often connections are looked at while something may stand still. */
+/** How often connections are checked within the time after which they count as stale. */
 const looksPerStaleTime = 4;
 
 /** The receiver of a call that is refused: it drops everything. */
@@ -128,7 +128,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     stream.sendTrailers(headersTooLarge);
   }
 
-  /** Whether the call goes on; it is answered otherwise. */
+  /** Whether the call is admitted. If not, it is answered with the refusal. */
   #isAdmitted(
     admit: NonNullable<RpcServerOptions['admit']>,
     stream: Http2Stream,

@@ -32,7 +32,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   /** The request of a server stream, until it runs. */
   #request: Buffer | undefined;
   #ended = false;
-  /** Why the call was over before its handler ended: the client has left, or its time was. */
+  /** Why the call ended before its handler did: the client left, or the deadline passed. */
   #cutBy: RpcError | undefined;
   #roomWaiters: (() => void)[] = [];
 
@@ -64,7 +64,10 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
     return this.#requests !== undefined;
   }
 
-  /** Runs the handler of a call whose requests stream; that of another runs when its request is there. */
+  /**
+   * Runs the handler of a call with a stream of requests. Any other call's handler runs when its one request has
+   * arrived.
+   */
   begin(): void {
     if (this.#requests) this.#run(this.#requests);
   }
@@ -181,7 +184,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
     this.#uncreditedBytes = 0;
   }
 
-  /** The client's part can't be read, or its time is over: the call ends with that, whatever its handler does. */
+  /** Ends the call with an error, whatever its handler does: the request could not be read, or the deadline passed. */
   #breakOff(error: unknown): void {
     const status = this.#host.statusOf(this.#mounted, error);
     this.#answer(status);

@@ -10,7 +10,7 @@ export function parseTimeoutMs(text: string): number {
   return unit === undefined || !/^\d{1,8}$/.test(digits) ? Number.NaN : Number(digits) * unit;
 }
 
-/** The shortest time that can be said and that is no less; the longest, 11,000 years, for what is longer. */
+/** Formats a timeout, rounded up to a value that the header can express. The maximum is 11,000 years. */
 export function timeoutText(timeoutMs: number): string {
   for (const unit of ['m', 'S', 'M']) {
     const count = Math.max(1, Math.ceil(timeoutMs / (unitMs[unit] ?? 1)));

@@ -132,7 +132,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
     this.#send(encoded);
   }
 
-  /** One that has several parts is large as a rule: it is not put together to one piece. */
+  /** A response in several parts is usually large, so the parts are not copied into one buffer. */
   #send(encoded: Encoded): void {
     const stream = this.#stream;
     const { parts } = encoded;

@@ -16,12 +16,12 @@ export interface HttpRequest extends AsyncIterable<unknown> {
   readonly complete: boolean;
 }
 
-/** It is finished when all of it has left, and closed also when nobody waits for it any more. */
+/** It emits `finish` when everything was sent, and `close` also when the client has gone. */
 export interface HttpResponse extends Writable {
   writeHead(code: number, headers: Readonly<Record<string, string | number | string[]>>): unknown;
   /** Sends the head before there is a body. */
   flushHeaders(): void;
-  /** Tells a client that asked first to send its body. */
+  /** Sends `100 Continue` to a client that waits for it before sending its body. */
   writeContinue(): void;
 }
 

@@ -1,4 +1,4 @@
-/** A request over HTTP/2, as a stream of its body. What nobody reads holds its client up. */
+/** A request over HTTP/2, as a stream of its body. Unread data makes the client pause. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
@@ -45,7 +45,7 @@ export class Http2Request extends Readable implements HttpRequest {
     this.socket = stream.connection.socket as Socket;
   }
 
-  /** Worked out when it is asked for: few handlers do. */
+  /** Computed on demand, because few handlers use it. */
   get headersDistinct(): Record<string, string[]> {
     const values = Object.create(null) as Record<string, string[]>;
     for (const { name, value } of this.#fields) (values[name] ??= []).push(value);

@@ -12,11 +12,11 @@ const goOn = encodeHeaderBlock([[':status', '100']]);
 export class Http2Response extends Writable implements HttpResponse {
   readonly #stream: Http2Stream;
   readonly #hasBody: boolean;
-  /** Until it has left. */
+  /** The header block; undefined once it was sent. */
   #head: Buffer | undefined = encodeHeaderBlock([[':status', '200']]);
-  /** Waits for room. */
+  /** The callback that waits for room to write. */
   #onRoom: Done | undefined;
-  /** Waits until all has left. */
+  /** The callback that waits until everything was sent. */
   #onLeft: Done | undefined;
 
   /** The answer to HEAD drops its body, as in Node's HTTP/1.1: a client would end the whole connection for it. */
@@ -50,7 +50,7 @@ export class Http2Response extends Writable implements HttpResponse {
     onRoom?.();
   }
 
-  /** All has left, or nobody waits for it. */
+  /** Called when everything was sent, or the client has gone. */
   leave(): void {
     this.#onLeft?.();
   }

@@ -3,7 +3,10 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Http2SecureServer } from 'node:http2';
 import type { Duplex } from 'node:stream';
 
-/** Takes a request, with what has come of the next protocol; false to decline the offer. */
+/**
+ * Handles an upgrade request, with the bytes of the new protocol that have already arrived. Returns false to decline
+ * it.
+ */
 export type UpgradeListener = (request: IncomingMessage, socket: Duplex, head: Buffer) => boolean;
 
 /**
@@ -28,9 +31,9 @@ export function asksForWebSocket({ method, headers }: IncomingMessage): boolean 
 }
 
 /**
- * The head of a request, without the offer of another protocol, which nothing obliges a server to take up (RFC 9110, section 7.8).
- * Node has given up the connection with the rest of such a request unread, so it begins again with this: `curl --http2` and Java's
- * client send their bodies along with the offer.
+ * Rebuilds a request's head without the upgrade offer, which a server may ignore (RFC 9110, section 7.8). Node has
+ * detached the connection with the body unread, so the request is parsed again from this head. `curl --http2` and
+ * Java's client send their bodies together with the offer.
  */
 function headWithoutUpgrade({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {
   const lines = [`${method} ${url} HTTP/${httpVersion}`];

@@ -1,9 +1,9 @@
 /**
- * One HTTP/2 connection of a client, with any number of requests on it. The rules of RFC 9113 that concern the connection, its
- * beginning and its end; what the answers mean is their receivers' business.
+ * One HTTP/2 connection of a client, with any number of requests on it. The rules of RFC 9113 that concern the
+ * connection, its beginning and its end; the receivers interpret the answers.
  *
- * Invariants: a receiver hears nothing more after `onClosed`, nor after {@link ClientConnection.close}, and no socket or timer is
- * left then; whatever a server can make us keep or write has a limit (`limits.ts`).
+ * Invariants: a receiver hears nothing more after `onClosed`, nor after {@link ClientConnection.close}, and no socket
+ * or timer is left then; whatever a server can make us keep or write has a limit (`limits.ts`).
  */
 import type { Duplex } from 'node:stream';
 import { atTurnEnd } from '@flotilla/base';
@@ -52,16 +52,16 @@ export type OpenRequest = Http2Stream<AnswerReceiver>;
 
 /** The connection's user: it opens requests on the connection. */
 export interface ConnectionUser {
-  /** The server has introduced itself: it serves. */
+  /** Called when the server's first SETTINGS have arrived. */
   onGreeted(): void;
   /** A request has come to its end: there is room for another. */
   onRoom(): void;
-  /** No more requests can be opened. Those under way may go on, unless the connection is lost. */
+  /** Called when no more requests can be opened. Running ones continue, unless the connection is lost. */
   onLeaving(reason: Error): void;
 }
 
 export interface ClientConnectionOptions {
-  /** Connected, or about to be. It is the connection's own from now on. */
+  /** A socket that is connected or connecting. The connection owns it from now on. */
   readonly socket: Duplex;
   readonly limits: ConnectionLimits;
   readonly user?: ConnectionUser;
@@ -80,7 +80,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   heldBytes = 0;
   readonly #user: ConnectionUser | undefined;
   readonly #streams = new Map<number, OpenRequest>();
-  /** Those whose writers pause. */
+  /** The streams whose writers are paused. */
   readonly #paused = new Set<Http2Stream>();
   readonly #sender: Sender;
   readonly #inbound: Inbound;
@@ -90,7 +90,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   /** How many requests the server takes at a time. */
   #maxStreams = Infinity;
   #state: State = 'open';
-  /** The text with which the server announced that it goes. */
+  /** The text of the server's GOAWAY. */
   #farewell = '';
 
   constructor({ socket, limits, user }: ClientConnectionOptions) {
@@ -102,7 +102,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
       slabs: new SlabPool(),
       // A server makes a call for each request that it reads in a turn. Calls that arrive together share a round of the store's log.
       flusher: new Flusher(atTurnEnd),
-      // Reading goes on: two ends that both stopped to read would wait for each other.
+      // Keep reading: if both ends stopped reading, they would wait for each other.
       onCongested: () => undefined,
       onDrained: () => {
         for (const stream of this.#paused) this.offerRoom(stream);
@@ -134,7 +134,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     return this.#state === 'open' && this.#streams.size < this.#maxStreams;
   }
 
-  /** Bytes that wait for the system to take them, but for those that wait at their streams. */
+  /** Bytes that wait to be written to the socket, not counting those that are queued at their streams. */
   get waitingBytes(): number {
     return this.#sender.out.size + this.socket.writableLength;
   }
@@ -211,7 +211,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     }
   }
 
-  /** As the owner of its streams. */
+  /** Called by a stream that is over. */
   forget(stream: Http2Stream): void {
     if (!this.#streams.delete(stream.id)) return;
     this.#paused.delete(stream);
@@ -254,7 +254,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     }
   }
 
-  /** Undefined for one that is over. */
+  /** Returns undefined for a stream that is over. */
   #streamOf(streamId: number): OpenRequest | undefined {
     const stream = this.#streams.get(streamId);
     if (stream || (streamId < this.#nextStreamId && streamId % 2 === 1)) return stream;
@@ -286,12 +286,12 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'more than the window of the stream');
   }
 
-  /** @param whole undefined for a block that goes on. */
+  /** @param whole undefined while the block is incomplete. */
   #block(whole: WholeBlock | undefined): void {
     if (!whole) return;
     const { streamId, endStream, bytes, start, end } = whole;
     const stream = this.#streamOf(streamId);
-    // Also of a stream that is over, for the sake of the table.
+    // Decode the block even if its stream is over, to keep the HPACK table in step.
     const { fields, tooLarge } = this.#blocks.read(bytes, start, end);
     if (tooLarge) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'a header list that is too large');
     if (!fields.every(({ sound }) => sound)) throw protocolError('a header field that is not allowed');
@@ -307,7 +307,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     stream.receiver?.onEnd();
   }
 
-  /** The answer is whole: nobody wants the rest of the request. */
+  /** The answer is complete, so the rest of the request is not needed. */
   #answered(stream: OpenRequest): void {
     stream.remoteEnded = true;
     if (stream.open) stream.reset(ErrorCode.NO_ERROR);
@@ -352,7 +352,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     answerPing(this.#sender, payload);
   }
 
-  /** Requests go on unless the server says that it knows nothing of them. */
+  /** Handles GOAWAY. Requests continue, except those that the server says it has not processed. */
   #goAway(header: FrameHeader, payload: Buffer): void {
     const { lastStreamId, code, text } = takeGoAway(header, payload);
     this.#inbound.flood.count();

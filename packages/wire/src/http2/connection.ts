@@ -114,8 +114,8 @@ export class ServerConnection<Route> implements FrameTaker {
   }
 
   /**
-   * Called at even intervals: ends what has stood still for so many of them. A connection without requests is told first, and ends
-   * as long after when it has not gone by itself.
+   * Called at regular intervals. Ends whatever has made no progress for `maxLooks` calls. An idle connection first gets
+   * a GOAWAY, and is closed after the same time again.
    */
   endStale(maxLooks: number): void {
     try {
@@ -256,7 +256,7 @@ export class ServerConnection<Route> implements FrameTaker {
     this.#sendGoAway(this.#requests.lastStreamId, code, known ? error.message : '');
     this.#sender.flush();
     this.#close();
-    // Lets the peer read why, but never longer than a moment.
+    // Give the peer a short time to read the reason.
     const socket = this.#socket;
     socket.end();
     socket.resume();

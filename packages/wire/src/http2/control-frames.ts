@@ -25,14 +25,14 @@ export function takeSettings({ flags, streamId }: FrameHeader, payload: Buffer):
   return isAck ? undefined : readSettings(payload);
 }
 
-/** Obeys and acknowledges settings; windows of streams are the caller's. */
+/** Applies and acknowledges settings. The caller adjusts the windows of the streams. */
 export function obeySettings(sender: Sender, { tableBytes, maxFrameBytes }: PeerSettings): void {
   if (tableBytes !== undefined) sender.setTableBytes(tableBytes);
   if (maxFrameBytes !== undefined) sender.maxFrameBytes = Math.min(maxFrameBytes, largestFrameBytes);
   sender.words(FrameType.SETTINGS, Flag.ACK, 0);
 }
 
-/** Reads a PING: the answer to our PING with that number, or a question. */
+/** Reads a PING: either the answer to our PING with that number, or the peer's own PING. */
 export function takePing({ flags, streamId }: FrameHeader, payload: Buffer): { readonly answerTo: number | undefined } {
   if (streamId !== 0) throw protocolError('PING of a stream');
   if (payload.length !== 8) throw frameSizeError('PING');

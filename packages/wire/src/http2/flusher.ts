@@ -1,4 +1,4 @@
-/** Writes what all connections have gathered: one write a connection. */
+/** Writes the buffered output of all connections, with one write for each connection. */
 
 export interface Flushable {
   flush(): void;
@@ -14,7 +14,7 @@ export class Flusher {
     this.#schedule = schedule;
   }
 
-  /** Once for each; the caller remembers that it asked. */
+  /** Add each connection only once. The caller remembers that it was added. */
   add(flushable: Flushable): void {
     this.#waiting.push(flushable);
     if (this.#scheduled) return;

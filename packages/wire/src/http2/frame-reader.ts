@@ -1,6 +1,7 @@
 /**
- * Cuts what a socket delivers into frames, without copying: a frame is handed on as a place in the chunk in which it came. Only
- * one that is split over chunks is put together, and of those never DATA, whose fragments are handed on as they come.
+ * Cuts what a socket delivers into frames, without copying: a frame is handed on as a place in the chunk in which it
+ * came. A frame that is split over chunks is reassembled, except for DATA, whose fragments are passed on as they
+ * arrive.
  */
 import { ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, frameHeaderBytes } from './protocol.ts';
 
@@ -39,7 +40,7 @@ export class FrameReader {
     while (at < chunk.length && this.#taker.taking) at = this.#readOne(chunk, at);
   }
 
-  /** Reads one frame, or what there is of it; answers where it ends. */
+  /** Reads one frame, or what there is of it; returns the offset after it. */
   #readOne(chunk: Buffer, at: number): number {
     if (this.#dataBytes > 0) return this.#readData(chunk, at);
     const available = chunk.length - at;
@@ -90,7 +91,7 @@ export class FrameReader {
     return chunk.length;
   }
 
-  /** Goes on with a kept frame; answers how much of the chunk that took. */
+  /** Continues an incomplete frame. Returns how many bytes of the chunk it used. */
   #complete(chunk: Buffer): number {
     let at = 0;
     for (;;) {

@@ -32,7 +32,7 @@ export class HeaderAssembly {
     return this.#unfinished?.streamId;
   }
 
-  /** @returns undefined for a block that goes on. */
+  /** @returns undefined while the block is incomplete. */
   headers({ flags, streamId }: FrameHeader, bytes: Buffer, start: number, end: number): WholeBlock | undefined {
     let from = start;
     let padding = 0;
@@ -50,7 +50,7 @@ export class HeaderAssembly {
     return undefined;
   }
 
-  /** @returns undefined for a block that goes on. */
+  /** @returns undefined while the block is incomplete. */
   continuation({ flags }: FrameHeader, bytes: Buffer, start: number, end: number): WholeBlock | undefined {
     const unfinished = this.#unfinished;
     if (!unfinished) throw protocolError('CONTINUATION of nothing');

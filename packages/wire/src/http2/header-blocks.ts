@@ -5,7 +5,7 @@
 import { HpackDecoder } from './hpack-decoder.ts';
 import type { HeaderField } from './static-table.ts';
 
-/** A decoded block. `reading` belongs to the reader of requests, who leaves there what it made of the fields. */
+/** A decoded block. The request reader caches its parsed result in `reading`. */
 export interface HeaderBlock<Reading> {
   readonly fields: readonly HeaderField[];
   readonly tooLarge: boolean;

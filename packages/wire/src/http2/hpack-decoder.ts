@@ -1,15 +1,15 @@
 /**
- * Decodes header blocks (RFC 7541). One decoder a connection: blocks must come in the order in which they were sent, and
- * every one of them must be decoded, also for streams that are refused.
+ * Decodes header blocks (RFC 7541). Each connection has one decoder: blocks must come in the order in which they were
+ * sent, and every one of them must be decoded, also for streams that are refused.
  *
- * Invariant: the sizes of the dynamic table's entries add up to at most its capacity, which is at most the setting. `version`
- * changes with every change of the table: blocks of the same bytes mean the same while it stays.
+ * Invariant: the sizes of the dynamic table's entries add up to at most its capacity, which is at most the setting.
+ * `version` changes with every change of the table: blocks of the same bytes mean the same while it stays.
  */
 import { decodeHuffman } from './huffman.ts';
 import { ConnectionError, ErrorCode } from './protocol.ts';
 import { type HeaderField, fieldOverheadBytes, staticTable } from './static-table.ts';
 
-/** The dynamic table that encoders may assume unless they are told otherwise; we tell nothing. */
+/** The default size of the dynamic table. We never announce another. */
 const maxTableBytes = 4096;
 
 export interface HeaderList {

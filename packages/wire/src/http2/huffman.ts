@@ -78,7 +78,7 @@ let scratch = Buffer.allocUnsafeSlow(4096);
 
 /**
  * The text in `bytes[start, end)`, a character a byte.
- * @throws ConnectionError COMPRESSION_ERROR for what no encoder makes.
+ * @throws ConnectionError COMPRESSION_ERROR for invalid input.
  */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
   // No code is shorter than five bits.

@@ -83,7 +83,7 @@ export class Inbound {
     return padding;
   }
 
-  /** Takes a PING. The caller owes the answer to a question. */
+  /** Reads a PING. If it is the peer's own (`question`), the caller must answer it. */
   ping(header: FrameHeader, payload: Buffer): 'question' | 'answer' {
     const { answerTo } = takePing(header, payload);
     if (answerTo === undefined) return 'question';

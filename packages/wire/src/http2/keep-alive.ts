@@ -1,6 +1,6 @@
 /**
- * Finds out that a peer is gone: one that is silent is pinged, and given up when it does not answer. One timer a connection, which
- * is moved at most once an interval, so that a busy connection costs nothing.
+ * Detects a dead peer: a silent peer is pinged, and dropped if it does not answer. Each connection has one timer, which
+ * is reset at most once an interval, so a busy connection costs nothing.
  */
 import { startTimer, type Timer } from '@flotilla/base';
 
@@ -10,7 +10,7 @@ export interface KeepAliveOptions {
   readonly greetingTimeoutMs: number;
   readonly ping: (payload: number) => void;
   readonly giveUp: () => void;
-  /** Whether nothing is under way: then silence is no sign, and servers take pings amiss. Default: never. */
+  /** Whether no call is running. Silence is normal then, and servers object to pings. Default: never idle. */
   readonly isIdle?: () => boolean;
 }
 
@@ -19,7 +19,7 @@ export class KeepAlive {
   #timer: Timer;
   #greeted = false;
   #heard = true;
-  /** Whether an answer to a ping decides what comes next. */
+  /** Whether a ping is waiting for the answer that shows that the peer is alive. */
   #doubting = false;
   #pings = 0;
   #asked: { readonly payload: number; readonly onAnswer: () => void } | undefined;
@@ -29,14 +29,14 @@ export class KeepAlive {
     this.#timer = startTimer(options.greetingTimeoutMs, options.giveUp, { unref: true });
   }
 
-  /** The peer has introduced itself. */
+  /** Call this when the peer's first SETTINGS have arrived. */
   greeted(): void {
     if (this.#greeted) return;
     this.#greeted = true;
     this.#watch();
   }
 
-  /** Something came. */
+  /** Call this whenever data has arrived. */
   heard(): void {
     this.#heard = true;
     if (this.#doubting) this.#watch();

@@ -17,7 +17,7 @@ export interface ConnectionLimits {
   readonly keepaliveTimeoutMs: number;
   /** The preface and the first SETTINGS are due within this time. */
   readonly greetingTimeoutMs: number;
-  /** How long a connection that is ended for an error may take to read why. */
+  /** How long the peer gets to read the reason when a connection is closed for an error. */
   readonly lingerMs: number;
 }
 
@@ -33,11 +33,11 @@ export const defaultLimits: ConnectionLimits = {
   lingerMs: 1000,
 };
 
-/** Pings too many that are forgiven, as in gRPC's own servers. */
+/** The number of excess pings that are tolerated, as in gRPC's own servers. */
 const maxPingStrikes = 2;
 const maxRememberedResets = 1024;
 
-/** Counts what costs us and brings nothing. */
+/** Counts frames that cost work and achieve nothing, to detect floods. */
 export class FloodGuard {
   readonly #minPingIntervalMs: number;
   /** Frames that are answered or ignored without anything being done for the client. */
@@ -64,8 +64,8 @@ export class FloodGuard {
   }
 
   /**
-   * A ping is excused when answers were written since the last one: clients measure their bandwidth so. One that comes in time makes
-   * good those before it.
+   * A ping is excused when answers were written since the last one: clients use such pings to measure bandwidth. A ping
+   * after the minimum interval resets the count.
    * @throws ConnectionError ENHANCE_YOUR_CALM.
    */
   countPing({ excused }: { readonly excused: boolean }): void {

@@ -1,4 +1,4 @@
-/** HTTP/2 by name: the numbers of RFC 9113, and the two ways in which a peer can be told that it broke the rules. */
+/** The HTTP/2 constants of RFC 9113, and the two ways in which a peer can be told that it broke the rules. */
 
 export const FrameType = {
   DATA: 0,

@@ -1,4 +1,7 @@
-/** A bucket of tokens against floods: so many at once, so many a second. The clock is read only when the bucket is used. */
+/**
+ * A token bucket against floods: it allows a burst, and a rate for each second. The clock is read only when the bucket
+ * is used.
+ */
 export class RateLimit {
   readonly #burst: number;
   readonly #perSecond: number;

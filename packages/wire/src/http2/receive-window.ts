@@ -15,7 +15,7 @@ export class ReceiveWindow {
     this.#sender = sender;
   }
 
-  /** Tells the peer; due once, after the first SETTINGS. */
+  /** Announces the window to the peer. Call it once, after the first SETTINGS. */
   announce(): void {
     this.#sender.words(FrameType.WINDOW_UPDATE, 0, 0, connectionWindowBytes - defaultWindowBytes);
   }

@@ -12,7 +12,7 @@ export interface RequestHead {
 }
 
 const pseudoNames: ReadonlySet<string> = new Set([':method', ':scheme', ':path', ':authority']);
-/** They describe a connection, which HTTP/2 does by itself. */
+/** Headers that describe a connection. HTTP/2 forbids them. */
 const connectionNames: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',

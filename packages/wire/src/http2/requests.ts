@@ -19,7 +19,7 @@ export interface Application<Route> {
   route(head: RequestHead): Route;
   /** A request begins. */
   open(stream: Http2Stream, route: Route): StreamReceiver;
-  /** A request whose fields are more than allowed. The stream is to be answered; nothing is heard of it. */
+  /** Called for a request whose headers are too large. It must answer the stream; no further events come for it. */
   refuseHeaders(stream: Http2Stream): void;
 }
 
@@ -101,7 +101,7 @@ export class Requests<Route> implements StreamOwner {
     this.#acceptedStreamId = this.lastStreamId;
   }
 
-  /** Ends requests whose rest has not come, and answers of which nothing was taken, in so many looks. */
+  /** Ends requests that are still incomplete, and answers that were not read at all, after `maxLooks` checks. */
   endStale(maxLooks: number): void {
     const standstills = new Map<Http2Stream, Standstill>();
     for (const stream of this.#streams.values()) {
@@ -109,7 +109,7 @@ export class Requests<Route> implements StreamOwner {
       if (!isIncomplete && stream.queuedBytes === 0) continue;
       const standstill = this.#standstills.get(stream) ?? new Standstill();
       standstills.set(stream, standstill);
-      // A request that comes in drops makes no progress: it is to be complete in time.
+      // A request that trickles in does not count as progress: it must be complete in time.
       if (standstill.look(isIncomplete ? -1 : stream.sentFrames) >= maxLooks) this.#fail(stream, ErrorCode.CANCEL);
     }
     this.#standstills = standstills;
@@ -121,7 +121,7 @@ export class Requests<Route> implements StreamOwner {
 
   /** A request, or the trailers of one. */
   block({ streamId, endStream, bytes, start, end }: WholeBlock): void {
-    // Also of a stream that is refused, for the sake of the table.
+    // Decode the block even if its stream is refused, to keep the HPACK table in step.
     const block = this.#blocks.read(bytes, start, end);
     const stream = this.#streams.get(streamId);
     if (stream) return this.#trailers(stream, block, endStream);

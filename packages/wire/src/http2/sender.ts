@@ -31,7 +31,7 @@ export interface SenderOptions {
   readonly socket: Duplex;
   readonly slabs: SlabPool;
   readonly flusher: Flusher;
-  /** Called when the socket holds too much, and when it has taken all then. */
+  /** Called when the socket holds too much, and when it has drained again. */
   readonly onCongested: () => void;
   readonly onDrained: () => void;
 }
@@ -167,7 +167,7 @@ export class Sender {
     }
   }
 
-  /** The caller flushes in this turn: no need to do it at its end. */
+  /** Tells the sender that the caller will flush in this turn, so no flush at the turn's end is needed. */
   hold(): void {
     this.#scheduled = true;
   }
@@ -183,7 +183,10 @@ export class Sender {
     if (socket.writableLength > congestedBytes && !this.congested) this.#awaitDrain();
   }
 
-  /** A caller that writes much in one turn asks this. @param bytes what may be gathered. Default: little */
+  /**
+   * Flushes if enough is buffered. Call it when writing much in one turn. @param bytes the threshold. Default:
+   * `eagerBytes`
+   */
   flushIfLarge(bytes = eagerBytes): void {
     if (this.out.size > bytes) this.flush();
   }

@@ -1,4 +1,7 @@
-/** Tells how long a number has not changed, in looks at it. Whoever looks at even intervals needs no clock for each thing. */
+/**
+ * Counts for how many checks a number has not changed. With checks at regular intervals, no timer is needed for each
+ * item.
+ */
 export class Standstill {
   #seen: number | undefined;
   #looks = 0;

@@ -1,8 +1,9 @@
 /**
- * One call, at its server or at its client: the one receives the request and sends the answer, the other the reverse. The receiver
- * hears of what arrives; what it sends goes out at once as far as the windows allow, and waits here otherwise.
+ * One HTTP/2 stream, on a server or a client. Incoming data goes to the stream's receiver. Outgoing data is sent at
+ * once as far as the windows allow, and is queued here otherwise.
  *
- * Invariant: what waits is empty or the stream is among the sender's blocked ones; the end leaves after all DATA.
+ * Invariant: a stream with queued data is among the sender's blocked streams. The end of the stream is sent after all
+ * DATA.
  */
 import type { Duplex } from 'node:stream';
 import { type ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, maxWindowBytes } from './protocol.ts';
@@ -23,15 +24,15 @@ const runFrameBytes = defaultMaxFrameBytes;
 
 /** The receiver of a request: it gets the message's bytes as they arrive. */
 export interface StreamReceiver {
-  /** A fragment of the body: `bytes[start, end)`. It is held against the stream until `stream.consumed`. */
+  /** A fragment of the body: `bytes[start, end)`. It counts against the stream's window until `stream.consumed`. */
   onData(bytes: Buffer, start: number, end: number): void;
   /** The request has arrived whole. */
   onEnd(): void;
-  /** The stream is over before its answer was: the other side or the connection has gone. */
+  /** Called when the stream ends before its answer is complete: the peer reset it, or the connection was lost. */
   onClosed(): void;
-  /** Little waits again, after {@link Http2Stream.writable} was false. */
+  /** Called when the stream can take data again, after {@link Http2Stream.writable} was false. */
   onWritable(): void;
-  /** Whether what arrives may take any time. Otherwise it is to be complete soon. */
+  /** Whether the request is a stream that may take any time. Otherwise it must be complete soon. */
   readonly takesStream?: boolean;
 }
 
@@ -57,9 +58,9 @@ export interface StreamOwner {
   forget(stream: Http2Stream): void;
   /** We ended a stream that its client may still send on. */
   endedEarly(stream: Http2Stream): void;
-  /** The stream is to be told when it may write again. */
+  /** Registers a stream to be notified when it may write again. */
   waitForRoom(stream: Http2Stream): void;
-  /** Tells it, if it may. */
+  /** Notifies the stream if it may write again. */
   offerRoom(stream: Http2Stream): void;
 }
 
@@ -69,7 +70,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   receiver: Receiver | undefined;
   /** The peer's window for this stream. */
   windowBytes: number;
-  /** The peer has sent all, or we have: the stream is over when both. */
+  /** Whether the peer, and whether this side, has sent everything. The stream is over when both have. */
   remoteEnded = false;
   localEnded = false;
   /** Bytes of the body that are still to come, when the client said how many. */
@@ -81,7 +82,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   onOver: (() => void) | undefined;
   /** Why a request did not come to its end; set before `onClosed`, at a client. */
   ending: Ending | undefined;
-  /** Frames that have left of what waited for a window. */
+  /** The number of queued frames that were sent so far. */
   sentFrames = 0;
   readonly #sender: Sender;
   /** The bytes that the peer may still send, and those of its window that are to be given back. */
@@ -101,7 +102,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.windowBytes = sender.initialWindowBytes;
   }
 
-  /** Whether what is sent may go on. */
+  /** Whether the stream can still send. */
   get open(): boolean {
     return !this.localEnded;
   }
@@ -121,7 +122,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
 
   /** Bytes no longer count as held. */
   released(bytes: number): void {
-    // Those of a stream that is over were given up with it.
+    // The bytes of a closed stream were already released when it closed.
     const held = Math.min(bytes, this.heldBytes);
     this.heldBytes -= held;
     this.connection.heldBytes -= held;
@@ -279,7 +280,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return false;
   }
 
-  /** Tells the receiver when it may go on; whether it was told. */
+  /** Notifies the receiver if it may write again. Returns whether it did. */
   resumeIfRoom(): boolean {
     if (this.#queuedBytes > lowWaterBytes || this.#sender.congested) return false;
     this.#paused = false;
