@@ -18,6 +18,6 @@ export interface Dataplane {
 /** Reports problems of routes, for events that users see. */
 export interface RouteNotices {
   denied(route: Route, denial: Denial): void;
-  /** The route is served at another port. */
+  /** Called when the route is served at another port. */
   moved(route: Route, port: number): void;
 }

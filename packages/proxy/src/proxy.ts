@@ -38,8 +38,8 @@ export interface ProxyOptions {
   /** Ranges of the cluster's pods. */
   readonly clusterRanges?: readonly string[];
   /**
-   * Makes this a proxy outside of the cluster's network, for the machine that the cluster runs on: it comes to pods this way, and serves
-   * load balancers, node ports and host ports alone.
+   * Makes this a proxy outside of the cluster's network, for the machine that the cluster runs on: it reaches pods
+   * through this access, and serves only load balancers, node ports and host ports.
    */
   readonly clusterNetwork?: NetworkAccess;
   readonly logger: Logger;
@@ -119,7 +119,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       clock.after(retryMs, schedule, { unref: true });
     }
   };
-  /** A burst of changes makes one table. */
+  /** A burst of changes causes only one rebuild of the table. */
   const schedule = (): void => {
     if (scheduled || !all.every((informer) => informer.hasSynced())) return;
     scheduled = true;
@@ -131,7 +131,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   }
   if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, problem });
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(converge);
-  // A caller that does not await `synced` must not be ended when the proxy closes early.
+  // If the proxy closes early, a caller that does not await `synced` must not get an unhandled rejection.
   synced.catch((error: unknown) => error);
 
   let closing: Promise<void> | undefined;

@@ -7,7 +7,7 @@ import { createNftTable, nftProblem } from './nft-table.ts';
 import { serviceRuleset, serviceTableOptions } from './service-ruleset.ts';
 import { forgetStaleFlows } from './udp-flows.ts';
 
-/** @returns why there can't be one in the network of this process */
+/** @returns why nftables cannot be used in this process's network */
 export function nftablesProblem(): Promise<string | undefined> {
   return nftProblem(serviceTableOptions('IPv4'));
 }

@@ -1,13 +1,15 @@
 /**
- * Two rules keep new TCP connections from being lost at an endpoint that has died. They stand in a table of their own, so that services
- * work also where the kernel lacks what these rules need.
+ * Two rules keep new TCP connections from being lost at an endpoint that has died. They stand in a table of their own,
+ * so that services work also where the kernel lacks what these rules need.
  *
- * A killed server refuses connections until its slice has changed. The kernel forgets a connection that is refused, and cannot send its
- * first packet elsewhere. So the first refusal is dropped: the client sends that packet again after a second, and an endpoint is drawn
- * anew. The second refusal reaches the client. Both refusals acknowledge the same sequence number.
+ * A killed server refuses connections until its slice has changed. The kernel forgets a connection that is refused, and
+ * cannot send its first packet elsewhere. So the first refusal is dropped: the client sends that packet again after a
+ * second, and an endpoint is chosen again. The second refusal reaches the client. Both refusals acknowledge the same
+ * sequence number.
  *
- * The kernel remembers a connection that its server has reset, by default for 10 s. A new connection from the same port would follow the
- * old one to its endpoint, which may be gone. So the kernel is told to forget such a connection after a second.
+ * The kernel remembers a connection that its server has reset, by default for 10 s. A new connection from the same port
+ * would follow the old one to its endpoint, which may be gone. So the kernel is told to forget such a connection after
+ * a second.
  */
 import type { IpFamily } from '@flotilla/base';
 import { familyWords } from './family-words.ts';

@@ -6,7 +6,7 @@ export interface FamilyWords {
   readonly ip: string;
   /** The type of its addresses in sets. */
   readonly address: string;
-  /** The field that says which protocol follows. In sets of ranges, kernels take no `meta l4proto`. */
+  /** The field that says which protocol follows. Kernels do not accept `meta l4proto` in sets of ranges. */
   readonly protocol: string;
 }
 

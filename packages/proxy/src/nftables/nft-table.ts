@@ -85,7 +85,7 @@ export async function nftProblem({ table, skeleton }: NftTableOptions): Promise<
   }
 }
 
-/** A table can be deleted only where there is one. */
+/** The commands that delete a table. They first add it, because deleting a missing table fails. */
 function removal(table: string): string {
   return `add table ${table}\ndelete table ${table}`;
 }

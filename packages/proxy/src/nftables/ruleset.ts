@@ -41,7 +41,10 @@ export class TableContent {
     this.#table = table;
   }
 
-  /** Takes other parts, and returns the commands that do the same to the table. It looks only into parts that go or come. */
+  /**
+   * Replaces the parts, and returns the commands that make the same change in the table. It inspects only added and
+   * removed parts.
+   */
   replace(parts: readonly Part[]): readonly Command[] {
     const [old, next] = [this.#parts, new Set(parts)];
     this.#parts = next;

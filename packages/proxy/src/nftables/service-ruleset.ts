@@ -125,7 +125,8 @@ function partOf(route: Route): Part {
     return `goto ${name}`;
   };
   const remember = (among: readonly Endpoint[], { timeoutMs, mark }: Affinity): string => {
-    // A name takes no colons. It keeps clients inside and outside apart, and stays when a second endpoint comes.
+    // A name cannot contain colons. It differs for clients inside and outside, and does not change when a second
+    // endpoint is added.
     const name = `affine-${key.replaceAll(' . ', '-')}-${mark & ~hasChoiceMark}`.replaceAll(':', '_');
     const places = among.map(({ address, port: number }) => ({
       id: `${name}-${address.replaceAll(':', '_')}-${number}`,
@@ -157,7 +158,7 @@ function partOf(route: Route): Part {
     elements.push(['admitted', `${key} . ${addressText(range, family)}`, '']);
   }
   if (kind === 'cluster') elements.push(['addresses', host, '']);
-  // Only a pod of this node comes to itself this way.
+  // Only a pod on this node can reach itself through the service.
   for (const { address, isElsewhere } of [...endpoints, ...insideEndpoints]) {
     if (isElsewhere !== true) elements.push(['themselves', `${address} . ${address}`, '']);
   }

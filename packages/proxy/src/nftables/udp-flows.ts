@@ -1,7 +1,8 @@
 /**
- * UDP has no end of a connection. The kernel keeps a client on its first way for as long as the client sends from the same port: also when
- * the endpoint is gone, and also when the client began before the service had rules. So the proxy compares the kernel's flows with the
- * routes, and makes the kernel forget those that lead elsewhere, by the program `conntrack`.
+ * A UDP flow has no explicit end. The kernel keeps sending a client to its first destination for as long as the client
+ * sends from the same port: also when the endpoint is gone, and also when the client began before the service had
+ * rules. So the proxy compares the kernel's flows with the routes, and makes the kernel forget those that lead
+ * elsewhere, by the program `conntrack`.
  */
 import { execFile } from 'node:child_process';
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';

@@ -9,7 +9,7 @@ const namespace = 'kube-system';
 /** Selects the slices of the cluster's DNS service. */
 export const dnsSlices = { namespace, labelSelector: 'kubernetes.io/service-name=kube-dns' };
 
-/** A pod on no node for each endpoint that is no pod. */
+/** Returns a stand-in pod, without a node, for each endpoint that is not a pod. */
 export function dnsServersAsPods(slices: readonly EndpointSlice[]): readonly Pod[] {
   return slices.flatMap(({ endpoints, ports }) => {
     const named = ports.map(({ name, protocol, port = 0 }) => ({ name, protocol, containerPort: port }));

@@ -24,7 +24,7 @@ export interface PolicyInput {
   readonly family: IpFamily;
 }
 
-/** A pod that policies isolate. What is undefined is open. */
+/** A pod that policies isolate. A direction that is undefined is open. */
 export interface PodRules {
   readonly address: string;
   readonly ingress: Allowed | undefined;
@@ -74,7 +74,8 @@ export function podRules({ policies, namespaces, pods, nodeName, family }: Polic
       const named = type === 'Ingress' ? place.pod : undefined;
       const ranges =
         peers.length === 0 ? everywhere : peers.flatMap(({ ipBlock }) => (ipBlock ? blockRanges(ipBlock, family) : []));
-      // The name of a port means what the pod that is spoken to calls so: then pods count one by one, also those of ranges.
+      // A port name means whatever the destination pod calls that. So each pod is handled separately, even inside an
+      // address range.
       const isNamed = !named && ports.some((one) => typeof one.port === 'string');
       const members = places.filter((other) => {
         return (

@@ -1,4 +1,4 @@
-/** Keeps the network policies of a node. It looks at the cluster's pods only once there is a policy. */
+/** Enforces the network policies of a node. It looks at the cluster's pods only once there is a policy. */
 import { endpointSlices, namespaces, networkPolicies, nodes, pods } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, createInformer } from '@flotilla/api-client';
 import { type Clock, type IpFamily, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
@@ -11,7 +11,7 @@ export interface PoliciesOptions {
   readonly events: EventRecorder;
   /** The IP families of which this node has rules in the kernel. */
   readonly families: readonly IpFamily[];
-  /** Why policies can't be kept here, if they can't. */
+  /** Why policies cannot be enforced here; undefined if they can. */
   readonly problem: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -58,7 +58,7 @@ export function keepPolicies(
     const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
     await Promise.all(tables.map(({ family, table }) => table.apply(policyRuleset({ ...input, family }, podCidrs))));
   };
-  /** A burst of changes makes one table. */
+  /** A burst of changes causes only one rebuild of the table. */
   const schedule = (): void => {
     if (isScheduled || !isFollowing) return;
     isScheduled = true;

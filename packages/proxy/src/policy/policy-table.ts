@@ -1,6 +1,6 @@
 /**
- * Network policies in nftables: pods that some policy isolates stand in a set for each direction, and what they may hear and say in others. What
- * the node itself says to its pods does not come this way: probes are always answered.
+ * Network policies in nftables. For each direction, one set holds the isolated pods, and other sets hold their allowed
+ * traffic. Traffic from the node to its own pods does not pass these rules, so probes always work.
  */
 import type { IpFamily } from '@flotilla/base';
 import { type FamilyWords, familyWords } from '../nftables/family-words.ts';

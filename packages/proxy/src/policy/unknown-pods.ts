@@ -6,9 +6,9 @@ import { type Range, addressRanges, includes, merged } from '../ranges.ts';
 import { type PolicyInput, isolates, placesOf } from './pod-rules.ts';
 
 export interface UnknownPods {
-  /** The ranges in which an unknown address hears nothing. */
+  /** The ranges in which an unknown address may receive nothing. */
   readonly ingress: readonly Range[];
-  /** The ranges in which an unknown address says nothing. */
+  /** The ranges in which an unknown address may send nothing. */
   readonly egress: readonly Range[];
   /** The addresses of pods in the node's ranges. Some plugins give such addresses to pods of other nodes too. */
   readonly known: readonly string[];

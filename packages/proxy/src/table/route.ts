@@ -18,7 +18,7 @@ export interface Route {
   readonly owner: Service | Pod;
   /** The kind of the route's address: a cluster IP, an address for clients outside of the cluster, or a node's address for one pod. */
   readonly kind: 'cluster' | 'external' | 'host';
-  /** Whether the owner has named the address itself, so that the address may be another's. */
+  /** Whether the owner has named the address itself, so that the address may belong to something else. */
   readonly isSelfChosen?: boolean;
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];

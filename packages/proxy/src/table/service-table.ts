@@ -62,7 +62,9 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
   return routes;
 }
 
-/** To build and hash a key anew for each of thousands of objects would take longer than all else. */
+/**
+ * The keys are cached, because building and hashing one for each of thousands of objects would take most of the time.
+ */
 const serviceKeys = new WeakMap<Service | EndpointSlice, string>();
 
 function serviceKeyOf(object: Service | EndpointSlice, name: string): string {
@@ -179,7 +181,7 @@ function endpointsOf(all: readonly PortEndpoint[], policy: Policy): readonly End
   });
 }
 
-/** Clients in the cluster may go to any node, though those outside come to the pods of this one alone. */
+/** Clients in the cluster may use endpoints on any node, even if outside clients may use only this node's pods. */
 function externalEndpoints(
   all: readonly PortEndpoint[],
   policy: Policy,

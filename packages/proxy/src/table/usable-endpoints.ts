@@ -1,4 +1,7 @@
-/** Which endpoints of a service clients of a node get: by the service's policy, by nearness, and the dying ones when there are no others. */
+/**
+ * Chooses the endpoints of a service for the clients of one node: by the service's policy and by nearness. Terminating
+ * endpoints are used when there are no others.
+ */
 import type { PortEndpoint } from '@flotilla/api';
 
 export interface NodePlace {
@@ -7,7 +10,7 @@ export interface NodePlace {
 }
 
 export interface EndpointPolicy {
-  /** Only those of the client's node. */
+  /** Whether only endpoints on the client's node may be used. */
   readonly isLocal: boolean;
   /** Undefined outside of the cluster, where no node is near. */
   readonly node: NodePlace | undefined;

@@ -26,7 +26,7 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
       options.network === ownNetwork && forwarders.get(routeKey({ protocol, host, port }))?.listening === true,
   };
   const closings = new Set<Promise<void>>();
-  /** Routes of a protocol that Node has no sockets for, which people were told of. */
+  /** The routes that were already reported as using a protocol for which Node has no sockets. */
   const refused = new Set<string>();
 
   const retire = (key: string, forwarder: Forwarder): void => {

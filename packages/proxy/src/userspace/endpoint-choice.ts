@@ -7,7 +7,7 @@ import { isInRanges } from '../ranges.ts';
 import { type Endpoint, type Route, endpointKey } from '../table/route.ts';
 
 interface EndpointChoice {
-  /** New endpoints; clients of those that stay keep theirs. */
+  /** Replaces the endpoints. A client keeps its endpoint if that is still in the list. */
   update(endpoints: readonly Endpoint[], options: { readonly affinityMs: number | undefined }): void;
   /** All endpoints in the order to try them for this client. */
   order(client: string): readonly Endpoint[];
@@ -63,7 +63,7 @@ export function createRouteChoice(clock: Clock, clusterRanges: readonly string[]
   let route: Route | undefined;
   const choiceOf = (client: string): EndpointChoice => {
     if (!route?.insideEndpoints) return outside;
-    // The node itself comes from the address that it asks.
+    // A connection from the node itself has the destination address as its source.
     return client === route.host || isInRanges(client, clusterRanges) ? inside : outside;
   };
   return {

@@ -53,8 +53,9 @@ export async function listenOrMove(
 }
 
 /**
- * Whether the proxy may connect to the endpoint. The writer of a slice must not reach the programs of the proxy's machine, or the metadata
- * service of a cloud. Where services have loopback addresses, pods have such addresses too. The address of a host port is a kubelet's word.
+ * Whether the proxy may connect to the endpoint. The writer of a slice must not reach the programs of the proxy's
+ * machine, or the metadata service of a cloud. Where services have loopback addresses, pods have such addresses too.
+ * The address of a host port comes from a kubelet, and is trusted.
  */
 export function mayReach(
   { protocol, owner }: Route,

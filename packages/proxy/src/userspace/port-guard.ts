@@ -1,10 +1,11 @@
 /**
- * How those who stand by for a port learn that its holder is gone, without asking again and again. The holder also listens on a Unix
- * socket with the port's name; a proxy that stands by keeps a connection to it, which the kernel ends however the holder ends.
+ * Lets standby proxies learn without polling that the holder of a port is gone. The holder also listens on a Unix
+ * socket with the port's name; a proxy that stands by keeps a connection to it, which the kernel ends however the
+ * holder ends.
  *
- * The name is an abstract one: it is no file, and belongs to a network namespace, as the port does. Only Linux has such names. Elsewhere,
- * and where the port belongs to another program, nobody answers. An old Node takes every such name for the same one: so a guard says which
- * port it is for.
+ * The name is an abstract one: it is no file, and belongs to a network namespace, as the port does. Only Linux has such
+ * names. Elsewhere, and where the port belongs to another program, nobody answers. Old versions of Node treat all such
+ * names as the same, so a guard says which port it is for.
  */
 import { connect, createServer, type Socket } from 'node:net';
 
@@ -14,7 +15,7 @@ export interface PortGuard {
   close(): void;
 }
 
-/** Tells all who stand by when it is closed, or this process ends. */
+/** Opens the guard. All standby proxies notice when it is closed, or when this process ends. */
 export function guardPort(portName: string): PortGuard {
   const standbys = new Set<Socket>();
   const server = createServer((standby) => {
@@ -24,7 +25,7 @@ export function guardPort(portName: string): PortGuard {
     standby.resume();
     standby.write(portName);
   });
-  // Without the name the others find nobody, and ask again and again.
+  // Without the guard, the other proxies fall back to polling.
   server.on('error', () => server.close());
   server.listen(pathOf(portName));
   return {

@@ -12,7 +12,7 @@ export interface PortHolderOptions {
   readonly portName: string;
   /** Begins to listen; rejects with Node's own errors. */
   bind(): Promise<void>;
-  /** The port cannot be had for a reason that standing by does not cure. */
+  /** Called when the port is unavailable for a reason that waiting will not fix. */
   denied(denial: Denial): void;
 }
 
@@ -23,15 +23,18 @@ export interface PortHolder {
   close(): Promise<void>;
 }
 
-/** How soon a port is tried again whose holder has no guard. */
+/** The retry interval for a port whose holder has no guard. */
 const standbyMs = 100;
-/** And one whose holder has: another user of the machine may have taken the guard's name. */
+/**
+ * The retry interval for a port whose holder has a guard. It is needed because another user may have taken the guard's
+ * name.
+ */
 const guardedRetryMs = 10_000;
 /** A port that is denied may be allowed later: soon if the route for its address is on the way, else by an operator. */
 const deniedRetryMs = { first: 250, max: 10_000 } as const;
 
 export function holdPort({ clock, portName, bind, denied }: PortHolderOptions): PortHolder {
-  /** Our own while the port is held, else the holder's. */
+  /** Our own guard while we hold the port; otherwise our watch on the holder's guard. */
   let guard: PortGuard | undefined;
   let timer: Timer | undefined;
   let closed = false;

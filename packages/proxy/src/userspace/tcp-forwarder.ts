@@ -42,8 +42,8 @@ export function createTcpForwarder(initial: Route, surroundings: ForwarderSurrou
   });
   server.maxConnections = maxClientsPerRoute;
   server.on('error', (error) => {
-    // While it is not listening the holder of the port sees to it. An accept that failed (no file descriptors left) concerns that
-    // connection; the next one may succeed.
+    // Before the server listens, the port holder handles its errors. An accept that failed (no file descriptors left)
+    // concerns that connection; the next one may succeed.
     if (server.listening) logger.warn('a listener had an error', { port: route.port, err: error });
   });
 

@@ -42,7 +42,7 @@ export function createUdpForwarder(initial: Route, surroundings: ForwarderSurrou
   const update = (next: Route): void => {
     route = next;
     choice.update(next);
-    // UDP has no end of a connection, so a client would never leave an endpoint that is only alive.
+    // A UDP flow has no explicit end. So clients are moved off an endpoint that is alive but gets no new clients.
     const usable = new Set([...next.endpoints, ...(next.insideEndpoints ?? [])].map(endpointKey));
     for (const [client, { key }] of sessions) if (!usable.has(key)) end(client);
   };
@@ -54,7 +54,8 @@ export function createUdpForwarder(initial: Route, surroundings: ForwarderSurrou
     choice.chose(address, endpoint);
     const upstream = network.openDatagrams(endpoint.address.includes(':') ? 'udp6' : 'udp4').then(async (socket) => {
       socket.on('message', (message) => listener?.send(message, port, address));
-      // A refused datagram: the endpoint has no socket there. The client may be luckier with the next.
+      // The endpoint refused a datagram, because it has no socket there. The client's next datagram chooses an endpoint
+      // again.
       socket.on('error', () => end(client));
       socket.connect(endpoint.port, endpoint.address);
       await once(socket, 'connect').catch((error: unknown) => endAfter(error, [() => void socket.close()]));
