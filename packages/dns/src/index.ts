@@ -1,4 +1,4 @@
-/** Cluster DNS: services and pods by name, and the rest of the world by asking others. */
+/** Cluster DNS: it resolves services and pods, and forwards all other names to other servers. */
 export { type Found, type NameQuestion, createZone } from './cluster/zone.ts';
 export type { ClusterRecords } from './cluster/records.ts';
 export { dnsOptions } from './options.ts';

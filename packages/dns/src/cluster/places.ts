@@ -1,4 +1,4 @@
-/** Endpoints as names see them, and addresses as names write them. */
+/** Finds the endpoints that have DNS names, and converts between addresses and names. */
 import { isIP } from 'node:net';
 import type { EndpointSlice, Service } from '@flotilla/api';
 import { shortIpv6 } from '@flotilla/base';

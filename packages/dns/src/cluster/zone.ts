@@ -1,12 +1,12 @@
 /**
- * The names of a cluster, by the Kubernetes DNS specification 1.1. A name is not looked up in a table but read: its labels say which
- * service, port or endpoint it means, and the answer is made from those as they are now.
+ * The names of a cluster, by the Kubernetes DNS specification 1.1. A name is not looked up in a table but read: its
+ * labels say which service, port or endpoint it means, and the answer is made from those as they are now.
  *
  *     web.shop.svc.cluster.local               the service, or its endpoints if it has no address of its own
  *     _http._tcp.web.shop.svc.cluster.local    its port of that name
  *     a-0.web.shop.svc.cluster.local           one endpoint of a service without an address
  *     10-244-0-3.shop.pod.cluster.local        a pod, by its address
- *     3.0.244.10.in-addr.arpa                  the way back
+ *     3.0.244.10.in-addr.arpa                  a reverse lookup
  */
 import { isIP } from 'node:net';
 import type { Service } from '@flotilla/api';
@@ -23,10 +23,10 @@ export interface NameQuestion {
 export type Found =
   /** Without records of that type: the name exists, and has others. */
   | { readonly type: 'records'; readonly answers: readonly Answer[]; readonly additionals?: readonly Answer[] }
-  /** Another name says more, which may be anywhere. */
+  /** The name is an alias of another name, which may be outside of the cluster. */
   | { readonly type: 'alias'; readonly target: string }
   | { readonly type: 'unknown' }
-  /** The cluster does not know, and others may. */
+  /** The name is not one of the cluster's. Other servers may know it. */
   | { readonly type: 'elsewhere' };
 
 export interface Zone {
@@ -34,12 +34,12 @@ export interface Zone {
   /** Rises with every change of the cluster. */
   readonly changes: number;
   find(question: NameQuestion): Found;
-  /** The record that goes with the news that there is nothing. */
+  /** The SOA record that goes with a negative answer. */
   readonly authority: Answer;
 }
 
 const version = '1.1.0';
-/** Seconds. Answers follow the cluster, so that nobody should remember them for long. */
+/** Seconds. The time is short because answers change with the cluster. */
 export const ttl = 5;
 const nothing: Found = { type: 'records', answers: [] };
 const unknown: Found = { type: 'unknown' };

@@ -1,4 +1,7 @@
-/** Asks others for the names that the cluster does not have. Equal questions share one answer: while it is on its way, and while it lasts. */
+/**
+ * Forwards questions for names outside of the cluster. Equal questions share one answer, both while it is pending and
+ * while it is cached.
+ */
 import type { Clock, Logger } from '@flotilla/base';
 import type { Protocol } from '../server/responder.ts';
 import { ageAnswer, isSmallEnoughToKeep, lifetimeSeconds, questionKey } from './message.ts';
@@ -24,7 +27,7 @@ interface Kept {
 }
 
 const answersMax = 10_000;
-/** Questions on the way; more fail at once. */
+/** The most pending questions. More fail at once. */
 const waitingMax = 1_000;
 
 export function createForwarder({ servers, serverPort = 53, clock, logger }: ForwarderOptions): Forwarder {

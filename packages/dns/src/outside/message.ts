@@ -22,7 +22,10 @@ export function questionKey(question: Buffer): string {
   return `${header} ${questionText(question)} ${rest}`;
 }
 
-/** The question of a message. Letters of its name count alike, large or small. @throws RangeError for a message that ends too early */
+/**
+ * The question of a message. Its name is compared without regard to case. @throws RangeError for a message that ends
+ * too early
+ */
 export function questionText(message: Buffer): string {
   const end = questionEnd(message);
   const name = message.toString('latin1', headerBytes, end - 4).toLowerCase();
@@ -39,7 +42,7 @@ export function lifetimeSeconds(answer: Buffer): number {
   const code = answer.readUInt8(3) & responseCodeBits;
   if (isTruncated(answer) || (code !== 0 && code !== unknownName)) return 0;
   const records = lifetimes(answer);
-  // That there is nothing lasts as long as the zone's own record says.
+  // A negative answer is kept as long as the zone's SOA record says.
   const isEmpty = answer.readUInt16BE(6) === 0;
   if (isEmpty && !records.some(({ type }) => type === soaType)) return 0;
   return Math.min(keptMaxSeconds, ...records.map(({ seconds }) => seconds));

@@ -17,7 +17,10 @@ const timeoutMs = 2_000;
 const refused = 5;
 const failed = 2;
 
-/** Undefined when the server does not answer, or can't. The question has an id of its own on the way, and a port: a forger must guess both. */
+/**
+ * Undefined when the server does not answer, or can't. The forwarded question gets its own id and port: a forger must
+ * guess both.
+ */
 export async function askServer(question: Buffer, { clock, ...place }: ServerPlace): Promise<Buffer | undefined> {
   const sent = Buffer.from(question);
   sent.writeUInt16BE(randomInt(65_536), 0);
@@ -74,7 +77,7 @@ async function askStream(question: Buffer, place: Place, signal: AbortSignal): P
   });
 }
 
-/** Others may send something too. */
+/** Whether this is the answer to the question. Other senders may reach the port too. */
 function answers(answer: Buffer, question: Buffer): boolean {
   try {
     const isSame = answer.readUInt16BE(0) === question.readUInt16BE(0) && (answer.readUInt8(2) & 0x80) !== 0;

@@ -1,4 +1,4 @@
-/** Answers that are too long for their way are cut, and say so: the client asks again over TCP. */
+/** Truncates answers that are too long for their transport, and sets the flag that makes the client retry over TCP. */
 import dnsPacket, { type Answer, type Packet } from 'dns-packet';
 
 export function fitted(packet: Packet, maxBytes: number): Buffer {

@@ -25,7 +25,7 @@ export function createKnownAnswers(changes: () => number): KnownAnswers {
       }
       const known = answers.get(keyOf(question));
       if (!known) return undefined;
-      // A copy: the one before may still be on its way.
+      // Use a copy, because the previous answer may not have been sent yet.
       const answer = Buffer.from(known);
       question.copy(answer, 0, 0, idBytes);
       return answer;

@@ -73,7 +73,7 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
       if (edns && edns.ednsVersion > 0) return reply(responseCodes.success, { extendedCode: badVersion });
       if (question.class !== 'IN' && question.class !== 'ANY') return reply(responseCodes.refused);
       const found = zone.find(question);
-      // A client believes that a name is unknown, but asks again after a failure.
+      // Answer with a failure until the caches are synced: a client caches "unknown name", but retries after a failure.
       if (found.type !== 'elsewhere' && !hasSynced()) return reply(responseCodes.failed);
       switch (found.type) {
         case 'records': {
