@@ -155,7 +155,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
 
   let scheduled = false;
   let settling = Promise.resolve();
-  /** A burst of changes makes one table. */
+  /** A burst of changes causes only one rebuild of the table. */
   const schedule = (): void => {
     if (scheduled || !known.hasSynced() || !classes.hasSynced()) return;
     scheduled = true;

@@ -1,4 +1,4 @@
-/** The headers that a request takes along to the pod, and an answer back: those that concern one connection stay behind. */
+/** Chooses the headers that are forwarded to the pod and back. Hop-by-hop headers are dropped. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 
 const ofConnection = new Set([
@@ -14,7 +14,7 @@ const ofConnection = new Set([
   'http2-settings',
 ]);
 
-/** The headers that pods believe because proxies write them. Many servers read `_` in a name as `-`. */
+/** The headers that pods trust because proxies write them. Many servers read `_` in a name as `-`. */
 const ofProxies = /^(?:forwarded|x[-_]forwarded[-_](?:for|host|proto|port|scheme|ssl)|x[-_]real[-_]ip)$/u;
 
 export function passedOn(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
@@ -32,7 +32,10 @@ export interface Client {
   readonly isSecure: boolean;
 }
 
-/** Tells the pod who asked, and how. What the client says of itself is replaced: only a proxy before us could know better. */
+/**
+ * Adds the headers that tell the pod who the client is. The client's own values are replaced, because only a proxy in
+ * front of us could be trusted with them.
+ */
 export function requestHeaders(
   headers: IncomingHttpHeaders,
   { address, host, port, isSecure }: Client,

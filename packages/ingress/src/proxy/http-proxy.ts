@@ -37,7 +37,7 @@ export interface HttpProxyOptions {
   readonly logger: Logger;
 }
 
-/** A pod on a dead node refuses nothing. The kernel alone would wait two minutes for such a pod. */
+/** A pod on a dead node does not refuse a connection, and the kernel would wait two minutes for it. */
 const connectTimeoutMs = 5_000;
 
 /** The result of one attempt. If a pod has received a request that can't be repeated, no other pod gets it. */
@@ -217,7 +217,7 @@ function hasBody(request: Request): boolean {
 }
 
 function passBack(answer: IncomingMessage, response: Response): void {
-  // The two kinds of responses take the same, and have no type in common.
+  // Both kinds of response take the same arguments, but have no common type.
   (response as ServerResponse).writeHead(answer.statusCode ?? 502, passedOn(answer.headers));
   answer.once('error', () => breakOff(response));
   answer.pipe(response as ServerResponse);

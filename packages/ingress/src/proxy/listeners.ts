@@ -1,4 +1,6 @@
-/** The two doors: HTTP, and HTTPS with HTTP/2 for those who speak it. A port that this user may not have is served 8000 higher. */
+/**
+ * The two listeners: HTTP, and HTTPS with optional HTTP/2. A port that this user may not bind is served 8000 higher.
+ */
 import { once } from 'node:events';
 import { type Server as HttpServer, createServer } from 'node:http';
 import { type Http2SecureServer, type ServerHttp2Session, createSecureServer } from 'node:http2';
@@ -15,7 +17,7 @@ export interface ListenOptions {
   readonly httpsPort: number;
   readonly proxy: HttpProxy;
   readonly clock: Clock;
-  /** Undefined: the client is shown a certificate that nobody vouches for. */
+  /** Undefined: the client gets a self-signed certificate. */
   certificateFor(serverName: string): SecureContext | undefined;
 }
 

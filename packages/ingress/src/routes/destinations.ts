@@ -1,4 +1,4 @@
-/** From a backend to the places that may answer for it now. Requests go straight to the pods, in turn. */
+/** Finds the endpoints that can serve a backend now. Requests go straight to the pods, in turn. */
 import { type EndpointSlice, type Service, portEndpoints } from '@flotilla/api';
 import type { DialTarget } from '@flotilla/base';
 import type { Backend } from './table.ts';
@@ -8,7 +8,7 @@ export interface ServiceLookup {
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
 }
 
-/** All places in the order to try them; none when there is no such service, or nobody is ready. */
+/** All endpoints in the order to try them; empty when the service does not exist or no endpoint is ready. */
 export function destinationsOf(
   { namespace, backend }: Backend,
   lookup: ServiceLookup,

@@ -37,7 +37,7 @@ function contextOf(secret: Secret | undefined, logger: Logger): SecureContext | 
   }
 }
 
-/** Undefined where only a certificate that nobody vouches for can be shown. */
+/** Returns undefined when no Ingress has a certificate for the name. */
 export function certificateFor(certificates: Certificates, serverName: string): SecureContext | undefined {
   const name = serverName.toLowerCase();
   return certificates.get(name) ?? certificates.get(name.replace(/^[^.]+/u, '*')) ?? certificates.get('*');
