@@ -34,7 +34,7 @@ import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
 
 export interface SimulatedNodesOptions {
-  /** The caller's: it is not closed here. */
+  /** The caller owns the client, and must close it. */
   readonly client: ApiClient;
   readonly count: number;
   readonly namePrefix?: string;
@@ -90,7 +90,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       }
       return;
     }
-    // Others, such as a controller that missed heartbeats, may have written what this node knows better.
+    // Another writer, such as a controller that missed heartbeats, may have overwritten this node's status.
     const isReady = node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
     if (isReady) return;
     const { status } = nodeObject(machine, clock.wallMs());
@@ -127,7 +127,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       const status = statusOn(machine, pod, stage);
       await client.resource(pods).updateStatus({ ...pod, status }, { signal });
     } catch (error) {
-      // The pod has changed or gone: its own event brings it back.
+      // The pod has changed or is gone. Its event will queue it again.
       if (!isConflict(error) && !isNotFound(error)) throw error;
     }
   };
