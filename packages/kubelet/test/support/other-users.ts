@@ -49,6 +49,6 @@ export async function runAgain(url: string, { name, skip, become, env }: OtherRu
     return;
   }
   // Hooks of tap would write beside the tests.
-  const command = ['-u', 'NODE_OPTIONS', ...become, process.execPath, '--enable-source-maps', fileURLToPath(url)];
+  const command = ['-u', 'NODE_OPTIONS', ...become, process.execPath, ...process.execArgv, fileURLToPath(url)];
   await t.spawn('env', command, { name, env: { ...process.env, HOME: '/nonexistent', ...env } });
 }
