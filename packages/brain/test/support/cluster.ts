@@ -128,13 +128,18 @@ export interface MemberProcess {
   readonly exited: Promise<number | NodeJS.Signals>;
 }
 
-const program = fileURLToPath(new URL('brain-process.js', import.meta.url));
+/** `flotilla brain` starts in a fifth of the time that this package's own small program takes to load. */
+const flotillaBrain = [fileURLToPath(new URL('../../../cli/bin/flotilla.js', import.meta.url)), 'brain'];
+const ownProgram = [fileURLToPath(new URL('brain-process.js', import.meta.url))];
 
-/** @param command runs a member with the flags that follow. Default: this package's own small program. */
+/**
+ * @param env variables for this package's own program (`brain-process.ts`), or for `command`.
+ * @param command runs a member with the flags that follow. Default: `flotilla brain`, or the own program if there are variables for it.
+ */
 export function spawnMember(
   plan: MemberPlan,
   env: Readonly<Record<string, string>> = {},
-  command: readonly string[] = [program],
+  command: readonly string[] = Object.keys(env).length === 0 ? flotillaBrain : ownProgram,
 ): MemberProcess {
   const argv = Object.entries(plan.options).map(
     ([flag, value]) => `--${flag}=${Array.isArray(value) ? value.join(',') : String(value)}`,
