@@ -5,6 +5,9 @@ import t from 'tap';
 import { until } from '../conformance/etcd/rules.ts';
 import { serverKinds } from '../conformance/etcd/servers.ts';
 
+/** `etcd3` may keep the process for this long after a lock or an election has ended. */
+const ttlSeconds = 10;
+
 for (const kind of serverKinds) {
   t.test(`npm etcd3: ${kind.name}`, async (t) => {
     const server = await kind.start({});
@@ -13,16 +16,16 @@ for (const kind of serverKinds) {
     const [client, other] = clients;
     try {
       await t.test('a lock excludes, and is passed on', async (t) => {
-        const held = await client.lock('jobs').ttl(30).acquire();
-        await t.rejects(other.lock('jobs').acquire(), /lock/i);
+        const held = await client.lock('jobs').ttl(ttlSeconds).acquire();
+        await t.rejects(other.lock('jobs').ttl(ttlSeconds).acquire(), /lock/i);
         await held.release();
-        const next = await other.lock('jobs').acquire();
+        const next = await other.lock('jobs').ttl(ttlSeconds).acquire();
         t.equal((await client.getAll().prefix('jobs').keys()).length, 1);
         await next.release();
       });
 
       await t.test('two campaigns elect one after the other', async (t) => {
-        const [first, second] = [client.election('boss', 30), other.election('boss', 30)];
+        const [first, second] = [client.election('boss', ttlSeconds), other.election('boss', ttlSeconds)];
         const one = first.campaign('one');
         await new Promise<void>((resolve, reject) => {
           one.on('elected', () => resolve());

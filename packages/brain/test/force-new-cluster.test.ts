@@ -18,6 +18,9 @@ import {
 } from './support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from './support/growing.ts';
 
+// Each test has a cluster of its own, and mostly waits for it.
+t.jobs = 3;
+
 const key = (text: string): Buffer => Buffer.from(text);
 
 interface Started {

@@ -6,6 +6,9 @@ import { startMember, stopProcess, until } from './support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from './support/growing.ts';
 import { key, missingOf, openLive, startWriting } from './support/live-cluster.ts';
 
+// Each test has a cluster of its own, and mostly waits for it.
+t.jobs = 3;
+
 t.test('a removed member stops with a clear message, and does not come back', async (t) => {
   const live = await openLive(t, 3);
   const id = await live.idOf('m3');

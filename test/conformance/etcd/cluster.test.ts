@@ -1,5 +1,5 @@
 /** `etcdserverpb.Cluster`: who the members are, how that changes, and what a learner answers. */
-import type { Test } from 'tap';
+import t, { type Test } from 'tap';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
 import { type Client, bytes, connect, number, openStream, text } from './client.ts';
 import { type Listed, addLearner, initialClusterFor, listed, membersOf, remove, whenHealthy } from './members.ts';
@@ -34,6 +34,9 @@ async function startLearner(
   });
   return { id, place, member, client: learner };
 }
+
+// These rules mostly wait, so all servers are tested at the same time.
+t.jobs = 3;
 
 conformance('Cluster', ({ rule }) => {
   rule('the members are listed by id, each with name and URLs', async ({ t, server, client }) => {

@@ -1,4 +1,5 @@
 /** `Lease`: grants, keep-alives, times left, revocation, expiry. */
+import t from 'tap';
 import { type etcdserverpb, fromId, toId } from '@flotilla/wire';
 import { type Client, type Stream, bytes, number, openStream, text } from './client.ts';
 import { type Setting, conformance, refusal, until } from './rules.ts';
@@ -12,6 +13,9 @@ function openKeepAlive({ t }: Pick<Setting, 't'>, client: Client): KeepAlive {
   t.teardown(() => stream.close());
   return stream;
 }
+
+// These rules mostly wait, so all servers are tested at the same time.
+t.jobs = 3;
 
 conformance('Lease', ({ rule }) => {
   rule('the server draws a positive id where the client gives none', async ({ t, client }) => {

@@ -1,4 +1,5 @@
 /** Answers of a member without a leader: at once for callers that require a leader, in time for all others. */
+import t from 'tap';
 import { type Client, bytes, number, openStream } from './client.ts';
 import { conformance, refusal } from './rules.ts';
 import { leaderlessKinds } from './servers.ts';
@@ -10,6 +11,9 @@ async function ask({ target }: Client, path: string): Promise<string> {
   const reply = await fetch(`http://${target}${path}`, { headers: { connection: 'close' } });
   return `${reply.status} ${await reply.text()}`;
 }
+
+// These rules mostly wait, so all servers are tested at the same time.
+t.jobs = 3;
 
 conformance(
   'No leader',
