@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { pathToFileURL } from 'node:url';
-import { type OnResolveArgs, type Plugin, build } from 'esbuild';
+import { type Metafile, type OnResolveArgs, type Plugin, build } from 'esbuild';
 
 /** These libraries have many modules, and read no file beside them. */
 const joinedLibraries = new Set(['@peculiar/x509', '@opentelemetry/api', 'prom-client', 'jose']);
@@ -29,12 +29,22 @@ const ownModules: Plugin = {
   },
 };
 
-/** Writes each program into `directory`, under the path that it has in `root`. `directory` must lie where the libraries are found. */
+/** A test that asks V8's inspector counts the work of each module, and would find none of them in a joined file. */
+function usesInspector(program: string, { inputs }: Metafile): boolean {
+  const reached = new Set([program]);
+  for (const file of reached) for (const { path } of inputs[file]?.imports ?? []) reached.add(path);
+  return reached.has('node:inspector') || reached.has('node:inspector/promises');
+}
+
+/**
+ * Writes each program into `directory`, under the path that it has in `root`. `directory` must lie where the libraries are found.
+ * @returns the programs that may run from there
+ */
 export async function joinTests(
   programs: readonly string[],
   { root, directory }: { readonly root: string; readonly directory: string },
-): Promise<void> {
-  await build({
+): Promise<ReadonlySet<string>> {
+  const { metafile } = await build({
     entryPoints: programs.map((program) => `./${program}`),
     absWorkingDir: root,
     outbase: root,
@@ -49,6 +59,8 @@ export async function joinTests(
       js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
     },
     plugins: [ownModules],
+    metafile: true,
     logLevel: 'error',
   });
+  return new Set(programs.filter((program) => !usesInspector(program, metafile)));
 }

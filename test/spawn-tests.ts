@@ -19,8 +19,6 @@ const isLong = (source: string): boolean => source.endsWith('.long.test.ts');
  * and 0 none. No test may call `t.setTimeout`: tap would take that for the runner's limit too.
  */
 const timeoutSeconds = (source: string): number => Number(process.env['TAP_TIMEOUT'] ?? (isLong(source) ? 25 : 8) * 60);
-/** A long test gains little by being joined, and a test of growth counts the work of each module. */
-const isJoinable = (source: string): boolean => !isLong(source) && !source.includes('growth');
 /**
  * Variables that tests don't get. tap tells a process by the first to load the hooks. With the second, Node 20 reads all authorities of the
  * system whenever it starts, which takes three times as long as the rest of its start; no test talks to another machine.
@@ -50,8 +48,9 @@ async function prepare(sources: readonly string[]): Promise<(source: string) => 
   if (sources.length === 1) return (source) => ['--enable-source-maps', join(root, compiled(source))];
   const directory = mkdtempSync(join(root, 'dist-test', 'joined-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
-  await joinTests(sources.filter(isJoinable).map(compiled), { root, directory });
-  return (source) => [join(isJoinable(source) ? directory : root, compiled(source))];
+  // A long test gains little by being joined.
+  const joined = await joinTests(sources.filter((source) => !isLong(source)).map(compiled), { root, directory });
+  return (source) => [join(joined.has(compiled(source)) ? directory : root, compiled(source))];
 }
 
 interface SpawnOptions {

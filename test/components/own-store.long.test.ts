@@ -21,5 +21,7 @@ const sources = ['packages/apiserver/test', 'test/components', 'test/conformance
   .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.long.test.ts'))
   .filter((file) => /start(?:Cluster|TestApiServer)\(/u.test(readFileSync(join(root, file), 'utf8')));
 
-t.ok(sources.length > 20, `${sources.length} files`);
-await spawnTests(t, sources, { env: { ETCD_PATH: store } });
+t.test('on our store', async (t) => {
+  t.ok(sources.length > 20, `${sources.length} files`);
+  await spawnTests(t, sources, { env: { ETCD_PATH: store } });
+});
