@@ -8,8 +8,9 @@
  * - Handlers run synchronously, in the order of the changes. A handler added later first gets `added` for all that is
  *   there.
  * - A deletion that was not seen happening (found by a relist) is told with `finalStateUnknown`: the object is then the
- *   last state that was known. A name that came back with another uid is a deletion and an addition. An informer does
- *   not promise an order across kinds, or that every intermediate state is seen.
+ *   last state that was known. A name that came back with another uid is a deletion and an addition.
+ *
+ * An informer does not promise an order across kinds, or that every intermediate state is seen.
  *
  * A handler must not throw and must not change an object; it puts a key on a queue and returns.
  */

@@ -100,7 +100,10 @@ export interface RunningApiServer extends Running {
 const webhookSeconds = 30;
 /** Streams are told to end when the server stops, and get this long to do so, milliseconds. */
 const closeGraceMs = 1_000;
-/** Events are kept at least as long as the store keeps them: this is its compaction interval. */
+/**
+ * The longest time that a cache keeps an event. It is the store's compaction interval, so the store keeps the event at
+ * least as long.
+ */
 const windowMaxAgeMs = 300_000;
 /** The most bytes of objects that wait for one watcher. */
 const watcherMaxBytes = 16 * 1024 * 1024;

@@ -38,7 +38,7 @@ export interface Endpoint {
   /**
    * Connects to the endpoint, if it is not connected. Resolves early when the signal is aborted.
    * @throws RpcError `UNAVAILABLE` (as a rejection) when the endpoint neither accepts nor refuses the connection within
-   * this time, or within a second. A member that has not caught up behaves like that. Nothing was sent then.
+   * `timeoutMs` (a second at most). A member that has not caught up behaves like that. Nothing was sent then.
    */
   connect(limits: ConnectLimits): Promise<void>;
   /** Ends the connection. The calls on it fail with `UNAVAILABLE`, and the next call connects anew. */

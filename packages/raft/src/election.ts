@@ -49,7 +49,8 @@ export function ownVoteSynced(member: Member): void {
 }
 
 /**
- * Whether this member has recently heard from a leader. It then refuses votes and pre-votes, so a working leader stays.
+ * Whether `checkQuorum` is on and this member has recently heard from a leader. It then refuses votes and pre-votes, so
+ * a working leader stays.
  */
 export function hearsLeader(member: Member): boolean {
   const { checkQuorum, electionTimeoutTicks } = member.limits;

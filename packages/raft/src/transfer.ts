@@ -1,7 +1,7 @@
 /**
  * Handing leadership over (thesis 3.10): proposals stop, the target catches up, and is told to campaign at once. The
- * target's vote requests are marked, so that voters grant them although they still hear this leader. The leader gives
- * up after an election timeout.
+ * target's vote requests are marked, so that voters may grant them although they still hear this leader. The leader
+ * gives up after an election timeout.
  */
 import type { NodeId } from './entry.ts';
 import { noNode } from './entry.ts';

@@ -66,7 +66,7 @@ export function storedVersion(resource: Resource, key: string, value: Uint8Array
   return versionOfValue(resource, key, { value, object }, revision);
 }
 
-/** Reading a custom resource may change its stored value, for example by defaults. */
+/** A custom resource may be read as a value that differs from the stored one, for example by defaults. */
 const isReadOtherwise = ({ versions }: Resource): boolean => versions[0]?.conversion !== undefined;
 
 /** @param object the value, parsed. */

@@ -127,7 +127,10 @@ export class Reconfiguration {
     if (isFrom(context, this.#source)) this.#waiting.get(requestId)?.resolve(outcome);
   }
 
-  /** An entry of `term` was applied, so changes sent to earlier leaders can no longer commit. */
+  /**
+   * An entry of `term` was applied: fails the calls whose change was sent in an earlier term. Such a change may still
+   * happen, because its receiver may append it as the leader of a later term.
+   */
   reachedTerm(term: number): void {
     for (const [requestId, waiting] of this.#waiting) {
       if (waiting.term > 0 && waiting.term < term) this.#fail(requestId, 'leaderChanged');

@@ -164,7 +164,7 @@ export class Roster {
 /**
  * Whether a lagging member must accept this message from a sender that it does not know yet. It accepts a leader's
  * appends, heartbeats and snapshots. It accepts vote requests, because the others may need its vote (thesis 4.2.3). It
- * refuses orders to campaign, vote requests of a leadership transfer, proposals and responses.
+ * refuses orders to campaign, vote requests of a leadership transfer, proposals, reads and responses.
  */
 function mayComeFromStranger(message: Message): boolean {
   const { type } = message;

@@ -1,7 +1,7 @@
 /**
  * Access to the HTTP endpoints, by etcd's rules. In clear text, the request's host must be on the allow-list; this
- * stops DNS rebinding. Over TLS, a client certificate is refused where certificates identify users. This file also
- * decides which web pages may read answers and call the gateway (CORS). Default: none
+ * stops DNS rebinding. Over TLS, the gateway refuses a client certificate with a common name where certificates
+ * identify users. This file also decides which web pages may read answers and call the gateway (CORS). Default: none
  * (`docs/decisions/web-pages-and-the-gateway.md`).
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';

@@ -133,7 +133,10 @@ function jobName({ metadata }: CronJob, dueMs: number): string {
   return `${metadata.name}-${Math.floor(dueMs / 60_000)}`;
 }
 
-/** Returns undefined when the job cannot be created. */
+/**
+ * Returns undefined when the namespace is terminating, or the name was taken and no job of this cron job has it now.
+ * Other failures are thrown.
+ */
 async function createJob(
   { client, recorder }: ControllerContext,
   { cronJob, dueMs }: { readonly cronJob: CronJob; readonly dueMs: number },
@@ -156,7 +159,7 @@ async function createJob(
   } catch (error) {
     if (isNamespaceTerminating(error)) return undefined;
     if (isAlreadyExists(error)) {
-      // An earlier leader created the job, but did not get to record it.
+      // An earlier reconcile may have created the job without recording it.
       const found = await client.resource(jobs).get(at, { signal }).catch(undefinedIfGone);
       return found && isControlledBy(found, cronJob) ? found : undefined;
     }

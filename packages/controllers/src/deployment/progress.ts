@@ -86,7 +86,10 @@ export function progressOf(
   return { condition: progressing('False', deadlineExceeded, message), touched: false };
 }
 
-/** Whether the condition describes an earlier rollout, that is, whether it does not name the newest ReplicaSet. */
+/**
+ * Whether the condition describes another rollout: it does not name the newest ReplicaSet. `DeploymentResumed` never
+ * counts as another rollout.
+ */
 function isOfAnother({ reason, message }: DeploymentCondition, { metadata }: ReplicaSet): boolean {
   return reason !== 'DeploymentResumed' && message?.includes(`"${metadata.name}"`) !== true;
 }

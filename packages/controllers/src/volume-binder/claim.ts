@@ -125,7 +125,7 @@ async function bind(context: ControllerContext, { claim, volume }: Pair, signal:
     current = await client.resource(persistentVolumeClaims).update(bound, { signal });
   }
   const { accessModes } = volume.spec;
-  // After a resize, the expander reports the new size once the file system has grown too.
+  // After a resize, the program that expands the volume reports the new size, once the file system has grown too.
   const { capacity } = current.status?.phase === 'Bound' ? current.status : volume.spec;
   await writePhase(context, current, { phase: 'Bound', accessModes, capacity }, signal);
 }

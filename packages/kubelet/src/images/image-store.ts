@@ -83,7 +83,7 @@ export interface ImageStore {
   heldImages(): ReadonlySet<string>;
   /** Bytes of blobs and unpacked layers. */
   usedBytes(): number;
-  /** Removes everything that has neither a name nor a hold. */
+  /** Removes everything that no named image and no hold needs. */
   sweep(): Promise<void>;
 }
 

@@ -91,7 +91,7 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
     mirrorChanged();
   };
 
-  /** Ends orphaned pods as fast as possible: nobody waits for their graceful end. */
+  /** Ends orphaned pods all at once, with a short grace period: nobody waits for their graceful end. */
   const endOrphans = async (): Promise<void> => {
     const { items } = await runtime.listPodSandbox({});
     const known = new Set([...informer.list(), ...(statics ?? [])].map((pod) => identityOf(pod).uid));

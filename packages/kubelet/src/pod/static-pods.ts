@@ -22,7 +22,7 @@ export interface StaticPodsOptions {
 
 /** Without any notification, the directory is read again after this time. */
 const rereadMs = 20_000;
-/** A file may be written in pieces, so it is read only this long after the last change. */
+/** A file may be written in pieces, so the directory is read only this long after a notification. */
 const settleMs = 100;
 
 /** Runs until the signal is aborted. An invalid file is reported once, and the pod that it described before stays. */

@@ -74,7 +74,8 @@ function chooseBranch(view: ReadView, request: TxnRequest): Branch {
 }
 
 /**
- * A compare on an interval must hold for every key in it; an empty interval counts as one key whose numbers are all 0.
+ * A compare on an interval must hold for every key in it; an interval without any key counts as one key whose numbers
+ * are all 0.
  */
 function holds({ keyspace }: ReadView, compare: Compare): boolean {
   keyspace.counts.ranges++;

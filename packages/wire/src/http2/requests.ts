@@ -101,7 +101,10 @@ export class Requests<Route> implements StreamOwner {
     this.#acceptedStreamId = this.lastStreamId;
   }
 
-  /** Ends requests that are still incomplete, and answers that were not read at all, after `maxLooks` checks. */
+  /**
+   * Ends requests that are still incomplete after `maxLooks` checks, and answers of which the client has read nothing
+   * during that many checks.
+   */
   endStale(maxLooks: number): void {
     const standstills = new Map<Http2Stream, Standstill>();
     for (const stream of this.#streams.values()) {

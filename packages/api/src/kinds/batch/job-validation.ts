@@ -135,7 +135,10 @@ export function validateJob(job: Job): readonly FieldError[] {
   ];
 }
 
-/** A suspended job may change the placement and resources of its pods, but nothing else. */
+/**
+ * The part of the pod spec that a suspended job may not change: all but node selector, node affinity, tolerations,
+ * scheduling gates and the containers' resources.
+ */
 function waitingWork({ containers, initContainers, affinity = {}, ...spec }: PodSpec): unknown {
   const { nodeSelector: _, tolerations: _tolerations, schedulingGates: _gates, ...others } = spec;
   const work = (all: PodSpec['containers'] | undefined): unknown => all?.map(({ resources: _own, ...rest }) => rest);

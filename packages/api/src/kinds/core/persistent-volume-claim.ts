@@ -28,7 +28,7 @@ function withKnownSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClai
   return { ...others, ...(source && { dataSource: source }), ...(ref && { dataSourceRef: ref }) };
 }
 
-/** Keeps the old field `dataSource` and the new field `dataSourceRef` equal. */
+/** If only one of the old field `dataSource` and the new field `dataSourceRef` is set, copies it to the other. */
 function withBothSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClaimSpec {
   const { dataSource, dataSourceRef } = spec;
   if (dataSource && !dataSourceRef) return { ...spec, dataSourceRef: dataSource };

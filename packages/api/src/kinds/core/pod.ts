@@ -132,7 +132,7 @@ export const pods = defineKind<Pod>({
   strategy: {
     deleteAnswer: 'object',
     prepareForCreate: (object) => ({ ...withSelectedLabels(object), status: firstStatus(object) }),
-    // A kubelet's status write cannot change owner references.
+    // A status write, such as a kubelet's, cannot change owner references.
     prepareForStatusUpdate: (object, { metadata, status }) => ({
       ...object,
       metadata: { ...object.metadata, ownerReferences: metadata.ownerReferences },

@@ -75,8 +75,8 @@ async function namespaceFits(
   if (!selector || isEmpty(selector)) return true;
   const isNamespace = resource.group === '' && resource.resource === 'namespaces';
   if (!isNamespace && namespace === '') return true;
-  // A write to a subresource is matched by the stored labels. Otherwise its writer could drop the label that selects
-  // the webhook.
+  // A write to a Namespace's subresource is matched by the stored labels. Otherwise its writer could drop the label
+  // that selects the webhook.
   const own = operation === 'DELETE' || subresource !== '' ? (current ?? object) : object;
   const found = isNamespace ? own : await existingNamespace(cluster, namespace);
   return matchesLabels(requirementsOf(selector), found.metadata.labels);

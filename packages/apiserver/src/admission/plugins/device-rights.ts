@@ -1,7 +1,8 @@
 /**
  * Rights that a write to a claim of devices needs beyond the right to the write itself. Administrative access reaches
- * devices that others use, so the namespace must allow it. Only the scheduler may write an allocation, and only a
- * device's driver may write the device's status. Kubernetes checks this in the strategies of these kinds, and has no
+ * devices that others use, so the namespace must allow it. Writing an allocation needs a right on
+ * `resourceclaims/binding`, which is meant for schedulers. Writing a device's status needs a right on
+ * `resourceclaims/driver` for that device's driver. Kubernetes checks this in the strategies of these kinds, and has no
  * plugin for it.
  */
 import { type FieldError, deepEqual, forbiddenField, invalidObject, type resourceV1 as v1 } from '@flotilla/api';

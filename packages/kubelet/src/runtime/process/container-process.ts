@@ -118,7 +118,7 @@ export class ContainerProcess {
     return writeToContainer(this.#surroundings.directory);
   }
 
-  /** With `stdinOnce`, ends the container's input when its one client has left. */
+  /** Ends the container's input: when the container ends, or with `stdinOnce` when its one client's input ends. */
   endInput(): void {
     this.#input?.end();
   }
