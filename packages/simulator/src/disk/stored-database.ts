@@ -27,7 +27,7 @@ export class StoredDatabase {
   /** A batch is in the page cache. */
   add(changes: readonly RowChange[]): void {
     this.#batches.push(
-      changes.map(({ key, value }) => ({ key: Uint8Array.from(key), value: value && Uint8Array.from(value) })),
+      changes.map(({ key, value }) => ({ key: new Uint8Array(key), value: value && new Uint8Array(value) })),
     );
   }
 

@@ -29,7 +29,7 @@ export function filesOf(options: FilesOptions): Files {
     async read(path) {
       await drive.read(process);
       const file = volume.files.get(path);
-      return file && Uint8Array.from(file.content.bytes);
+      return file && new Uint8Array(file.content.bytes);
     },
     async open(path, mode) {
       const there = volume.files.get(path);
@@ -82,7 +82,7 @@ function openFile(options: FilesOptions, path: string, file: StoredFile): OpenFi
       onUse('write', path);
       for (const { position, bytes, times = 1 } of writes) {
         // The caller may use its buffer for something else as soon as this has returned.
-        const copy = Uint8Array.from(bytes);
+        const copy = new Uint8Array(bytes);
         // Bytes reach the page cache while the write is under way.
         const half = times === 1 ? copy.length >> 1 : 0;
         file.apply({ position, bytes: copy.subarray(0, half), times: 1 });
@@ -96,7 +96,7 @@ function openFile(options: FilesOptions, path: string, file: StoredFile): OpenFi
       if (!writesOnTheSpot || !drive.isAtRest) return false;
       onUse('writeNow', path);
       for (const { position, bytes, times = 1 } of writes)
-        file.apply({ position, bytes: Uint8Array.from(bytes), times });
+        file.apply({ position, bytes: new Uint8Array(bytes), times });
       file.synced(file.pending.length);
       return true;
     },

@@ -77,8 +77,8 @@ function openDatabase(
       if (compactionFailed()) throw fail(drive.noRoom());
       // The caller's memory is the caller's again afterwards.
       const changes = rowChanges.map(({ key, value }) => ({
-        key: Uint8Array.from(key),
-        value: value && Uint8Array.from(value),
+        key: new Uint8Array(key),
+        value: value && new Uint8Array(value),
       }));
       await drive.write(process).catch((error: unknown) => Promise.reject(fail(error)));
       stored.add(changes);
@@ -124,7 +124,7 @@ export function stateDirectoryOf({ process, volume, drive, marks }: StateOptions
     async writeCurrent(record) {
       await drive.write(process);
       await drive.sync(process);
-      volume.records.set(path, Uint8Array.from(record));
+      volume.records.set(path, new Uint8Array(record));
       // The name's own sync is still to come back: the caller may not know yet.
       await drive.sync(process);
     },

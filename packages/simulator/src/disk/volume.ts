@@ -82,7 +82,7 @@ export class Volume {
   /** All of it, as somebody copies the disk of a machine that is off. */
   copy(): VolumeCopy {
     return {
-      files: new Map([...this.files].map(([path, { content }]) => [path, Uint8Array.from(content.bytes)] as const)),
+      files: new Map([...this.files].map(([path, { content }]) => [path, new Uint8Array(content.bytes)] as const)),
       directories: new Set(this.directories),
       databases: new Map([...this.databases].map(([path, database]) => [path, database.copy()] as const)),
       records: new Map(this.records),
@@ -191,7 +191,7 @@ function whole({ bytes = new Uint8Array(0), times }: PendingChange): Uint8Array 
 }
 
 function flipped(bytes: Uint8Array, chance: Chance): Uint8Array {
-  const copy = Uint8Array.from(bytes);
+  const copy = new Uint8Array(bytes);
   const at = chance.below(copy.length);
   copy[at] = (copy[at] as number) ^ (1 << chance.below(8));
   return copy;
