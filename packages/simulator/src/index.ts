@@ -36,9 +36,9 @@ export {
   registerModel,
 } from './linearizability/register-model.ts';
 export { type SearchOptions, type Verdict, checkLinearizable } from './linearizability/search.ts';
-export { type FarmOptions, runSeeds } from './farm/farm.ts';
+export { type FarmOptions, runSeeds, seedsFrom } from './farm/farm.ts';
 export { catchingSeeds } from './mutants/catching-seeds.ts';
-export { type Catch, fits, hunt, inPairs, seedsFor } from './mutants/hunt.ts';
+export { type Catch, type Hunter, fits, seedsFor, startHunter } from './mutants/hunt.ts';
 export { type Mutant, mutants } from './mutants/mutants.ts';
 export { CatchingUp, type Walker } from './run/catching-up.ts';
 export { type HealedDrives, type HealingBounds, healingBounds } from './run/healing.ts';

@@ -1,6 +1,6 @@
 /** `make sim`: runs seeds on several threads; one that fails prints its trace and the command that replays it. */
 import { availableParallelism } from 'node:os';
-import { runSeeds } from './farm/farm.ts';
+import { runSeeds, seedsFrom } from './farm/farm.ts';
 import { type RunReport, runSeed } from './run/run-seed.ts';
 import { Marks, markNames } from './world/marks.ts';
 
@@ -48,7 +48,7 @@ if (seeds === 1) {
   tell(report);
   add(report);
 } else {
-  await runSeeds({ from, count: seeds, threads, onReport: add });
+  await runSeeds({ seeds: seedsFrom(from, seeds), threads, onReport: add });
 }
 
 const { user, system } = process.cpuUsage(began);

@@ -1,6 +1,7 @@
 import { seededRandomness } from '@flotilla/base';
-import { CatchingUp, Chance, Drive, Process, Scheduler, healingBounds, runSeed } from '@flotilla/simulator';
+import { CatchingUp, Chance, Drive, Process, Scheduler, healingBounds } from '@flotilla/simulator';
 import t from 'tap';
+import { reportsOf } from './support/run-seeds.ts';
 
 const plan = { settings: [{ heartbeatMs: 20, electionTicks: 10 }] } as unknown as Parameters<typeof healingBounds>[0];
 
@@ -65,10 +66,9 @@ t.test('a healed member that stands still is named, whatever the others do', (t)
 });
 
 // One installs a snapshot, the other takes entries 18 at a time, on disks of half a second and more a sync.
-for (const seed of [332, 2330]) {
-  t.test(`a member on a very slow disk has the time to catch up (seed ${seed})`, async (t) => {
-    const { violation, profile } = await runSeed(seed);
-    t.equal(violation, undefined);
+t.test('a member on a very slow disk has the time to catch up', async (t) => {
+  for (const { seed, violation, profile } of await reportsOf([332, 2330])) {
+    t.equal(violation, undefined, `seed ${seed}`);
     t.equal(profile, 'one slow disk');
-  });
-}
+  }
+});

@@ -1,9 +1,11 @@
-import { runSeed } from '@flotilla/simulator';
+import { assert } from '@flotilla/base';
 import t from 'tap';
+import { reportsOf } from './support/run-seeds.ts';
+
+const [first, second, a, b] = await reportsOf([3, 3, 4, 5]);
+assert(first !== undefined && second !== undefined && a !== undefined && b !== undefined, 'each run has a report');
 
 t.test('a seed is replayed exactly', async (t) => {
-  const first = await runSeed(3);
-  const second = await runSeed(3);
   t.equal(first.violation, undefined);
   t.ok(first.counts, 'enough happened for the run to prove something');
   t.equal(second.traceHash, first.traceHash);
@@ -12,6 +14,5 @@ t.test('a seed is replayed exactly', async (t) => {
 });
 
 t.test('another seed is another run', async (t) => {
-  const [a, b] = [await runSeed(4), await runSeed(5)];
   t.not(a.traceHash, b.traceHash);
 });

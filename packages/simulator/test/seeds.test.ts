@@ -2,5 +2,5 @@ import t from 'tap';
 import { testSeeds } from './support/run-seeds.ts';
 
 t.test('20 seeds that count keep every promise; seeds.long.test.ts runs hundreds', async (t) => {
-  await testSeeds(t, 20);
+  await testSeeds(t, { mustCount: 20, threads: 1 });
 });

@@ -1,11 +1,11 @@
 /** Many seeds on several threads. What a seed does depends on the seed alone, so the reports are the same for any number of threads. */
+import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import type { RunReport } from '../run/run-seed.ts';
 
 export interface FarmOptions {
-  readonly from: number;
-  readonly count: number;
+  readonly seeds: readonly number[];
   /** Default: one for each processor. */
   readonly threads?: number;
   /** Called once a seed, in the order of the seeds. */
@@ -15,50 +15,45 @@ export interface FarmOptions {
 /** A run leaves little behind and throws much away: a large nursery makes for few collections. */
 const resourceLimits = { maxYoungGenerationSizeMb: 96 };
 
-/** Runs the seeds [from, from + count). @throws what ends a thread. */
-export async function runSeeds({
-  from,
-  count,
-  threads = availableParallelism(),
-  onReport,
-}: FarmOptions): Promise<void> {
-  const end = from + count;
+/** Runs the seeds; one that is named twice is run twice. @throws what ends a thread. */
+export async function runSeeds({ seeds, threads = availableParallelism(), onReport }: FarmOptions): Promise<void> {
+  const left = [...seeds.entries()];
   const early = new Map<number, RunReport>();
-  let next = from;
-  let told = from;
-  const take = (): number | undefined => (next < end ? next++ : undefined);
-  const tell = (report: RunReport): void => {
-    early.set(report.seed, report);
+  let told = 0;
+  const tell = (place: number, report: RunReport): void => {
+    early.set(place, report);
     for (let due = early.get(told); due; due = early.get(told)) {
       early.delete(told++);
       onReport(due);
     }
   };
-  await Promise.all(Array.from({ length: Math.min(threads, count) }, () => runThread(take, tell)));
+  const runThread = async (): Promise<void> => {
+    const thread = startThread();
+    try {
+      for (let next = left.shift(); next; next = left.shift()) tell(next[0], await thread.run(next[1]));
+    } finally {
+      await thread.close();
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(threads, seeds.length) }, runThread));
 }
 
-async function runThread(take: () => number | undefined, tell: (report: RunReport) => void): Promise<void> {
-  const worker = new Worker(new URL('worker.js', import.meta.url), { resourceLimits });
-  try {
-    await serve(worker, take, tell);
-  } finally {
-    await worker.terminate();
-  }
+function startThread(): { run(seed: number): Promise<RunReport>; close(): Promise<unknown> } {
+  // A thread keeps no stacks, so it needs no source maps either.
+  const worker = new Worker(new URL('worker.js', import.meta.url), { resourceLimits, execArgv: [] });
+  const ended = new AbortController();
+  worker.on('exit', (code) => ended.abort(`a thread of the farm ended by itself with ${code}`));
+  return {
+    async run(seed) {
+      worker.postMessage(seed, []);
+      const [report] = (await once(worker, 'message', { signal: ended.signal })) as [RunReport];
+      return report;
+    },
+    close: () => worker.terminate(),
+  };
 }
 
-function serve(worker: Worker, take: () => number | undefined, tell: (report: RunReport) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const hand = (): void => {
-      const seed = take();
-      if (seed === undefined) resolve();
-      else worker.postMessage(seed);
-    };
-    worker.on('message', (report: RunReport) => {
-      tell(report);
-      hand();
-    });
-    worker.on('error', reject);
-    worker.on('exit', (code) => reject(new Error(`a thread of the farm ended by itself with ${code}`)));
-    hand();
-  });
+/** The seeds [from, from + count). */
+export function seedsFrom(from: number, count: number): readonly number[] {
+  return Array.from({ length: count }, (_, i) => from + i);
 }

@@ -1,18 +1,43 @@
-/** Looks for a seed that catches a mutant: in a process of its own, because what was loaded once stays as it was. */
-import { spawn } from 'node:child_process';
+/** Looks for seeds that catch mutants: in another process, because what was loaded once stays as it was. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { seededRandomness } from '@flotilla/base';
+import { seedsFrom } from '../farm/farm.ts';
 import { type Plan, drawPlan } from '../run/plan.ts';
 import { Chance } from '../world/chance.ts';
+import { bodyAround } from './dormant.ts';
 import type { Mutant, SeedTrait } from './mutants.ts';
 
 const packages = new URL('../../../', import.meta.url);
 const probe = fileURLToPath(new URL('probe.js', import.meta.url));
+/** A run throws much away: a large nursery makes for few collections. */
+const semiSpaceMb = 32;
 
 export interface Catch {
   readonly seed: number;
   readonly violation: string;
+}
+
+export interface Hunter {
+  /**
+   * The first of the seeds that catches the mutant; without a mutant, the first that fails anyway. One hunt at a time.
+   * @throws when the hunter's process ends.
+   */
+  hunt(mutant: Mutant | undefined, seeds: readonly number[]): Promise<Catch | undefined>;
+  close(): void;
+}
+
+/** The message to a hunter's process. */
+export interface Task {
+  readonly name: string | undefined;
+  readonly seeds: readonly number[];
+}
+
+/** The answer of a hunter's process. */
+export interface Outcome {
+  readonly caught?: Catch;
 }
 
 const has: Readonly<Record<SeedTrait, (plan: Plan) => boolean>> = {
@@ -22,13 +47,13 @@ const has: Readonly<Record<SeedTrait, (plan: Plan) => boolean>> = {
 };
 
 /** Whether the place is still there: a mutant without one would prove nothing. */
-export function fits({ file, find }: Mutant): boolean {
-  return readFileSync(new URL(file, packages), 'utf8').split(find).length === 2;
+export function fits(mutant: Mutant): boolean {
+  return bodyAround(readFileSync(new URL(mutant.file, packages), 'utf8'), mutant) !== undefined;
 }
 
 /** `count` seeds from `from` on, those first whose mix of faults suits the mutant; it is looked for among ten times as many. */
 export function seedsFor({ profile, needs, plot }: Mutant, from: number, count: number): readonly number[] {
-  const seeds = Array.from({ length: 10 * count }, (_, i) => from + i);
+  const seeds = seedsFrom(from, 10 * count);
   const suits = (seed: number): boolean => {
     const plan = drawPlan(seed, new Chance(seededRandomness(seed)).fork());
     const isMixed = profile === undefined || plan.profile === profile;
@@ -37,26 +62,16 @@ export function seedsFor({ profile, needs, plot }: Mutant, from: number, count: 
   return [...new Set([...seeds.filter(suits).slice(0, count), ...seeds])].slice(0, count);
 }
 
-/** The first of the seeds that catches it. */
-export function hunt({ name }: Mutant, seeds: readonly number[]): Promise<Catch | undefined> {
-  const child = spawn(process.execPath, [probe, name, seeds.join()], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const said: Buffer[] = [];
-  child.stdout.on('data', (bytes: Buffer) => said.push(bytes));
-  return new Promise((resolve, reject) => {
-    child.on('error', reject);
-    child.on('close', (status) => {
-      if (status !== 0) return reject(new Error(`${name}: the process that runs it ended with ${status}`));
-      const text = Buffer.concat(said).toString();
-      resolve(text === '' ? undefined : (JSON.parse(text) as Catch));
-    });
-  });
-}
-
-/** Two at a time, in any order. */
-export async function inPairs<T>(list: readonly T[], act: (one: T) => Promise<void>): Promise<void> {
-  const left = [...list];
-  const work = async (): Promise<void> => {
-    for (let one = left.shift(); one !== undefined; one = left.shift()) await act(one);
+export function startHunter(): Hunter {
+  const child = fork(probe, { execArgv: [`--max-semi-space-size=${semiSpaceMb}`] });
+  const ended = new AbortController();
+  child.on('exit', (code, signal) => ended.abort(`the process that runs mutants ended with ${code ?? signal}`));
+  return {
+    async hunt(mutant, seeds) {
+      child.send({ name: mutant?.name, seeds } satisfies Task);
+      const [{ caught }] = (await once(child, 'message', { signal: ended.signal })) as [Outcome];
+      return caught;
+    },
+    close: () => void child.kill(),
   };
-  await Promise.all([work(), work()]);
 }

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { catchingSeeds } from './catching-seeds.ts';
-import { fits, hunt, inPairs, seedsFor } from './hunt.ts';
+import { type Hunter, fits, seedsFor, startHunter } from './hunt.ts';
 import { type Mutant, mutants } from './mutants.ts';
 
 const count = Number(process.env['SEEDS'] ?? 40);
@@ -18,9 +18,10 @@ function print(line: string): void {
 const wanted = process.argv.slice(2);
 const chosen = mutants.filter(({ name }) => wanted.length === 0 || wanted.some((part) => name.includes(part)));
 const found = new Map(Object.entries(catchingSeeds));
+const left = [...chosen];
 let missed = 0;
 
-async function look(mutant: Mutant): Promise<void> {
+async function look(hunter: Hunter, mutant: Mutant): Promise<void> {
   const { name } = mutant;
   if (!fits(mutant)) {
     missed++;
@@ -28,13 +29,19 @@ async function look(mutant: Mutant): Promise<void> {
   }
   const known = found.get(name);
   const seeds = seedsFor(mutant, from, count);
-  const caught = await hunt(mutant, known === undefined ? seeds : [known, ...seeds]);
+  const caught = await hunter.hunt(mutant, known === undefined ? seeds : [known, ...seeds]);
   if (!caught) missed++;
   if (caught) found.set(name, caught.seed);
   print(caught ? `caught  ${name}  seed ${caught.seed}: ${caught.violation.slice(0, 160)}` : `NOT CAUGHT  ${name}`);
 }
 
-await inPairs(chosen, look);
+async function lookAtThoseLeft(): Promise<void> {
+  const hunter = startHunter();
+  for (let mutant = left.shift(); mutant; mutant = left.shift()) await look(hunter, mutant);
+  hunter.close();
+}
+
+await Promise.all([lookAtThoseLeft(), lookAtThoseLeft()]);
 const lines = mutants.filter(({ name }) => found.has(name)).map(({ name }) => `  '${name}': ${found.get(name)},`);
 const [head] = readFileSync(record, 'utf8').split('= {');
 writeFileSync(record, `${head}= {\n${lines.join('\n')}\n};\n`);

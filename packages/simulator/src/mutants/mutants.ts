@@ -9,7 +9,7 @@ export interface Mutant {
   readonly name: string;
   /** The file of the compiled code, below `packages/`. */
   readonly file: string;
-  /** Occurs exactly once there. */
+  /** Occurs exactly once there, within a function. */
   readonly find: string;
   readonly replace: string;
   /** The seeds with this mix of faults are tried first. */

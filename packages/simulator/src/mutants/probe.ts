@@ -1,20 +1,22 @@
-/** The process that runs seeds with one mutant in the code, until one of them breaks a promise; prints which, and what. */
+/** The process of a hunter. It runs seeds with one mutant awake until a seed breaks a promise, and answers which seed and which promise. */
 import { register } from 'node:module';
-import { mutants } from './mutants.ts';
+import { wake } from './dormant.ts';
+import type { Outcome, Task } from './hunt.ts';
 
-// Only the first line of a violation is printed, without its stack.
+// Only the first line of a violation is told, without its stack.
 Error.stackTraceLimit = 0;
 
-const [name = '', seeds = ''] = process.argv.slice(2);
-const mutant = mutants.find((one) => one.name === name);
-if (!mutant) throw new Error(`no mutant ${name}`);
-register('./hooks.js', import.meta.url, { data: mutant });
-// Only what is loaded from now on is put wrong.
+register('./hooks.js', import.meta.url);
+// Only what is loaded from now on gets mutants.
 const { runSeed } = await import('../run/run-seed.ts');
 
-for (const seed of seeds.split(',').map(Number)) {
-  const { violation } = await runSeed(seed);
-  if (violation === undefined) continue;
-  process.stdout.write(JSON.stringify({ seed, violation: violation.split('\n')[0] }), () => process.exit(0));
-  break;
+async function outcomeOf({ name, seeds }: Task): Promise<Outcome> {
+  wake(name);
+  for (const seed of seeds) {
+    const [violation] = (await runSeed(seed)).violation?.split('\n') ?? [];
+    if (violation !== undefined) return { caught: { seed, violation } };
+  }
+  return {};
 }
+
+process.on('message', (task: Task) => void outcomeOf(task).then((outcome) => process.send?.(outcome)));
