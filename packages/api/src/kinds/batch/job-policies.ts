@@ -30,14 +30,14 @@ function tooManyErrors(field: string, count: number, max: number): readonly Fiel
 function exitCodeErrors(
   { operator, values, containerName }: PodFailurePolicyOnExitCodesRequirement,
   path: string,
-  containerNames: readonly string[],
+  containerNames: ReadonlySet<string>,
 ): readonly FieldError[] {
   const field = `${path}.values`;
   const again = repeated(values, String);
   const isOrdered = values.every((value, index) => value >= (values[index - 1] ?? value));
   return [
     ...oneOfListed(`${path}.operator`, operator, ['In', 'NotIn']),
-    ...(containerName === undefined || containerNames.includes(containerName)
+    ...(containerName === undefined || containerNames.has(containerName)
       ? []
       : [
           invalid(
@@ -63,10 +63,13 @@ function conditionErrors({ type, status }: PodFailurePolicyOnPodConditionsPatter
   ];
 }
 
-function failureRuleErrors(rule: PodFailurePolicyRule, path: string, spec: JobSpec): readonly FieldError[] {
+function failureRuleErrors(
+  rule: PodFailurePolicyRule,
+  path: string,
+  spec: JobSpec,
+  names: ReadonlySet<string>,
+): readonly FieldError[] {
   const { action, onExitCodes, onPodConditions = [] } = rule;
-  const { containers, initContainers = [] } = spec.template.spec;
-  const names = [...containers, ...initContainers].map(({ name }) => name);
   const count = (onExitCodes ? 1 : 0) + (onPodConditions.length > 0 ? 1 : 0);
   return [
     ...oneOfListed(`${path}.action`, action, ['Count', 'FailIndex', 'FailJob', 'Ignore']),
@@ -131,9 +134,11 @@ export function validateJobPolicies(spec: JobSpec, path: string): readonly Field
   const { podFailurePolicy, podReplacementPolicy: replacement } = spec;
   const field = `${path}.podReplacementPolicy`;
   const rules = podFailurePolicy?.rules ?? [];
+  const { containers, initContainers = [] } = spec.template.spec;
+  const names = new Set([...containers, ...initContainers].map(({ name }) => name));
   return [
     ...tooManyErrors(`${path}.podFailurePolicy.rules`, rules.length, rulesMax),
-    ...each(rules, `${path}.podFailurePolicy.rules`, (rule, at) => failureRuleErrors(rule, at, spec)),
+    ...each(rules, `${path}.podFailurePolicy.rules`, (rule, at) => failureRuleErrors(rule, at, spec, names)),
     ...successPolicyErrors(spec, `${path}.successPolicy`),
     // A pod that may still fail the job must have ended before another one takes its place.
     ...(podFailurePolicy && replacement !== undefined && replacement !== 'Failed'

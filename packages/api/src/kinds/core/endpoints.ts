@@ -43,13 +43,20 @@ function subsetErrors({ addresses = [], notReadyAddresses = [], ports = [] }: En
 /** Longer lists are only counted. */
 const shownMax = 3;
 
+/** Each address stands with each port. So many pairs may come of a small object that only the first ones are made. */
+function firstPairs({ addresses = [], ports = [] }: EndpointSubset): readonly string[] {
+  const suffixes = ports.length === 0 ? [''] : ports.slice(0, shownMax).map(({ port }) => `:${port}`);
+  return addresses.slice(0, shownMax).flatMap(({ ip }) => suffixes.map((suffix) => ip + suffix));
+}
+
 function endpointsText({ subsets = [] }: Endpoints): string {
-  const all = subsets.flatMap(({ addresses = [], ports = [] }) =>
-    addresses.flatMap(({ ip }) => (ports.length === 0 ? [ip] : ports.map(({ port }) => `${ip}:${port}`))),
+  const count = subsets.reduce(
+    (sum, { addresses = [], ports = [] }) => sum + addresses.length * (ports.length || 1),
+    0,
   );
-  if (all.length === 0) return none;
-  const shown = all.slice(0, shownMax).join(',');
-  return all.length > shownMax ? `${shown} + ${all.length - shownMax} more...` : shown;
+  if (count === 0) return none;
+  const shown = subsets.flatMap(firstPairs).slice(0, shownMax).join(',');
+  return count > shownMax ? `${shown} + ${count - shownMax} more...` : shown;
 }
 
 export const endpoints = defineKind<Endpoints>({

@@ -47,24 +47,25 @@ function amountsErrors(amounts: ResourceList | undefined, path: string): readonl
   });
 }
 
-/** Whether a scope does not apply to one of the resources that the quota limits. */
-function fitsNot({ hard = {} }: ResourceQuotaSpec, scope: string): boolean {
-  const fitting = entryOf(scopes, scope);
-  return fitting !== undefined && Object.keys(hard).some((name) => isQuotaResource(name) && !fitting.includes(name));
+/** Whether one of the named scopes says nothing of a resource that the quota limits. */
+function fitNot({ hard = {} }: ResourceQuotaSpec, names: readonly string[]): boolean {
+  const limited = Object.keys(hard).filter((name) => isQuotaResource(name));
+  return Object.entries(scopes).some(
+    ([scope, fitting]) => names.includes(scope) && limited.some((name) => !fitting.includes(name)),
+  );
 }
 
 function areOpposite(names: readonly string[]): boolean {
   return opposites.some((pair) => pair.every((name) => names.includes(name)));
 }
 
+/** Each error shows the whole list, so a fault is told once, however many scopes have it. */
 function scopeErrors(spec: ResourceQuotaSpec): readonly FieldError[] {
   const { scopes: names = [] } = spec;
   const wrong = (detail: string): FieldError => invalid('spec.scopes', names, detail);
   return [
-    ...names.flatMap((scope) => [
-      ...(Object.hasOwn(scopes, scope) ? [] : [wrong('unsupported scope')]),
-      ...(fitsNot(spec, scope) ? [wrong('unsupported scope applied to resource')] : []),
-    ]),
+    ...(names.every((scope) => Object.hasOwn(scopes, scope)) ? [] : [wrong('unsupported scope')]),
+    ...(fitNot(spec, names) ? [wrong('unsupported scope applied to resource')] : []),
     ...(areOpposite(names) ? [wrong('conflicting scopes')] : []),
   ];
 }
@@ -103,19 +104,16 @@ function operatorErrors({ scopeName, operator, values = [] }: ScopedResourceSele
 function selectorErrors(spec: ResourceQuotaSpec): readonly FieldError[] {
   const { matchExpressions: expressions = [] } = spec.scopeSelector ?? {};
   const path = 'spec.scopeSelector.matchExpressions';
+  const names = expressions.map(({ scopeName }) => scopeName);
   return [
     ...expressions.flatMap((expression) => [
       ...(Object.hasOwn(scopes, expression.scopeName)
         ? []
         : [invalid(`${path}.scopeName`, expression.scopeName, 'unsupported scope')]),
-      ...(fitsNot(spec, expression.scopeName)
-        ? [invalid(path, spec.scopeSelector, 'unsupported scope applied to resource')]
-        : []),
       ...operatorErrors(expression, path),
     ]),
-    ...(areOpposite(expressions.map(({ scopeName }) => scopeName))
-      ? [invalid(path, spec.scopes, 'conflicting scopes')]
-      : []),
+    ...(fitNot(spec, names) ? [invalid(path, spec.scopeSelector, 'unsupported scope applied to resource')] : []),
+    ...(areOpposite(names) ? [invalid(path, spec.scopes, 'conflicting scopes')] : []),
   ];
 }
 

@@ -149,8 +149,9 @@ function validateCsiNode({ spec }: CSINode): readonly FieldError[] {
 
 /** A driver that stays on a node changes only how many volumes it takes there. */
 function driverChanges({ spec }: CSINode, old: CSINode): readonly FieldError[] {
+  const stored = new Map(old.spec.drivers.map((driver) => [driver.name, driver]));
   return spec.drivers.flatMap((driver) => {
-    const before = old.spec.drivers.find(({ name }) => name === driver.name) ?? driver;
+    const before = stored.get(driver.name) ?? driver;
     return immutable('spec.drivers', { ...driver, allocatable: undefined }, { ...before, allocatable: undefined });
   });
 }
