@@ -1,4 +1,6 @@
 /** Custom objects and definitions that are made to keep the only thread busy, to fill the memory, or to be unreadable. */
+// First, so that it counts all that is loaded after it.
+import './support/work.ts';
 import { type Kind, type KubeObject, customKinds, customResourceDefinitions, definitionSource } from '@flotilla/api';
 import t from 'tap';
 import { growth } from './support/growth.ts';

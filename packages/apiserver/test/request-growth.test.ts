@@ -1,4 +1,6 @@
 /** Four times the request, at most about four times the work, whatever the request holds. Each kind: `kind-growth.long.test.ts`. */
+// First, so that it counts all that is loaded after it.
+import './support/work.ts';
 import { decodeBody, kinds } from '@flotilla/api';
 import t from 'tap';
 import { readObject } from '../dist/http/body.js';

@@ -15,6 +15,9 @@ const session = new Session();
 session.connect();
 command('Profiler.enable');
 command('HeapProfiler.enable');
+// Once for all measurements: each start walks the whole heap and throws all optimised code away. V8 counts the blocks of a function only
+// if its first call comes later, so a test imports this file ahead of the code that it measures.
+command('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
 
 /** The inspector of this process answers at once. */
 function command(method: string, parameters: object = {}): unknown {
@@ -68,15 +71,26 @@ function countItems(add: (key: string, count: number) => void): () => void {
   };
 }
 
+/** The place that called a walking method. The text of a whole stack, with its source maps, would cost more than the work that is counted. */
 function callerOf(): string {
-  return /\/(?!work\.js)([^/]+\.js:\d+)/u.exec(new Error().stack ?? '')?.[1] ?? 'built-in';
+  const { stackTraceLimit, prepareStackTrace } = Error;
+  // This function, the counting method, a built-in such as `Array.from`, and its caller.
+  Error.stackTraceLimit = 4;
+  Error.prepareStackTrace = (_error, sites) => {
+    const site = sites.slice(2).find((one) => one.getFileName());
+    return site ? `${fileOf(site.getFileName() ?? '')}:${site.getLineNumber()}` : 'built-in';
+  };
+  const { stack = '' } = new Error();
+  Object.assign(Error, { stackTraceLimit, prepareStackTrace });
+  return stack;
 }
 
 /** Counts the work of `run`. Nothing else of this process may run meanwhile. */
 export async function workOf(run: () => unknown): Promise<Work> {
   const work = new Map<string, number>();
   const add = (key: string, count: number): void => void work.set(key, (work.get(key) ?? 0) + count);
-  command('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
+  // Taking the counts sets them back to zero.
+  command('Profiler.takePreciseCoverage');
   command('HeapProfiler.startSampling', {
     samplingInterval: 4096,
     includeObjectsCollectedByMajorGC: true,
@@ -90,7 +104,6 @@ export async function workOf(run: () => unknown): Promise<Work> {
     const { profile } = command('HeapProfiler.stopSampling') as HeapProfiler.StopSamplingReturnType;
     add('bytes', bytesOf(profile.head));
     const { result } = command('Profiler.takePreciseCoverage') as Profiler.TakePreciseCoverageReturnType;
-    command('Profiler.stopPreciseCoverage');
     countBlocks(result, add);
   }
   return work;
