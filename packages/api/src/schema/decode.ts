@@ -117,10 +117,11 @@ function presentFieldsOf(model: Model): readonly (readonly [string, Field])[] {
 function decodeModel(model: Model, value: unknown, walk: Walk): Record<string, unknown> {
   if (!isRecord(value)) throw wrongType(model, value, walk);
   const { steps, models } = walk;
+  const { fields } = model;
   const result: Record<string, unknown> = {};
   models.push(model);
   for (const key of Object.keys(value)) {
-    const field = Object.hasOwn(model.fields, key) ? model.fields[key] : undefined;
+    const field = Object.hasOwn(fields, key) ? fields[key] : undefined;
     steps.push(key);
     if (!field) reportUnknown(walk);
     else decodeGiven(field, { key, value: value[key], result }, walk);

@@ -71,8 +71,12 @@ function parseTime(value: string, layout: string): { readonly seconds: string; r
   return { seconds, micros: (match[2] ?? '.').slice(1, 7).padEnd(6, '0') };
 }
 
+/** Nearly every time is written so already. The 29th and later days are left to the calendar. */
+const canonicalTime = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/u;
+
 function decodeTime(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
+  if (canonicalTime.test(value)) return value;
   return `${parseTime(value, '2006-01-02T15:04:05Z07:00').seconds}Z`;
 }
 
