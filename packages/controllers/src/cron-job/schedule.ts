@@ -16,7 +16,9 @@ export function scheduleOf(pattern: string, timeZone: string | undefined): Sched
   if ('problem' in parsed) throw new Error(parsed.problem);
   if ('everyMs' in parsed) return { after: (ms) => Math.floor(ms / 1000) * 1000 + parsed.everyMs };
   const lists = parsed.fields.map((values) => (values === 'any' ? '*' : values.join(',')));
-  const cron = new Cron(lists.join(' '), { mode: '5-part', timezone: timeZone ?? 'UTC' });
+  // A zone with a name costs several calls of `Intl` for each time.
+  const zone = timeZone === undefined ? { utcOffset: 0 } : { timezone: timeZone };
+  const cron = new Cron(lists.join(' '), { mode: '5-part', ...zone });
   return { after: (ms) => cron.nextRun(new Date(ms))?.getTime() };
 }
 
