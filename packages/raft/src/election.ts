@@ -123,13 +123,13 @@ function startPreVote(member: Member): void {
   recordVote(member, { from: member.id, granted: true });
 }
 
-function askForVotes(member: Member, ask: Pick<VoteMessage, 'type' | 'term' | 'transfer'>): void {
-  const outbox = ask.type === 'vote' ? member.held : member.messages;
+function askForVotes(member: Member, { type, term, transfer }: Pick<VoteMessage, 'type' | 'term' | 'transfer'>): void {
+  const outbox = type === 'vote' ? member.held : member.messages;
   const { lastIndex, lastTerm } = member.log;
   const beside = lastCommitted(member);
   for (const to of members(member.config)) {
     if (to === member.id || !isVoter(member.config, to)) continue;
-    outbox.push({ ...ask, from: member.id, to, lastIndex, lastTerm, ...beside });
+    outbox.push({ type, term, transfer, from: member.id, to, lastIndex, lastTerm, ...beside });
   }
 }
 

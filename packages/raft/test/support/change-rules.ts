@@ -178,11 +178,15 @@ function commitTo(situation: Situation, id: number, index: number): Situation | 
   });
   if (differs) return 'broken';
   const decided = entries.length > situation.decided.length ? entries : situation.decided;
-  return { ...put(situation, id, { commit: index }), decided };
+  return put({ ones: situation.ones, decided }, id, { commit: index });
 }
 
-function put(situation: Situation, id: number, change: Partial<One>): Situation {
-  return { ...situation, ones: situation.ones.map((one, i) => (i === id ? { ...one, ...change } : one)) };
+function put({ ones, decided }: Situation, id: number, change: Partial<One>): Situation {
+  const one = ones[id] as One;
+  // A spread of objects of many shapes costs more than all the rules.
+  const { term = one.term, vote = one.vote, role = one.role, votes = one.votes, log = one.log } = change;
+  const { commit = one.commit, applied = one.applied, match = one.match } = change;
+  return { ones: ones.with(id, { term, vote, role, votes, log, commit, applied, match }), decided };
 }
 
 function votersOf({ log, applied }: One): number {
@@ -219,11 +223,17 @@ function bitsOf(set: number): number {
   return (set & 1) + (set >> 1);
 }
 
+/** One character for each number. */
 function textOf({ ones, decided }: Situation): string {
-  const logText = (log: readonly Entry[]): string => log.map(({ term, voters }) => `${term}${voters}`).join('');
-  const texts = ones.map(
-    ({ term, vote, role, votes, log, commit, applied, match }) =>
-      `${term},${vote},${role[0] ?? ''}${votes},${commit},${applied},${match},${logText(log)}`,
-  );
-  return `${texts.join('/')}/${logText(decided)}`;
+  const numbers: number[] = [];
+  const addLog = (log: readonly Entry[]): void => {
+    numbers.push(log.length);
+    for (const { term, voters } of log) numbers.push(term, voters);
+  };
+  for (const { term, vote, role, votes, log, commit, applied, match } of ones) {
+    numbers.push(term, vote - nobody, role.charCodeAt(0), votes, commit, applied, match);
+    addLog(log);
+  }
+  addLog(decided);
+  return String.fromCharCode(...numbers);
 }

@@ -2,7 +2,7 @@
  * The properties that must hold in every run, whatever is lost: the four safety properties of the paper's figure 3 that can be seen
  * from outside, and linearizability of reads. Each check compares an observation with all earlier ones.
  */
-import type { Entry, HardState, Message } from '@flotilla/raft';
+import type { Config, Entry, HardState, Message } from '@flotilla/raft';
 import type { Node } from './node.ts';
 import { renderConfig } from './render.ts';
 
@@ -87,16 +87,17 @@ export class Checks {
   /** All members have the same configuration at the same index, and raft the one of the state machine. */
   #configured(node: Node): void {
     const { index, config } = node.state.meta;
-    const text = renderConfig(config);
+    const text = textOf(config);
     const before = this.#configs.get(index) ?? text;
     expect(before === text, `${node.id} has "${text}" at ${index}, another has "${before}"`);
-    expect(renderConfig(node.raft.status().config) === text, `${node.id} loses its configuration at ${index}`);
+    expect(textOf(node.raft.config) === text, `${node.id} loses its configuration at ${index}`);
     this.#configs.set(index, text);
   }
 
   /** Nothing of a member's promises goes backwards, also over a crash. */
   persisted(node: Node, before: HardState): void {
     const { term, vote } = node.disk.hardState;
+    if (term === before.term && vote === before.vote) return;
     expect(term >= before.term, `${node.id} falls back from term ${before.term} to ${term}`);
     const kept = term > before.term || before.vote === 0n || vote === before.vote;
     expect(kept, `${node.id} changes its vote in term ${term}`);
@@ -106,6 +107,15 @@ export class Checks {
   read({ index, appliedAtStart }: { index: number; appliedAtStart: number }): void {
     expect(index >= appliedAtStart, `a read at ${index} misses ${appliedAtStart}`);
   }
+}
+
+const texts = new WeakMap<Config, string>();
+
+/** A configuration is compared after each entry, and changes seldom. */
+function textOf(config: Config): string {
+  const text = texts.get(config) ?? renderConfig(config);
+  texts.set(config, text);
+  return text;
 }
 
 export function expect(condition: boolean, message: string): asserts condition {

@@ -130,10 +130,8 @@ class Cluster {
     // Each stopped member runs again, in the configuration or not.
     if (this.#retired.size > 0) this.#retired = new Set();
     let at = this.#random.next() * this.#totalWeight;
-    for (const [i, [, event]] of this.#events.entries()) {
-      at -= this.#weights[i] as number;
-      if (at < 0) return event();
-    }
+    const drawn = this.#weights.findIndex((weight) => (at -= weight) < 0);
+    this.#events[drawn]?.[1]();
   }
 
   /** The liveness phase: no more faults. Soon one leads, all agree, and proposals and reads succeed. */
@@ -234,8 +232,7 @@ class Cluster {
       this.#checks.elected(node);
     }
     this.#checks.applied(node, ready.committed);
-    if (node.raft.role === 'leader' && !isVoter(node.raft.status().config, node.id))
-      this.#mark('leader without a vote');
+    if (node.raft.role === 'leader' && !isVoter(node.raft.config, node.id)) this.#mark('leader without a vote');
     for (const { context, index } of ready.readStates) {
       const appliedAtStart = this.#reads.get(context);
       if (appliedAtStart === undefined) continue;
@@ -243,8 +240,7 @@ class Cluster {
       this.#reads.delete(context);
       this.#checks.read({ index, appliedAtStart });
     }
-    if (ready.committed.some(({ index }) => index > node.raft.status().syncedIndex))
-      this.#mark('applied before synced');
+    if (ready.committed.some(({ index }) => index > node.raft.syncedIndex)) this.#mark('applied before synced');
   }
 
   #sync(node: Node): void {
@@ -299,7 +295,7 @@ class Cluster {
   }
 
   #isCut({ from, to }: Message): boolean {
-    return this.#cut.has(`${from} ${to}`);
+    return this.#cut.size > 0 && this.#cut.has(`${from} ${to}`);
   }
 
   #drop(): void {
@@ -313,7 +309,7 @@ class Cluster {
   }
 
   #propose(node: Node): void {
-    const data = Array.from({ length: 1 + this.#below(3) }, () => encoder.encode(`v${this.#counter++}`));
+    const data = Array.from({ length: 1 + this.#below(3) }, () => Buffer.from(`v${this.#counter++}`));
     this.#mark(`proposal ${node.raft.propose(data)}`);
   }
 

@@ -109,7 +109,7 @@ export class Node {
 
   /** The state machine reaches the disk, as far as the log is synced there. */
   flush(): void {
-    const synced = this.raft.status().syncedIndex;
+    const synced = this.raft.syncedIndex;
     if (this.state.meta.index <= synced && this.state.meta.index > this.disk.state.meta.index) {
       this.disk.state = this.state;
     }
