@@ -1,6 +1,6 @@
 /**
- * The second half of a pod's way: from a reservation to a node that is written down. It runs beside other pods' scheduling
- * cycles, and undoes the reservation if it fails.
+ * The binding cycle: it takes a pod from its reservation to a binding in the store. It runs while other pods are
+ * scheduled, and undoes the reservation if the binding fails.
  */
 import { type Clock, sleep } from '@flotilla/base';
 import type { AnyPlugin, PermitAnswer, Placement } from './framework/plugin.ts';
@@ -13,7 +13,7 @@ export interface BindingInput {
   readonly profile: Profile;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Is called with 1 when the write of a binding begins, and with -1 when it has ended. */
+  /** Called with 1 when the write of a binding begins, and with -1 when it has ended. */
   readonly onWrite: (change: 1 | -1) => void;
 }
 
@@ -57,7 +57,7 @@ export class BindingCycles {
     }
   }
 
-  /** Permit, preBind, bind, postBind. Throws what the binding itself throws. */
+  /** Runs permit, preBind, bind and postBind. Throws the errors of the binding itself. */
   async run(placement: Placement, stopwatch: Stopwatch | undefined): Promise<BindingResult> {
     const { signal, onWrite } = this.#input;
     for (const plugin of this.#plugins.permit) {

@@ -1,6 +1,6 @@
 /**
- * Turns the news of the informers into what the scheduler decides from: the node table, the queue and the nominations. Also says
- * what changed as cluster events, which bring waiting pods back.
+ * Turns the informers' events into the scheduler's state: the node table, the queue and the nominations. It also
+ * reports each change as a cluster event, so that waiting pods are tried again.
  */
 import {
   type KubeObject,
@@ -37,7 +37,7 @@ export interface ClusterViewOptions {
   readonly nodes: NodeTable;
   readonly queue: SchedulingQueue;
   readonly nominations: Nominations;
-  /** Only pods of these schedulers are queued; all pods count. */
+  /** Only pods of these schedulers are queued; all pods count on their nodes. */
   readonly schedulerNames: ReadonlySet<string>;
 }
 
@@ -45,7 +45,7 @@ const nodeOf = ({ spec }: Pod): string => spec.nodeName ?? '';
 const promiseTo = ({ status }: Pod): string | undefined =>
   status?.nominatedNodeName === '' ? undefined : status?.nominatedNodeName;
 
-/** Whether two versions of a placed pod mean the same to the pods that wait. */
+/** Whether two versions of a placed pod have the same effect on the pods that wait. */
 function countsAlike(a: Pod, b: Pod): boolean {
   return (
     a.metadata.uid === b.metadata.uid &&
@@ -78,12 +78,12 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     if (old && countedOn !== undefined && (hasChanged || countedOn !== node)) {
       queue.notify({ type: 'podRemoved', pod: old, node: countedOn });
     }
-    // The table counts an assumed pod already, so only the old version tells whether the binding is news.
+    // The table counts an assumed pod already, so only the old version tells whether the binding is new.
     if (!old || hasChanged || nodeOf(old) !== node) queue.notify({ type: 'podPlaced', pod, node });
   };
   const putWaiting = (old: Pod | undefined, pod: Pod): void => {
     const [shown, known] = [promiseTo(pod), nominations.nodeOf(keyOf(pod))];
-    // A promise of this term stands until the store shows it. From then on the store says what was promised.
+    // A nomination made in this term is valid until the store shows it. After that, the pod's status decides.
     if (known === undefined || (old && known === promiseTo(old))) nominate(pod, shown);
     queue.put(pod);
   };
@@ -105,7 +105,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   };
   const nodeChanged = ({ metadata }: Node, events: readonly ClusterEvent[]): void => {
     for (const event of events) queue.notify(event);
-    // The node may no longer do for the pods that were promised a place there.
+    // The node may no longer suit the pods that were promised a place there.
     if (events.length > 0) for (const key of nominations.keysOn(metadata.name)) queue.reconsider(key);
   };
   const putNode = (old: Node | undefined, node: Node): void => {
@@ -119,7 +119,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   const storageChanged = (object: KubeObject): void => queue.notify({ type: 'storageChanged', object });
 
   const stopListening = [
-    // Nodes first: the node of a placed pod should be there when the pod is told.
+    // Nodes come first, so that a placed pod's node is known when the pod's event arrives.
     informers.informer(nodeKind).onChange({
       added: (node) => putNode(undefined, node),
       updated: putNode,

@@ -7,22 +7,22 @@ import type { MoveCause, QueueSizes } from './queue/scheduling-queue.ts';
 export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';
 
 export interface SchedulerMetrics {
-  /** Gives the sizes of the queue to whoever reads the metrics, until the next call. */
+  /** Sets the function that gives the sizes of the queue when the metrics are read. */
   watchQueue(sizes: () => QueueSizes): void;
-  /** A pod came to a place of the queue. */
+  /** Records that a pod entered a part of the queue. */
   queued(place: keyof QueueSizes, cause: MoveCause): void;
-  /** The choice of a node, or that none fits, took so long. */
+  /** Records the time that it took to choose a node, or to find that none fits. */
   decided(seconds: number): void;
   /** Whether the attempt that begins at this monotonic time is to be timed by extension point. */
   takesSample(nowMs: number): boolean;
   attempted(result: AttemptResult, profile: string, seconds: number, stopwatch: Stopwatch | undefined): void;
-  /** A pod has its node: tries since it was queued, and the time that this took. */
+  /** Records that a pod got its node: the attempts and the time since it was queued. */
   placed(attempts: number, seconds: number): void;
   preempted(victims: number): void;
 }
 
 const attemptBuckets = Array.from({ length: 15 }, (_none, i) => 0.0001 * 2 ** i);
-/** From 10 µs on. */
+/** The smallest bucket is 10 µs. */
 const decisionBuckets = Array.from({ length: 15 }, (_none, i) => 0.00001 * 2 ** i);
 const pointBuckets = Array.from({ length: 12 }, (_none, i) => 0.0001 * 2 ** i);
 const waitBuckets = Array.from({ length: 20 }, (_none, i) => 0.01 * 2 ** i);
@@ -46,7 +46,10 @@ const eventLabels: Readonly<Record<MoveCause, string>> = {
   storageChanged: 'StorageUpdate',
 };
 
-/** One attempt in this time is timed by extension point: each attempt of a quiet cluster, and few of a burst. */
+/**
+ * One attempt in each interval of this length is timed by extension point: each attempt of a quiet cluster, and few of
+ * a burst.
+ */
 const sampleEveryMs = 100;
 
 const statusLabels = { scheduled: 'Success', unschedulable: 'Unschedulable', error: 'Error' } as const;

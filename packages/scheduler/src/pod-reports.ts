@@ -1,8 +1,8 @@
 /**
  * The scheduler's reports about a pod: its conditions, the promised node, and events.
  *
- * Each new node changes the message of every waiting pod, so refusals come faster than they can be written. A pod has at most one
- * refusal on its way and one that waits; a newer refusal takes the place of the one that waits.
+ * Each new node changes the message of every waiting pod, so refusals come faster than they can be written. A pod has
+ * at most one refusal that is being written, and one that waits; a newer refusal takes the place of the one that waits.
  */
 import { type Pod, type PodStatus, pods, timestamp } from '@flotilla/api';
 import {
@@ -31,7 +31,7 @@ export interface UnschedulableReport {
   readonly message: string;
   /** Advice for the event. */
   readonly hint: string | undefined;
-  /** The node that was promised to the pod; null takes an earlier promise back, undefined leaves it. */
+  /** The node that was promised to the pod; null takes an earlier promise back, undefined leaves it unchanged. */
   readonly promisedNode: string | null | undefined;
 }
 
@@ -44,9 +44,11 @@ export interface PodReportsOptions {
   readonly signal: AbortSignal;
 }
 
-/** So many refusals are on their way at one time. More would fill the API server's queues ahead of the bindings. */
+/**
+ * The most refusals that are written at the same time. More would fill the API server's queues ahead of the bindings.
+ */
 const writesMax = 16;
-/** So many answers to writes are kept, for the time in which the cache lags. */
+/** The most answers to writes that are kept. They are needed while the cache lags behind. */
 const answersKept = 1024;
 
 type Uid = string | undefined;
@@ -59,7 +61,7 @@ export function createPodReports(options: PodReportsOptions): PodReports {
   const writing = new Map<Uid, Promise<void>>();
 
   const writeWaiting = async (): Promise<void> => {
-    // The loop also meets the refusals that come while it runs.
+    // The loop also handles the refusals that come while it runs.
     for (const [uid, { pod, report }] of waiting) {
       if (writing.size >= writesMax || signal.aborted) return;
       if (writing.has(uid)) continue;

@@ -1,6 +1,7 @@
 /**
- * The loop of one leader's term: take a pod, find its node in one synchronous cycle, count it there at once ("assume"), and
- * bind beside the next cycles. Everything that decisions rest on is rebuilt at the start of a term and dropped at its end.
+ * The loop of one leader's term: take a pod, find its node in one synchronous cycle, count it there at once ("assume"),
+ * and bind it while the next cycles run. Everything that decisions rest on is rebuilt at the start of a term and
+ * dropped at its end.
  */
 import { type Pod, pods } from '@flotilla/api';
 import { type InformerFactory, isConflict, isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
@@ -21,7 +22,7 @@ import { type SchedulingQueue, createSchedulingQueue } from './queue/scheduling-
 
 export interface SchedulerOptions {
   readonly informers: InformerFactory;
-  /** One a `schedulerName`. */
+  /** One profile for each `schedulerName`. */
   readonly profiles: readonly Profile[];
   readonly reports: PodReports;
   readonly clock: Clock;
@@ -32,13 +33,13 @@ export interface SchedulerOptions {
   readonly metrics?: SchedulerMetrics | undefined;
 }
 
-/** So many cycles run before other work of the process gets a turn. */
+/** The most cycles that run before other work of the process gets a turn. */
 const cyclesPerTurn = 32;
 /** A turn ends earlier after this time: a search for victims is long, and the lease of the election must be renewed. */
 const turnMaxMs = 10;
 /**
- * No pod leaves the queue while so many bindings wait to be written. They keep the API server busy. With more, an urgent pod that
- * arrives would wait behind all of them.
+ * No pod leaves the queue while this many bindings wait to be written. That is enough to keep the API server busy. With
+ * more, an urgent pod that arrives would wait behind all of them.
  */
 const writesMax = 400;
 
@@ -191,7 +192,7 @@ class Term {
     } else if (promisedNode !== undefined && result?.keepNomination !== true) {
       this.#view.nominate(pod, undefined);
     }
-    // The pod returns only now, or the end of its own promise would wake it.
+    // The pod returns to the queue only now. Otherwise the end of its own nomination would wake it.
     this.#queue.rejected(queued, diagnosis.rejectedBy);
     const nowPromised = this.#nominations.nodeOf(key);
     this.#inBackground(

@@ -32,7 +32,7 @@ import { runScheduler } from './scheduler.ts';
 import { schedulingKinds } from './scheduling-kinds.ts';
 
 export interface StartSchedulerOptions {
-  /** Closed by whoever made it, after the scheduler. */
+  /** The caller closes the client, after the scheduler. */
   readonly client: ApiClient;
   /** The name in elections; differs from process to process. */
   readonly identity: string;
@@ -94,7 +94,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     onStartedLeading: (term) => lead(term, surroundings),
   });
   group.run('leader election', async (signal) => {
-    // A scheduler that is still listing would keep a ready one from leading.
+    // Campaign only with full caches: a leader that is still listing would block a scheduler that is ready.
     await informers.waitForSync(signal);
     await elector.run(signal);
   });

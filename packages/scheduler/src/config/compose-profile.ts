@@ -1,6 +1,6 @@
 /**
- * A profile of the configuration, made of plugins. `multiPoint` names a plugin for all its extension points, and begins with the
- * standard's list; the other points take plugins out again or add some, as Kubernetes merges them.
+ * Builds a profile of the configuration from plugins. `multiPoint` enables a plugin at all its extension points, and
+ * starts from Kubernetes' default list. The other points then remove or add plugins, as in Kubernetes.
  */
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -14,7 +14,7 @@ import { pluginTable } from './plugin-table.ts';
 
 type MakePlugin = (context: PluginContext) => AnyPlugin;
 
-/** A plugin of a profile before there is a cluster: what to make, for which points. */
+/** A plugin of a profile that is not created yet: how to create it, and for which extension points. */
 interface PlannedPlugin {
   readonly make: MakePlugin;
   readonly weight: number;
@@ -26,7 +26,7 @@ export interface ProfilePlan {
   readonly plugins: readonly PlannedPlugin[];
 }
 
-/** Methods that make no sense without another point's. */
+/** Extension points that only prepare for another point. */
 const preparedBy: Partial<Record<ExtensionPoint, ExtensionPoint>> = { preFilter: 'filter', preScore: 'score' };
 
 /**
@@ -77,7 +77,10 @@ export async function planProfile(profile: ProfileConfiguration, directory: stri
 const isDisabled = ({ disabled }: PluginSet, name: string): boolean =>
   disabled.some((one) => one.name === name || one.name === '*');
 
-/** The list with what the set takes out and adds; a plugin that is named again keeps its place and gets the new weight. */
+/**
+ * Applies a set's `disabled` and `enabled` to the list. A plugin that is named again keeps its place and gets the new
+ * weight.
+ */
 function merged(
   standard: readonly { readonly name: string; readonly weight: number | undefined }[],
   set: PluginSet,

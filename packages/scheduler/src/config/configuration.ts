@@ -1,7 +1,7 @@
 /**
- * The file of `--config`: Kubernetes' KubeSchedulerConfiguration. A field that would change decisions and has no meaning here is
- * taken only with the value that changes nothing; every other value is a problem that names the way out. Fields that only tune
- * kube-scheduler's process are checked and have no effect.
+ * The file of `--config`: Kubernetes' KubeSchedulerConfiguration. A field that would change decisions, but is not
+ * supported, must have the value that changes nothing. Any other value is an error whose message says what to do.
+ * Fields that only tune kube-scheduler's process are checked and have no effect.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -57,11 +57,11 @@ export interface SchedulerConfiguration {
   readonly profiles: readonly ProfileConfiguration[];
   readonly podInitialBackoffSeconds: number;
   readonly podMaxBackoffSeconds: number;
-  /** Seconds; undefined leaves it to the flag. */
+  /** Seconds; if undefined, the flag decides. */
   readonly leaseDurationSeconds: number | undefined;
   /** The name of the election, and of its Lease in kube-system; undefined to schedule without an election. */
   readonly election: string | undefined;
-  /** The file of `clientConnection.kubeconfig`; the flag goes before it. */
+  /** The file of `clientConnection.kubeconfig`; the flag overrides it. */
   readonly kubeconfig: string | undefined;
   /** Names of plugins that are files are relative to this directory. */
   readonly directory: string;

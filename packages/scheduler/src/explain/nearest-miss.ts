@@ -1,4 +1,7 @@
-/** The node that came closest to taking a pod, and the change with which it would: the last sentence of a refusal. */
+/**
+ * Finds the node that came closest to taking a pod, and the change that would make the pod fit. The result is the last
+ * sentence of a refusal.
+ */
 import {
   type Node,
   type Pod,
@@ -39,7 +42,7 @@ function rowsRefusedBy(refusals: Diagnosis['refusals'], plugin: string): readonl
   return rows;
 }
 
-/** Volumes, pod affinity, skew and plugins of one's own: their rejections name the change themselves. */
+/** Volumes, pod affinity, skew and custom plugins: their rejections name the change themselves. */
 function withRemedy({ nodes, refusals }: Refused): string | undefined {
   const row = refusals.findIndex((refusal) => refusal?.rejection.remedy !== undefined);
   const remedy = refusals[row]?.rejection.remedy;
@@ -59,7 +62,7 @@ function unlabelled({ pod, nodes, refusals }: Refused): string | undefined {
   return missing.length === 0 ? undefined : closest(nodes, row, `it needs the label ${missing.join(' and ')}`);
 }
 
-/** The node on which the largest missing part of a resource is smallest. */
+/** Finds the node whose worst shortage of a resource is smallest. */
 function leastShort({ nodes, refusals }: Refused): string | undefined {
   let best: { readonly row: number; readonly part: number; readonly shortfalls: readonly Shortfall[] } | undefined;
   for (let row = 0; row < refusals.length; row++) {

@@ -1,4 +1,6 @@
-/** "Would it fit, and how many more?", asked of a table that takes the pods as if they were placed. */
+/**
+ * Answers "would these pods fit, and how many more?" by placing the pods in a node table that only the simulation uses.
+ */
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Randomness, assert } from '@flotilla/base';
@@ -35,7 +37,7 @@ export interface SimulationInput {
   /** One for each `schedulerName` of the pods. */
   readonly profiles: readonly Profile[];
   readonly randomness: Randomness;
-  /** The count ends there. */
+  /** The upper limit of the count. */
   readonly most: number;
 }
 

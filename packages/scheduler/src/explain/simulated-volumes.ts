@@ -1,4 +1,4 @@
-/** The work of the volume controller and of drivers, done at once in a snapshot: new claims get their volumes. */
+/** Simulates the volume controller and the storage drivers in a snapshot: new claims get their volumes at once. */
 import {
   type KubeObject,
   type Node,
@@ -31,7 +31,9 @@ export class SimulatedVolumes {
     this.#context = contextOf(snapshot);
   }
 
-  /** Adds a claim unless it exists, and binds it unless its class waits for a pod. A provisioner is taken to succeed. */
+  /**
+   * Adds a claim unless it exists, and binds it unless its class waits for a pod. A provisioner is assumed to succeed.
+   */
   addClaim(written: PersistentVolumeClaim): void {
     const { cache } = this.#context;
     if (cache(persistentVolumeClaims).get(keyOf(written))) return;

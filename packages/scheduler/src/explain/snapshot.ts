@@ -50,7 +50,7 @@ export async function readSnapshot(client: ApiClient, signal?: AbortSignal): Pro
 /** All nodes, with the pods that count on them. */
 export function tableOf({ caches }: ClusterSnapshot): NodeTable {
   const table = new NodeTable();
-  // The caches hold under each plural what has that kind.
+  // Each cache holds only objects of its own kind.
   for (const node of caches.get(nodeKind.plural)?.list() ?? []) table.putNode(node as Node);
   for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {
     const node = pod.spec.nodeName ?? '';

@@ -1,6 +1,6 @@
 /**
- * Changes in a cluster that may make an unschedulable pod schedulable. A plugin that can reject a pod names the events that
- * could change its mind; a rejected pod waits until one of its rejecting plugins' events comes.
+ * Changes in a cluster that may make an unschedulable pod schedulable. A plugin that can reject a pod names the events
+ * that could change its answer; a rejected pod waits until one of its rejecting plugins' events comes.
  */
 import type { KubeObject, Node, Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -27,7 +27,7 @@ export type ClusterEvent =
       readonly type: 'podRemoved';
       readonly pod: Pod;
       readonly node: string;
-      /** The pods that were promised a place on the node: the freed room is theirs first. */
+      /** The pods that were promised a place on the node: they have the first right to the freed room. */
       readonly promised?: readonly Pod[];
     }
   | { readonly type: 'namespaceLabelsChanged' }
@@ -37,8 +37,8 @@ export type ClusterEvent =
 export type ClusterEventType = ClusterEvent['type'];
 
 /**
- * The answer to "could this event make that pod schedulable?" A wrong yes costs a cycle; a wrong no costs up to five minutes. The
- * table shows the cluster with the event in it.
+ * The answer to "could this event make that pod schedulable?" A wrong yes costs a cycle; a wrong no costs up to five
+ * minutes. The table already includes the event.
  */
 export type QueueingHint<T extends ClusterEventType> = (
   pod: Pod,

@@ -1,4 +1,4 @@
-/** The filters of a profile, made ready for one pod, and the question to one node. */
+/** The filters of a profile, prepared for one pod, and the function that runs them on one node. */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { AnyPlugin, Plugin } from './plugin.ts';
@@ -11,13 +11,13 @@ export interface ReadyFilter {
 }
 
 export type PreparedFilters =
-  /** `rows`: the only nodes worth asking; undefined for all. */
+  /** `rows`: the only nodes that may fit; undefined for all. */
   | {
       readonly outcome: 'ask';
       readonly filters: readonly ReadyFilter[];
       readonly rows: ReadonlySet<number> | undefined;
     }
-  /** No node will do, whichever. */
+  /** No node can take the pod. */
   | { readonly outcome: 'refused'; readonly refusal: Refusal };
 
 export function prepareFilters(pod: Pod, nodes: NodeTable, plugins: readonly AnyPlugin[]): PreparedFilters {

@@ -1,10 +1,10 @@
 /**
- * The answers that each node gives to pods of one signature: whether it can take them, and how good it is. They come from the
- * plugins that judge a node by itself, and are kept until the node changes. So the thousandth replica of a Deployment costs a
- * look at the nodes that changed since the one before, not at all nodes.
+ * The answers that each node gives to pods of one signature: whether it can take them, and how good it is. They come
+ * from the plugins that judge a node by itself, and are kept until the node changes. So a further replica of a
+ * Deployment checks only the nodes that changed since the last replica.
  *
- * Invariant after `refresh`: a row's refusal and scores are those that the plugins would give now. The scores of a row that does
- * not fit mean nothing.
+ * Invariant after `refresh`: a row's refusal and scores are those that the plugins would give now. The scores of a row
+ * that does not fit mean nothing.
  */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -36,12 +36,12 @@ export class NodeAnswers {
   readonly #pod: Pod;
   readonly #nodes: NodeTable;
   readonly #filters: readonly ReadyFilter[];
-  /** Scorers whose scores count as they are. */
+  /** Scorers whose scores need no normalizing. */
   readonly #plain: readonly ReadyScorer[];
   readonly #raw: readonly Column[];
   readonly #refusals: (Refusal | undefined)[] = [];
   #ranking = new Ranking(0);
-  /** The changes of the table that are taken over; before the first refresh none. */
+  /** The position in the table's changes up to which the answers are current. */
   #seen = -Infinity;
 
   constructor({ pod, nodes, filters, scorers }: NodeAnswersInput) {
@@ -68,7 +68,7 @@ export class NodeAnswers {
     return this.#refusals[row];
   }
 
-  /** Takes over what changed in the table since the last time. */
+  /** Updates the answers for the rows that changed since the last call. */
   refresh(): void {
     const { changes, rowsEnd } = this.#nodes;
     if (rowsEnd > this.#ranking.capacity) this.#beginAnew(rowsEnd);

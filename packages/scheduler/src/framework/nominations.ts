@@ -8,7 +8,7 @@ import { requestsOf } from '../nodes/pod-requests.ts';
 
 export const priorityOf = ({ spec }: Pod): number => spec?.priority ?? 0;
 
-/** Whether a pod has to leave the place free that `promised` was promised. */
+/** Whether `pod` must leave room for the nominated pod `promised`. */
 export const goesBefore = (promised: Pod, pod: Pod): boolean =>
   promised.metadata.uid !== pod.metadata.uid && priorityOf(promised) >= priorityOf(pod);
 
@@ -54,7 +54,7 @@ export class Nominations {
     return [...(this.#byNode.get(node) ?? [])].map(({ pod }) => pod);
   }
 
-  /** The pods that were promised a place on a row and go before `pod`, as if they had it. */
+  /** The places that nominated pods would take on a row. Only pods that go before `pod` count. */
   placesBefore(pod: Pod, nodes: NodeTable, row: number): readonly Place[] {
     if (this.#byNode.size === 0) return [];
     const places: Place[] = [];

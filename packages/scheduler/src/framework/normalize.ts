@@ -20,7 +20,7 @@ export function normalizeProportional(scores: Float64Array): void {
   for (let i = 0; i < scores.length; i++) scores[i] = Math.trunc((maxNodeScore * (scores[i] ?? 0)) / highest);
 }
 
-/** Zero becomes 100 and the highest raw score 0: for counts of what speaks against a node. */
+/** Zero becomes 100 and the highest raw score 0: for scores that count a node's disadvantages. */
 export function normalizeInverted(scores: Float64Array): void {
   normalizeProportional(scores);
   for (let i = 0; i < scores.length; i++) scores[i] = maxNodeScore - (scores[i] ?? 0);

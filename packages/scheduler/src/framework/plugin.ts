@@ -21,14 +21,14 @@ export interface QueuedPod {
   readonly pod: Pod;
   /** The time when it was first queued, monotonic milliseconds. */
   readonly queuedMs: number;
-  /** How often it was tried. */
+  /** How often the pod was tried. */
   readonly attempts: number;
 }
 
-/** The result of preFilter: nothing to check, the state for `filter`, or that no node will do. */
+/** The result of preFilter: nothing to check, the state for `filter`, or that no node can take the pod. */
 export type PreFilterResult<S> =
   | { readonly outcome: 'skip' }
-  /** `rows`: the only nodes worth asking, where that is known from the start. */
+  /** `rows`: the only nodes that may fit, if the plugin knows them already. */
   | { readonly outcome: 'filter'; readonly state: S; readonly rows?: readonly number[] }
   | { readonly outcome: 'reject'; readonly rejection: Rejection };
 
@@ -46,20 +46,23 @@ export interface UnschedulablePod {
 }
 
 export type PostFilterResult =
-  /** The pod is promised a node. `makeRoom` does what it takes, beside other pods' cycles, and ends so many pods. */
+  /** The pod is promised a node. `makeRoom` evicts the `victims` pods while other pods are scheduled. */
   | {
       readonly outcome: 'nominate';
       readonly node: string;
       readonly victims: number;
       makeRoom(signal: AbortSignal): Promise<void>;
     }
-  /** Nothing to be done now. `message` is added to the pod's condition; `keepNomination` when an earlier promise stands. */
+  /**
+   * The plugin can't help now. `message` is added to the pod's condition. `keepNomination` is true when an earlier
+   * nomination stays valid.
+   */
   | { readonly outcome: 'helpless'; readonly message: string; readonly keepNomination: boolean };
 
 export type PermitAnswer = { readonly outcome: 'allow' } | { readonly outcome: 'deny'; readonly reason: string };
 export type PermitResult =
   | PermitAnswer
-  /** The pod keeps its reservation until the plugin answers, for at most that long. */
+  /** The pod keeps its reservation until the plugin answers, for at most `timeoutMs`. */
   | { readonly outcome: 'wait'; readonly timeoutMs: number; readonly answer: Promise<PermitAnswer> };
 
 /** A pod and the node that was chosen for it. */
@@ -70,14 +73,14 @@ export interface Placement {
 
 /** @typeParam F state of preFilter and filter. @typeParam S state of preScore and score. */
 export interface Plugin<F = undefined, S = undefined> {
-  /** The standard's name, as it stands in configurations and messages. */
+  /** The plugin's name in Kubernetes, as configurations and messages use it. */
   readonly name: string;
   /** The events that may undo this plugin's rejections. Default: all events. */
   readonly events?: EventsOfInterest;
 
   /**
-   * Everything about the pod that `filter` and `score` read. Undefined for a pod whose answers are not worth keeping, because
-   * preFilter names its few nodes.
+   * A text with everything about the pod that `filter` and `score` read. Undefined for a pod whose answers are not
+   * worth keeping, because preFilter names its few nodes.
    */
   signature?(pod: Pod, nodes: NodeTable): string | undefined;
   /** Keeps a pod out of the queue; the pod's own update brings it in. */
@@ -97,19 +100,19 @@ export interface Plugin<F = undefined, S = undefined> {
   isUnbeaten?(row: number, state: S): boolean;
   /** Brings the scores of all fitting nodes to 0 to 100, in place. Equal scores stay equal. */
   normalizeScore?(scores: Float64Array): void;
-  /** Claims something in memory. A rejection undoes all reserves so far. */
+  /** Reserves resources in the scheduler's memory. A rejection undoes all reserves so far. */
   reserve?(placement: Placement): Rejection | undefined;
-  /** Undoes `reserve`. Idempotent; may come without it. */
+  /** Undoes `reserve`. Idempotent; may be called without an earlier `reserve`. */
   unreserve?(placement: Placement): void;
   permit?(placement: Placement): PermitResult;
   preBind?(placement: Placement, signal: AbortSignal): Promise<void>;
   /** Writes the placement. The first plugin of a profile that has it binds. */
   bind?(placement: Placement, signal: AbortSignal): Promise<void>;
-  /** For information, after the binding. */
+  /** Informs the plugin that the pod was bound. */
   postBind?(placement: Placement): void;
 }
 
-/** A plugin whose states are its own business. */
+/** A plugin with any types of state. */
 // A profile holds plugins of many states; only `any` is assignable both ways.
 // oxlint-disable-next-line typescript/no-explicit-any
 export type AnyPlugin = Plugin<any, any>;

@@ -4,18 +4,21 @@
 
 export interface Rejection {
   /**
-   * The texts after "0/3 nodes are available: 3 …", one a cause. They are constant, so that causes can be counted; a node with
-   * two causes counts under both.
+   * The texts after "0/3 nodes are available: 3 …", one for each cause. The texts are constant, so that causes can be
+   * counted; a node with two causes counts under both.
    */
   readonly reasons: readonly string[];
   /**
-   * Whether the removal of pods could change the answer. A node that is not the named one stays so whatever is evicted, and
-   * preemption need not look at it.
+   * Whether evicting pods could change the answer. If not, as for a node with the wrong name, preemption skips the
+   * node.
    */
   readonly resolvable: boolean;
   /** The missing amounts, where the cause is one of resources: for the explanation of a pod that waits. */
   readonly shortfalls?: readonly Shortfall[];
-  /** The change with which the node would do, to follow "Node a comes closest: ". For the explanation of a pod that waits. */
+  /**
+   * The change that would make the pod fit. The text follows "Node a comes closest: " in the explanation of a waiting
+   * pod.
+   */
   readonly remedy?: string;
 }
 

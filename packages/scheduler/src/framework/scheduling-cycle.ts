@@ -1,6 +1,7 @@
 /**
- * Scheduling cycles: which node takes a pod. Synchronous over one node table: the same pods, table and random draws give the same
- * nodes. The chosen node is a best one of all nodes, though most of them are looked at only in the memory of `NodeAnswers`.
+ * Scheduling cycles choose the node for a pod. A cycle is synchronous and reads one node table: the same pods, table
+ * and random draws give the same nodes. The chosen node is a best one of all nodes. For most nodes, the cycle reads
+ * only the cached answers in `NodeAnswers`.
  */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -41,9 +42,9 @@ interface Question {
   readonly stopwatch: Stopwatch | undefined;
 }
 
-/** Signatures whose answers are kept. */
+/** The most signatures whose answers are cached. */
 const keptSignatures = 64;
-/** So many of the best nodes are asked, one by one, before all nodes are. */
+/** The most top-ranked nodes that are tried one by one, before the cycle falls back to all nodes. */
 const drawsMax = 16;
 const noRows = new Int32Array(0);
 
@@ -52,7 +53,7 @@ export class SchedulingCycles {
   readonly #plugins: readonly AnyPlugin[];
   readonly #byThemselves: readonly Required<WeightedPlugin>[];
   readonly #others: readonly Required<WeightedPlugin>[];
-  /** Those of the others that take part in filtering. */
+  /** The filters among the other plugins, whose answers are not cached. */
   readonly #otherFilters: readonly AnyPlugin[];
   readonly #answers = createBoundedMap<string, NodeAnswers>(keptSignatures);
   readonly #contest = new Contest();
@@ -95,8 +96,8 @@ export class SchedulingCycles {
   }
 
   /**
-   * The question whether one node can take the pod, asked anew each time, with the pods that were promised a place there. For
-   * tables that change between the calls.
+   * Returns a function that checks whether one node can take the pod, counting the pods nominated there. The function
+   * caches nothing, so the table may change between calls.
    */
   checkFor(pod: Pod): (row: number) => Refusal | undefined {
     const { nodes, nominations } = this.#input;
@@ -115,7 +116,7 @@ export class SchedulingCycles {
         places.forEach(trial.remove);
         return refusal;
       });
-      // Those pods may never come, so the pod must not depend on them either.
+      // The nominated pods may never arrive, so the pod must also fit without them.
       return beside ?? check(row);
     };
   }
@@ -179,7 +180,10 @@ export class SchedulingCycles {
     }
   }
 
-  /** Draws leaders until one will do, so each of those has the same chance. Undefined when the draws found none. */
+  /**
+   * Draws top-ranked nodes at random until one is accepted, so each accepted node has the same chance. Undefined when
+   * the draws found none.
+   */
   #leader(ranking: Ranking, willDo: (row: number) => boolean): number | undefined {
     const { leaders } = ranking;
     for (let draws = Math.min(leaders, drawsMax); draws > 0; draws--) {

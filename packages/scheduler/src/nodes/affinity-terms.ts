@@ -1,6 +1,6 @@
 /**
- * The affinity terms that placed pods bring: a pod that wants to be alone is heard by those that come after it. Equal terms are
- * one entry with a count a row, so that a thousand replicas with one rule cost a new pod one comparison.
+ * The affinity terms of placed pods. These terms also apply to pods that come later. Equal terms share one entry with a
+ * count for each row, so a thousand replicas with one rule cost a new pod one comparison.
  */
 import type { Pod, PodAffinityTerm, StringMap } from '@flotilla/api';
 import type { PlacedPod } from './pod-counts.ts';
@@ -9,8 +9,10 @@ import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
 
 /**
- * The effect of a term on a pod that it selects: `forbids` its domains to it (required anti-affinity), `requires` was the
- * owner's own condition and still draws others near, `prefers` moves the score of its domains by `weight`.
+ * The effect of a term on a pod that it selects.
+ * - `forbids`: required anti-affinity. The pod must stay out of the term's domains.
+ * - `requires`: required affinity. It was a condition for the term's owner, and still attracts other pods.
+ * - `prefers`: changes the score of the term's domains by `weight`.
  */
 export type TermRole = 'forbids' | 'requires' | 'prefers';
 
@@ -50,7 +52,7 @@ export class AffinityTerms {
   readonly #entries = new Map<string, Entry>();
   readonly #index = new SelectorIndex<Entry>();
 
-  /** Takes notice of a pod that was placed, or removed. */
+  /** Counts a pod that was placed, or removed. */
   count({ pod, row }: PlacedPod, amount: 1 | -1): void {
     if (!pod.spec?.affinity?.podAffinity && !pod.spec?.affinity?.podAntiAffinity) return;
     for (const { role, weight, term } of termsOf(pod)) {

@@ -1,11 +1,12 @@
 /**
- * All nodes, in columns: a filter or a score is a loop over numbers. A row is a node; a column is an array that is indexed by
- * row. The table counts what the pods on a node ask for, those included that were only assumed to be there.
+ * All nodes, in columns: a filter or a score is a loop over numbers. A row is a node; a column is an array that is
+ * indexed by row. The table counts what the pods on a node ask for, those included that were only assumed to be there.
  *
  * A row can exist before its Node object does (a pod may be seen first) and outlive it; such a row is no candidate.
  *
- * Invariants: `requested` of a resource that a row offers is the sum over `podsOn(row)`; a pod is counted at most once; `rows()`
- * gives exactly the rows whose Node object is known; what changes a row, or the answer of a filter about it, is in `changes`.
+ * Invariants: `requested` of a resource that a row offers is the sum over `podsOn(row)`; a pod is counted at most once;
+ * `rows()` gives exactly the rows whose Node object is known; `changes` records every change that can affect a row or a
+ * filter's answer about it.
  */
 import { type Node, type Pod, type Taint, deepEqual } from '@flotilla/api';
 import { assert, createBoundedMap } from '@flotilla/base';
@@ -28,7 +29,7 @@ export interface Place {
   readonly requests: PodRequests;
 }
 
-/** Changes a table for a while; each change is undone by its opposite. */
+/** Changes a table temporarily. The caller undoes each change with the opposite change. */
 export interface Trial {
   add(place: Place): void;
   remove(place: Place): void;
@@ -164,7 +165,7 @@ export class NodeTable {
   /** The domains of a topology label. Valid until the table changes. */
   domains(label: string): TopologyDomains {
     const known = this.#domains.get(label);
-    // Names of nodes that are gone would pile up.
+    // Rebuild the domains when there are too many, or the names of deleted nodes would pile up.
     if (known && known.size <= 2 * this.#rows.length + 64) return known;
     if (this.#domains.size >= keptTopologyLabels) this.#domains.clear();
     const made = new TopologyDomains(label);
@@ -183,7 +184,7 @@ export class NodeTable {
     return bits;
   }
 
-  /** Adds a node, or takes over its new state. */
+  /** Adds a node, or updates it. */
   putNode(node: Node): void {
     const number = this.#rowFor(node.metadata.name);
     const row = this.#row(number);

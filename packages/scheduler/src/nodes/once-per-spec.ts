@@ -1,4 +1,7 @@
-/** Values that follow from a pod's spec alone. The waiting pods of one template share their spec (`lean-pod.ts`), and so the value. */
+/**
+ * Values that follow from a pod's spec alone. The waiting pods of one template share their spec (`lean-pod.ts`), and so
+ * they share the value too.
+ */
 import type { Pod, PodSpec } from '@flotilla/api';
 
 export function oncePerSpec<T>(compute: (spec: PodSpec) => T): (pod: Pod) => T {

@@ -1,6 +1,6 @@
 /**
- * How many pods of a selection are on each node, kept up as pods come and go: "the other pods of this service, by node"
- * costs a scan of all pods once, and an addition for each change afterwards.
+ * Counts the pods of a selection on each node, and updates the counts as pods come and go. A new selection costs one
+ * scan of all pods, and then one addition for each change.
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
@@ -9,12 +9,12 @@ import { SelectorIndex } from './selector-index.ts';
 import { Tally } from './tally.ts';
 
 export interface PodSelection {
-  /** The same for equal selections, different for others. */
+  /** A key that is equal exactly for equal selections. */
   readonly key: string;
   /** Pods of these namespaces; undefined for all. */
   readonly namespaces: ReadonlySet<string> | undefined;
   readonly selector: LabelRequirements;
-  /** Whether pods count that are being deleted. */
+  /** Whether pods that are being deleted are counted. */
   readonly countsTerminating: boolean;
 }
 
@@ -28,7 +28,7 @@ interface Counted extends PodSelection {
   readonly byRow: RowCounts;
 }
 
-/** Selections whose counts are kept; the one that was not asked for longest goes first. */
+/** The most selections whose counts are kept. The least recently used one is dropped first. */
 const keptSelections = 4096;
 
 export function selects({ namespaces, selector, countsTerminating }: PodSelection, { metadata }: Pod): boolean {
@@ -58,7 +58,7 @@ export class PodCounts {
     return counted.byRow;
   }
 
-  /** Takes notice of a pod that was placed, or removed. */
+  /** Counts a pod that was placed, or removed. */
   count({ pod, row }: PlacedPod, amount: 1 | -1): void {
     const { labels } = pod.metadata;
     for (const key in labels) this.#labelled.add(`${key}=${labels[key]}`, amount);

@@ -18,7 +18,7 @@ const assumedRequests: Requests = new Map([
 ]);
 
 export interface PodRequests {
-  /** The same for equal requests, different for others. */
+  /** A key that is equal exactly for equal requests. */
   readonly key: string;
   /** The true amounts: they decide whether a pod fits. */
   readonly requests: Requests;
@@ -28,7 +28,7 @@ export interface PodRequests {
 
 /** Pods of one template share one object: a cluster has far more pods than different requests. */
 const shared = createBoundedMap<string, PodRequests>(4096);
-/** The answers by pod, for pods whose status has a say. Nobody changes a pod object. */
+/** The answers by pod, for pods whose status affects their requests. Pod objects never change. */
 const ofPods = new WeakMap<Pod, PodRequests>();
 /** The answers for all other pods. The pods of one template share their containers (`lean-pod.ts`), also once they are bound. */
 const ofTemplates = new WeakMap<readonly Container[], { readonly spec: PodSpec; readonly requests: PodRequests }>();
@@ -58,7 +58,9 @@ function sharedRequests(pod: Pod): PodRequests {
   return requests;
 }
 
-/** All that `count` reads of a pod, as a text. It costs much less than to parse the quantities. */
+/**
+ * A text with everything that `count` reads from a pod. Building the text costs much less than parsing the quantities.
+ */
 function writtenRequests(pod: Pod): string {
   const { spec } = pod;
   const of = (container: Container): unknown => [requestListsOf(container, pod), container.restartPolicy];

@@ -1,4 +1,4 @@
-/** Terms of pod affinity, compiled: which other pods a term means, and over which domains. */
+/** Terms of pod affinity, compiled: which other pods a term selects, and over which domains. */
 import {
   type LabelRequirements,
   type Pod,
@@ -9,7 +9,7 @@ import {
 } from '@flotilla/api';
 
 export interface PodTerm {
-  /** The same for equal terms, different for others. */
+  /** A key that is equal exactly for equal terms. */
   readonly key: string;
   readonly topologyKey: string;
   readonly selector: LabelRequirements;
@@ -21,7 +21,7 @@ export interface PodTerm {
 
 export type NamespaceLabels = (namespace: string) => StringMap | undefined;
 
-/** A term that names no namespaces means the namespace of the pod that brings it. */
+/** A term that names no namespaces means the namespace of the pod that has the term. */
 export function compileTerm(term: PodAffinityTerm, { metadata }: Pod): PodTerm {
   const { topologyKey, labelSelector, namespaces = [], namespaceSelector } = term;
   const own = namespaces.length === 0 && namespaceSelector === undefined;

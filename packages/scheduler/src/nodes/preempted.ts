@@ -1,4 +1,4 @@
-/** The mark by which the victims of preemption differ from other pods that are being deleted. */
+/** The mark that distinguishes victims of preemption from other pods that are being deleted. */
 import { type Pod, isTerminating } from '@flotilla/api';
 
 export const preemptedCondition = {

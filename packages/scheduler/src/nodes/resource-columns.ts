@@ -52,7 +52,7 @@ export class ResourceColumns {
 
   /**
    * Adds what a pod asks for to a row, or takes it away.
-   * @returns false when a sum was too large to be exact. Such a sum has lost its small parts, and only `recount` brings them back.
+   * @returns false when a sum was too large to be exact. Such a sum has lost precision, and only `recount` repairs it.
    */
   count(row: number, { requests, scoringRequests }: PodRequests, sign: 1 | -1): boolean {
     let wasExact = true;

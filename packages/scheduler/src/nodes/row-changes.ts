@@ -1,6 +1,6 @@
 /**
- * The rows of the node table that changed, in order, as far back as the ring reaches. Whoever keeps answers about rows asks
- * for what changed since it last looked, instead of looking at every row again.
+ * A ring buffer of the rows of the node table that changed, in order. A cache of answers about rows reads the changes
+ * since its last update, so it need not check every row again.
  */
 const remembered = 1 << 14;
 
@@ -8,7 +8,7 @@ export class RowChanges {
   readonly #ring = new Int32Array(remembered);
   #position = 0;
 
-  /** The number of changes so far; what a reader keeps as "I have seen everything up to here". */
+  /** The number of changes so far. A reader saves it, and later passes it to `since`. */
   get position(): number {
     return this.#position;
   }

@@ -34,7 +34,7 @@ export class RowCounts implements PodsByRow {
 export interface DomainSum {
   /** Row → its domain; the pods of a row with `noDomain` are left out. */
   readonly of: Int32Array;
-  /** One pod adds so much. Default: 1. */
+  /** The amount that one pod adds. Default: 1. */
   readonly weight?: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Finds, among thousands of selectors, the few that may select a pod, by the pod's labels. Most selectors begin with plain
- * equality (`app=web`); they lie under that pair. The others are always candidates.
+ * Finds, among thousands of selectors, the few that may select a pod, by the pod's labels. Most selectors begin with
+ * plain equality (`app=web`); they are indexed by that pair. The others are always candidates.
  */
 import type { LabelRequirements, StringMap } from '@flotilla/api';
 

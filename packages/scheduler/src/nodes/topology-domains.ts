@@ -1,6 +1,6 @@
 /**
- * The values of one topology label as small numbers, a cell a row: counting pods by zone is then an addition into an array.
- * A number, once given to a value, stays its number.
+ * The values of one topology label as small numbers, one cell for each row: counting pods by zone is then an addition
+ * into an array. A number, once given to a value, stays its number.
  */
 import type { StringMap } from '@flotilla/api';
 
@@ -32,7 +32,7 @@ export class TopologyDomains {
     return this.#labelled;
   }
 
-  /** Takes over the labels of a row's node; undefined for a row without a node. */
+  /** Records the labels of a row's node; undefined for a row without a node. */
   set(row: number, labels: StringMap | undefined): void {
     if (row >= this.#of.length) {
       const longer = new Int32Array(Math.max(this.#of.length * 2, row + 1)).fill(noDomain);

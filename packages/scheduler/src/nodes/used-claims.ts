@@ -7,7 +7,7 @@ import { Tally } from './tally.ts';
 export class UsedClaims {
   readonly #users = new Tally();
 
-  /** Takes notice of a pod that was placed, or removed. */
+  /** Counts the claims of a pod that was placed, or removed. */
   count(pod: Pod, amount: 1 | -1): void {
     if (!pod.spec.volumes) return;
     for (const { name } of claimsOf(pod)) this.#users.add(nameKey({ namespace: pod.metadata.namespace, name }), amount);

@@ -2,14 +2,17 @@
  * Pods that wait for a node, in three places:
  *
  * - active: to be tried now, in the order of the profiles' queueSort;
- * - backoff: tried without luck and worth another try, once its back-off (1 s doubling to 10 s) is over, or once nothing else is
- *   to be tried; only a pod whose binding or preemption failed waits its back-off out;
- * - unschedulable: rejected, until an event comes that could change the mind of a plugin that rejected it, or five minutes.
+ * - backoff: tried without success, and worth another try. The pod is tried when its back-off (1 s doubling to 10 s) is
+ *   over, or earlier when no other pod is active. A pod whose binding or preemption failed always waits for its whole
+ *   back-off;
+ * - unschedulable: rejected, until an event comes that could change the answer of a plugin that rejected it, or five
+ *   minutes.
  *
- * A pod that a preEnqueue plugin gates is in none of them and costs nothing an event; its own update brings it in.
+ * A pod that a preEnqueue plugin gates is in none of these places, and events ignore it. An update of the pod itself
+ * brings it in.
  *
- * Invariant: a pod's key is in at most one of the places. A scheduling cycle never awaits, so no event can slip in between a
- * pod's rejection and its return to the queue; a pod whose binding failed always goes to backoff.
+ * Invariant: a pod's key is in at most one of the places. A scheduling cycle never awaits, so no event can slip in
+ * between a pod's rejection and its return to the queue; a pod whose binding failed always goes to backoff.
  */
 import { type Pod, deepEqual } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -34,9 +37,9 @@ export interface SchedulingQueueOptions {
   readonly clock: Clock;
   readonly backoffInitialMs?: number;
   readonly backoffMaxMs?: number;
-  /** After this long an unschedulable pod is tried again whatever happened. */
+  /** After this long an unschedulable pod is tried again even without an event. */
   readonly unschedulableMaxMs?: number;
-  /** Is told of each pod that comes to a place. */
+  /** Called for each pod that enters a place. */
   readonly onIncoming?: ((place: keyof QueueSizes, cause: MoveCause) => void) | undefined;
 }
 
@@ -59,7 +62,10 @@ export interface QueueSizes {
 export interface SchedulingQueue {
   /** How many pods wait in each place. */
   readonly sizes: QueueSizes;
-  /** Takes a new pod, or the new state of one that waits. A changed spec or label is worth a try at once; a status is not. */
+  /**
+   * Takes a new pod, or the new state of one that waits. A change of the spec or the labels causes a new try at once; a
+   * change of the status does not.
+   */
   put(pod: Pod): void;
   remove(key: string): void;
   /** The next pod to try; undefined when none is due. */
@@ -70,9 +76,9 @@ export interface SchedulingQueue {
   retry(queued: QueuedPod): void;
   /** Tries an unschedulable pod again after its back-off, whatever its plugins wait for. Other pods stay where they are. */
   reconsider(key: string): void;
-  /** Moves those unschedulable pods for which the event is good news. */
+  /** Moves the unschedulable pods that the event may help. */
   notify(event: ClusterEvent): void;
-  /** Calls back whenever `pop` may have something after it had nothing. */
+  /** Calls back whenever a pod may be ready after `pop` found none. */
   onReady(callback: () => void): void;
   close(): void;
 }

@@ -56,7 +56,7 @@ export class UnschedulablePods {
   takeHelpedBy(event: ClusterEvent, nodes: NodeTable): readonly Waiting[] {
     const helped: Waiting[] = [];
     for (const { members, events } of this.#groups.values()) {
-      // The hint under the event's own type takes that event.
+      // The hint for an event's type accepts events of that type.
       const hints = events.flatMap((ofPlugin) => (ofPlugin[event.type] as QueueingHint<typeof event.type>) ?? []);
       if (hints.length === 0) continue;
       for (const waiting of members.values()) {

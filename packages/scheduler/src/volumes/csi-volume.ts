@@ -1,12 +1,12 @@
 /**
- * The CSI driver behind a volume. Volumes of the old built-in kinds belong to the driver that took them over, on nodes that say
- * so.
+ * The CSI driver behind a volume. Volumes of the old built-in kinds belong to the driver that took them over, on nodes
+ * whose annotation says so.
  */
 import type { CSINode, PersistentVolumeSource } from '@flotilla/api';
 
 export interface CsiVolume {
   readonly driver: string;
-  /** The same for one volume, whoever uses it. */
+  /** Identifies the volume. It is the same for all pods that use the volume. */
   readonly handle: string;
 }
 

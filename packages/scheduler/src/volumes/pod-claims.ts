@@ -3,7 +3,7 @@ import type { Pod } from '@flotilla/api';
 
 export interface NamedClaim {
   readonly name: string;
-  /** Made for this pod and ended with it; its controller makes it after the pod. */
+  /** Whether the claim is made for this pod and deleted with it. A controller creates the claim after the pod. */
   readonly isEphemeral: boolean;
 }
 

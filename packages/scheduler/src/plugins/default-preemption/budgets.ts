@@ -2,7 +2,10 @@
 import { type PodDisruptionBudget, matchesLabels, requirementsOf } from '@flotilla/api';
 import type { Place } from '../../nodes/node-table.ts';
 
-/** Victims in the given order, told apart by whether a budget still allows them. A budget is used up by those before. */
+/**
+ * Splits the victims by whether a disruption budget still allows their eviction. Earlier victims in the list use up a
+ * budget first.
+ */
 export function splitByBudget(
   victims: readonly Place[],
   budgets: readonly PodDisruptionBudget[],

@@ -32,8 +32,9 @@ function byImportance(a: Place, b: Place): number {
 }
 
 /**
- * The fewest pods of lower priority whose end lets the pod in. All of them are taken out of the table; if the pod fits then, each
- * is put back, the most important first, and stays where the pod still fits beside it.
+ * Finds the fewest pods of lower priority that must be evicted so that the pod fits. All pods of lower priority are
+ * first removed from the table. If the pod fits then, each one is put back, the most important first, and stays if the
+ * pod still fits.
  */
 export function candidateOn(
   row: number,
@@ -63,7 +64,7 @@ export function candidateOn(
   });
 }
 
-/** Each step decides among those that the steps before left equal: lower is better. */
+/** Each step chooses among the candidates that the earlier steps left equal. Lower is better. */
 const preferences: readonly ((candidate: Candidate) => number | string)[] = [
   ({ violations }) => violations,
   ({ victims }) => highestPriority(victims),
@@ -74,7 +75,7 @@ const preferences: readonly ((candidate: Candidate) => number | string)[] = [
 
 const highestPriority = (victims: readonly Place[]): number => (victims[0] ? priorityOf(victims[0].pod) : -Infinity);
 
-/** When the longest running of the most important victims began. */
+/** The earliest start time among the most important victims. */
 function earliestStart({ victims }: Candidate): string {
   const highest = highestPriority(victims);
   const starts = victims.filter(({ pod }) => priorityOf(pod) === highest).map(({ pod }) => startOf(pod));
@@ -88,7 +89,7 @@ export function bestCandidate(candidates: readonly Candidate[]): Candidate | und
     const best = values.reduce((a, b) => (b < a ? b : a), Infinity);
     left = left.filter((_candidate, i) => values[i] === best);
   }
-  // The pods that have run for the shortest time lose least.
+  // Prefer the victims that have run for the shortest time, because they lose the least work.
   const latest = left.reduce((a, candidate) => (earliestStart(candidate) > a ? earliestStart(candidate) : a), '');
   return left.find((candidate) => earliestStart(candidate) === latest);
 }

@@ -13,9 +13,9 @@ import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
 import { evict } from './evict.ts';
 
 export interface DefaultPreemptionArgs {
-  /** The search ends after candidates on so many of the nodes, in percent. Default: 10. */
+  /** The search ends when it has candidates on this percentage of the nodes. Default: 10. */
   readonly minCandidateNodesPercentage?: number | undefined;
-  /** But not before it has found so many. Default: 100. */
+  /** The search does not end before it has this many candidates. Default: 100. */
   readonly minCandidateNodesAbsolute?: number | undefined;
 }
 
@@ -30,7 +30,7 @@ const helpless = (message: string, keepNomination = false): PostFilterResult => 
   keepNomination,
 });
 
-/** Whether room is being made on the node that the pod was promised: no further victims until that is over. */
+/** Whether victims on the pod's nominated node are still ending. Until they are gone, no further victims are chosen. */
 function isBeingHelped(
   { pod, nodes, diagnosis, promisedNode }: UnschedulablePod,
   isEnding: (victim: Pod) => boolean,

@@ -5,7 +5,7 @@ import type { PluginContext } from '../../framework/plugin-context.ts';
 import type { Placement } from '../../framework/plugin.ts';
 import { preemptedCondition } from '../../nodes/preempted.ts';
 
-/** @param preemptor the pod that gets the place, and the node of both */
+/** @param preemptor the pod that gets the victim's place, and the node */
 export async function evict(
   victim: Pod,
   { pod: preemptor, node }: Placement,
@@ -27,7 +27,7 @@ export async function evict(
     await resource.patch({ namespace, name }, patch, { subresource: 'status', signal });
     await resource.delete({ namespace, name }, { preconditions: { uid } }, { signal });
   } catch (error) {
-    // Gone already, or another pod of that name.
+    // The victim is gone already, or another pod now has its name.
     if (isNotFound(error) || isConflict(error)) return;
     throw error;
   }

@@ -1,6 +1,6 @@
 /**
- * ImageLocality: a node that has a pod's images already is better, the more bytes the better. An image that few nodes have counts
- * less, so that a first node does not draw all replicas.
+ * ImageLocality: a node that has a pod's images already is better, the more bytes the better. An image that few nodes
+ * have counts less, so that a first node does not attract all replicas.
  */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
@@ -10,7 +10,7 @@ import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
 const mebibyte = 1024 * 1024;
 /** Fewer bytes than this are no reason to prefer a node. */
 const least = 23 * mebibyte;
-/** More bytes a container than this make no difference. */
+/** More bytes for each container than this make no difference. */
 const mostPerContainer = 1000 * mebibyte;
 
 /** An image that some nodes have. */

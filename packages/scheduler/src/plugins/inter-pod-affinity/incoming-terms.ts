@@ -1,4 +1,4 @@
-/** The affinity terms that a new pod brings, compiled once a pod. */
+/** The affinity terms of a new pod, compiled once for each pod. */
 import { type Pod, matchesLabels } from '@flotilla/api';
 import type { Namespaces } from '../../framework/plugin-context.ts';
 import type { PodSelection } from '../../nodes/pod-counts.ts';
@@ -7,7 +7,7 @@ import { type PodTerm, compileTerm } from '../../nodes/pod-term.ts';
 export interface IncomingTerms {
   readonly requiredNear: readonly PodTerm[];
   readonly requiredAway: readonly PodTerm[];
-  /** Weights below 0 keep away. */
+  /** A weight below 0 means anti-affinity. */
   readonly preferred: readonly { readonly term: PodTerm; readonly weight: number }[];
 }
 
@@ -33,7 +33,7 @@ export function incomingTerms(pod: Pod): IncomingTerms {
   return made;
 }
 
-/** The pods that every one of the terms means. */
+/** The pods that match all of the terms. */
 export function selectionOf(terms: readonly PodTerm[], namespaces: Namespaces): PodSelection {
   const names = terms.map((term) => namesOf(term, namespaces)).reduce(intersection);
   const selector = terms.flatMap((term) => term.selector);
@@ -41,7 +41,7 @@ export function selectionOf(terms: readonly PodTerm[], namespaces: Namespaces): 
   return { key, namespaces: names, selector, countsTerminating: true };
 }
 
-/** The namespaces that a term means now; undefined for all. */
+/** The namespaces that a term selects now; undefined for all. */
 function namesOf(
   { namespaces: named, namespaceSelector }: PodTerm,
   namespaces: Namespaces,

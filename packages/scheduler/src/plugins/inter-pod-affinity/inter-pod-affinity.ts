@@ -1,6 +1,6 @@
 /**
- * InterPodAffinity: pods that want to be near others, or away from them. Both sides are heard: a placed pod that wants to be
- * alone keeps others out of its domain.
+ * InterPodAffinity: pods that want to be near others, or away from them. The terms of placed pods count too: a placed
+ * pod's anti-affinity keeps new pods out of its domain.
  */
 import type { Pod } from '@flotilla/api';
 import type { EventsOfInterest } from '../../framework/cluster-event.ts';
@@ -46,9 +46,9 @@ interface Neighbours {
 }
 
 interface State {
-  /** Each must have a pod that the new one requires. */
+  /** Each entry must have, in the node's domain, a pod that the new pod requires. */
   readonly near: readonly Neighbours[];
-  /** Whether the pod may begin a group of its own: it requires pods like itself, and there is none yet. */
+  /** Whether the pod may be the first of its group: it requires pods like itself, and there is none yet. */
   readonly mayBegin: boolean;
   readonly away: readonly Neighbours[];
   readonly forbidden: readonly Neighbours[];
@@ -77,8 +77,8 @@ export function interPodAffinity(
     nodeLabelsChanged: () => true,
     namespaceLabelsChanged: () => true,
     podPlaced: (pod, event) => incomingTerms(pod).requiredNear.some((term) => selectsPod(term, event.pod)),
-    // The end of a pod helps when it kept this one away, or when this one kept away from it. The end of the last pod of a group
-    // lets this one begin the group anew.
+    // The end of a pod helps when anti-affinity of either pod kept the two apart. When the last pod of a group ends,
+    // the waiting pod may begin the group again.
     podRemoved: (pod, event) =>
       incomingTerms(pod).requiredAway.some((term) => selectsPod(term, event.pod)) ||
       incomingTerms(event.pod).requiredAway.some((term) => selectsPod(term, pod)) ||

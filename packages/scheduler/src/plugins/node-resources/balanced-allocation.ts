@@ -45,7 +45,10 @@ export function nodeResourcesBalancedAllocation({ resources = defaultResources }
 const balanceOf = (fractions: readonly number[]): number =>
   Math.trunc((1 - standardDeviation(fractions)) * maxNodeScore);
 
-/** For two values half their distance, without the rounding errors of squares: whole scores hang on it. */
+/**
+ * For two values the result is half their distance. That formula avoids the rounding errors of squares, which could
+ * change an integer score.
+ */
 function standardDeviation(values: readonly number[]): number {
   const [first = 0, second] = values;
   if (second === undefined) return 0;

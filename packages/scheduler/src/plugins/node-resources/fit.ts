@@ -11,7 +11,7 @@ import { type ScoringStrategy, defaultResources, strategyScore } from './scoring
 
 export interface NodeResourcesFitArgs {
   readonly scoringStrategy?: ScoringStrategy | undefined;
-  /** Extended resources that somebody else watches over. */
+  /** Extended resources that the filter does not check, because another component manages them. */
   readonly ignoredResources?: readonly string[] | undefined;
   /** As `ignoredResources`, by the part before the slash. */
   readonly ignoredResourceGroups?: readonly string[] | undefined;

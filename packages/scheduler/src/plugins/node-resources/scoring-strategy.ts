@@ -22,7 +22,7 @@ export type ScoringStrategy =
       readonly shape: readonly ShapePoint[];
     };
 
-/** cpu and memory, equally: the standard's default. */
+/** cpu and memory, equally: Kubernetes' default. */
 export const defaultResources: readonly WeightedResource[] = [
   { name: 'cpu', weight: 1 },
   { name: 'memory', weight: 1 },
@@ -40,7 +40,7 @@ const usedByAll = new Set(['cpu', 'memory', 'ephemeral-storage']);
 export const isScored = (resource: string, requests: Requests): boolean =>
   usedByAll.has(resource) || (requests.get(resource) ?? 0) > 0;
 
-/** @returns undefined for a resource that says nothing about this pod and node */
+/** @returns undefined for a resource that does not count for this pod and node */
 function useOf(nodes: NodeTable, row: number, resource: string, requests: Requests): Use | undefined {
   const column = nodes.resource(resource);
   const allocatable = column?.allocatable[row] ?? 0;
@@ -79,7 +79,7 @@ export function strategyScore(strategy: ScoringStrategy, nodes: NodeTable, row: 
     const use = useOf(nodes, row, name, requests);
     if (!use) continue;
     const score = scoreOf(strategy, use);
-    // The standard leaves resources without a score out of this average, and of no other.
+    // Kubernetes leaves resources with score 0 out of the average, but only for this strategy.
     if (strategy.type === 'RequestedToCapacityRatio' && score === 0) continue;
     sum += score * weight;
     weights += weight;

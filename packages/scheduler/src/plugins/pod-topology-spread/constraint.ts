@@ -20,7 +20,7 @@ export const zoneLabel = 'topology.kubernetes.io/zone';
 
 export type WhenUnsatisfiable = 'DoNotSchedule' | 'ScheduleAnyway';
 
-/** A constraint of the configuration, for pods that bring none. The pods that it counts follow from the pod. */
+/** A constraint of the configuration, for pods that have none. The pods that it counts follow from the pod. */
 export interface DefaultConstraint {
   readonly topologyKey: string;
   readonly maxSkew: number;
@@ -55,7 +55,7 @@ function selectionOf({ metadata }: Pod, selector: LabelRequirements): PodSelecti
   return { key, namespaces: new Set([namespace]), selector, countsTerminating: false };
 }
 
-/** The constraints that the pod brings itself, of one kind. */
+/** The pod's own constraints with the given `whenUnsatisfiable`. */
 export function ownConstraints(pod: Pod, whenUnsatisfiable: WhenUnsatisfiable): readonly Constraint[] {
   return (pod.spec.topologySpreadConstraints ?? [])
     .filter((constraint) => constraint.whenUnsatisfiable === whenUnsatisfiable)

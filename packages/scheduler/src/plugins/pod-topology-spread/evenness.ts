@@ -14,10 +14,10 @@ interface Part {
   /** The pods of each domain; with `isByRow`, of each row. */
   readonly pods: Float64Array;
   readonly isByRow: boolean;
-  /** One pod counts so much. */
+  /** The weight of one pod. */
   readonly weight: number;
   readonly maxSkew: number;
-  /** No node that takes part has a lower part. */
+  /** The lowest value of this part among the nodes that are scored. */
   readonly least: number;
 }
 
@@ -42,13 +42,13 @@ export function scoringOf(pod: Pod, nodes: NodeTable, { constraints, needsAllLab
     const { topologyKey, maxSkew, selection } = constraint;
     const { of, size, labelled: havingLabel } = nodes.domains(topologyKey);
     const byRow = nodes.countsOf(selection);
-    // Pods of one machine are counted on it, whatever machines share its name.
+    // For the hostname label, pods are counted by node, even when several nodes share a hostname.
     const isByRow = topologyKey === hostnameLabel;
     const { pods, present } = isByRow
       ? { pods: columnOf(byRow, nodes.rowsEnd), present: scored.length }
       : emptyDomains(of, size, scored);
     if (!isByRow) addByDomain(pods, byRow, { of: countedDomains(pod, nodes, constraint, labelled) });
-    // More domains make an uneven one weigh more.
+    // With more domains, each pod weighs more.
     const weight = Math.log(present + 2);
     const allHaveLabel = needsAllLabels || havingLabel === nodes.nodeCount;
     const least = allHaveLabel ? boundsOf(pods).lowest * weight + (maxSkew - 1) : 0;
@@ -63,7 +63,7 @@ function columnOf({ rows, pods }: PodsByRow, rowsEnd: number): Float64Array {
   return column;
 }
 
-/** Domains of the nodes to choose from have 0 pods yet; all others are NaN and stay so. */
+/** The domains of the given rows start with 0 pods. All other domains are NaN, and stay NaN. */
 function emptyDomains(of: Int32Array, size: number, rows: Int32Array): { pods: Float64Array; present: number } {
   const pods = new Float64Array(size).fill(NaN);
   let present = 0;
@@ -95,7 +95,7 @@ export function isEmptiest({ parts, labelled }: Scoring, row: number): boolean {
   return labelled?.[row] !== 0 && parts.every((part) => partAt(part, row) <= part.least);
 }
 
-/** The emptiest domain gets the most. */
+/** The emptiest domain gets the highest score. */
 export function normalizeUnevenness(scores: Float64Array): void {
   const { lowest: least, highest: most } = boundsOf(scores);
   for (let i = 0; i < scores.length; i++) {

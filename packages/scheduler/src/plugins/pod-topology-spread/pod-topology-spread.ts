@@ -1,6 +1,7 @@
 /**
- * PodTopologySpread: pods of a group are spread evenly over domains (zones, machines). A DoNotSchedule constraint filters, a
- * ScheduleAnyway one scores. Pods that bring no constraint get the default ones, over the pods of their service or owner.
+ * PodTopologySpread: pods of a group are spread evenly over domains (zones, machines). A DoNotSchedule constraint
+ * filters, a ScheduleAnyway one scores. Pods that have no constraint get the default ones, over the pods of their
+ * service or owner.
  */
 import type { LabelRequirements, Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
@@ -51,7 +52,7 @@ export function podTopologySpread(
   };
   /** Every binding asks about every pod that waits, so a waiting pod's constraints are compiled once. */
   const countedBy = new WeakMap<Pod, readonly PodSelection[]>();
-  /** Whether one of the waiting pod's constraints counts the other. */
+  /** Whether one of the waiting pod's constraints counts the event's pod. */
   const isCounted = (pod: Pod, event: { readonly pod: Pod }): boolean => {
     const selections =
       countedBy.get(pod) ??

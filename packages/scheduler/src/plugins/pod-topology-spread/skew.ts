@@ -1,4 +1,4 @@
-/** A DoNotSchedule constraint with its counts: is one more pod in a domain too many? */
+/** A DoNotSchedule constraint with its counts: decides whether a domain may take one more pod. */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { addByDomain } from '../../nodes/row-counts.ts';
@@ -14,7 +14,7 @@ export interface Skew {
   readonly least: number;
 }
 
-/** Only nodes with the labels of all constraints take part in any. */
+/** Only nodes that have the labels of all constraints are counted. */
 export function skewsOf(pod: Pod, nodes: NodeTable, constraints: readonly Constraint[]): readonly Skew[] {
   const labelled = fullyLabelled(nodes, constraints);
   return constraints.map((constraint) => {

@@ -1,4 +1,4 @@
-/** PrioritySort: higher `spec.priority` first; among equals, who waits longer. */
+/** PrioritySort: higher `spec.priority` first; at equal priority, the pod that has waited longer. */
 import type { Plugin } from '../../framework/plugin.ts';
 
 export const prioritySort: Plugin = {

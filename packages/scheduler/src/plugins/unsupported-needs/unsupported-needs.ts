@@ -10,7 +10,7 @@ function unsupportedNeed({ spec }: Pod): string | undefined {
 
 export const unsupportedNeeds: Plugin = {
   name: 'UnsupportedNeeds',
-  // No change of the cluster helps such a pod.
+  // No cluster event can help such a pod.
   events: {},
   preFilter(pod) {
     const need = unsupportedNeed(pod);

@@ -1,4 +1,4 @@
-/** The claims of a pod, told apart by what is left to do for them before the pod can have a node. */
+/** The claims of a pod, grouped by the work that is left before the pod can get a node. */
 import {
   type PersistentVolumeClaim,
   type Pod,
@@ -16,10 +16,10 @@ export type ClaimState =
   | {
       readonly outcome: 'ready';
       readonly bound: readonly PersistentVolumeClaim[];
-      /** They get their volume once the pod has a node. */
+      /** These claims get their volumes once the pod has a node. */
       readonly waiting: readonly PersistentVolumeClaim[];
     }
-  /** No node will do until somebody changes a claim. */
+  /** No node can take the pod until a claim changes. */
   | { readonly outcome: 'blocked'; readonly reason: string };
 
 const blocked = (reason: string): ClaimState => ({ outcome: 'blocked', reason });

@@ -163,7 +163,7 @@ function canProvision(storageClass: StorageClass, { metadata }: Node): boolean {
   );
 }
 
-/** The nodes whose storage has room for the claim. Only drivers that publish their capacity are held to it. */
+/** The nodes whose storage has room for the claim. Only drivers that publish their capacity are checked. */
 function spaceFor(
   claim: PersistentVolumeClaim,
   { metadata, provisioner }: StorageClass,

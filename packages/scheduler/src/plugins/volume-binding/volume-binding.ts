@@ -36,7 +36,9 @@ export function volumeBinding(
   { bindTimeoutSeconds = 600 }: VolumeBindingArgs = {},
 ): Plugin<VolumeChooser> {
   const { cache, client, clock } = context;
-  /** The uid of a pod → what its claims were given; volumes in it are taken until the store shows it. */
+  /**
+   * The uid of a pod → the choices for its claims. The chosen volumes count as taken until the store shows the binding.
+   */
   const reserved = new Map<string | undefined, readonly VolumeChoice[]>();
   let table: NodeTable | undefined;
 
@@ -77,7 +79,10 @@ export function volumeBinding(
     return present;
   };
 
-  /** Whether the claim has its volume. @throws when the driver gave the choice back, or the node does not reach the volume */
+  /**
+   * Whether the claim has its volume. @throws when the driver rejected the chosen node, or the node does not reach the
+   * volume
+   */
   const isDone = ({ type, claim }: VolumeChoice, node: Node): boolean => {
     const { name } = node.metadata;
     const current: PersistentVolumeClaim | undefined = cache(persistentVolumeClaims).get(keyOf(claim));

@@ -1,6 +1,6 @@
 /**
- * VolumeRestrictions: a claim with the access mode ReadWriteOncePod has one pod in the cluster, and a disk that only one may
- * write has one pod a node.
+ * VolumeRestrictions: only one pod in the cluster may use a claim with the access mode ReadWriteOncePod. Only one pod
+ * on a node may use a disk that allows a single writer.
  */
 import { type Pod, type Volume, persistentVolumeClaims } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
@@ -41,7 +41,7 @@ const disksOf = ({ spec }: Pod): readonly Volume[] =>
 
 interface State {
   readonly disks: readonly Volume[];
-  /** Whether another pod has a claim that only one may have. */
+  /** Whether another pod uses one of this pod's ReadWriteOncePod claims. */
   readonly isClaimTaken: boolean;
 }
 
