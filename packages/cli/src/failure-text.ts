@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { OperatingError, messageOf } from '@flotilla/base';
 
-/** True for an error whose message says enough: one of ours, or a refusal of the system, which names the call and the path. */
+/** True for an error whose message says enough: one of ours, or a system error, which names the call and the path. */
 export function explainsItself(error: unknown): error is Error {
   return error instanceof OperatingError || (error instanceof Error && 'syscall' in error);
 }
@@ -15,7 +15,10 @@ export function failureText(error: unknown): string {
   return `${messageOf(error)}. This is a bug in Flotilla; ${saveDetails(error)}`;
 }
 
-/** The name tells the class: every process loads this file, and must not load `@flotilla/api` for it. */
+/**
+ * Checks the error's name instead of its class, because every process loads this file, and must not load
+ * `@flotilla/api` for it.
+ */
 function isApiRefusal(error: unknown): error is Error {
   return error instanceof Error && error.name === 'ApiError';
 }

@@ -1,11 +1,11 @@
 /**
- * The cluster's one address: passes TCP connections on to backends that live. It knows nothing of TLS but one thing: a
- * client's first flight (its ClientHello) changes nothing, so until a backend has answered with a first byte, the flight can be
- * given to another one. A backend that refuses, resets or stays mute is thereby passed over without the client noticing; one
- * that dies later costs the client a retry. While no backend lives a client is held, for a while: at the start of a cluster, all
- * that need an API server are there before it.
+ * The cluster's single address: a proxy that forwards TCP connections to live backends. It relies on one fact about
+ * TLS: a client's first flight (its ClientHello) has no side effect. So until a backend has answered with a first byte,
+ * the flight can be sent to another backend. The client does not notice a backend that refuses, resets or stays silent.
+ * A backend that dies later costs the client a retry. While no backend is alive, clients are held for a while, because
+ * at the start of a cluster they are up before the API servers.
  *
- * New connections go to the backends in turn, those that failed last at the end.
+ * New connections go to the backends in turn. Backends that failed recently are tried last.
  */
 import { once } from 'node:events';
 import { type AddressInfo, Server, type Socket, createConnection, createServer } from 'node:net';
@@ -26,7 +26,7 @@ export interface ForwarderOptions {
   /** The place to listen: an address, port 0 for any free one, or a listener that was made elsewhere. */
   readonly listen: ListenAddress | Server;
   readonly backends: readonly Backend[];
-  /** How long a backend may stay mute before the next one is tried, milliseconds. Default: 2,000. */
+  /** How long a backend may stay silent before the next one is tried, milliseconds. Default: 2,000. */
   readonly firstByteTimeoutMs?: number;
   /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
   readonly patienceMs?: number;
@@ -39,10 +39,13 @@ export interface Forwarder extends Running {
   readonly port: number;
 }
 
-/** Most bytes of a first flight; a ClientHello has a few hundred. Beyond, the client is read no further until an answer comes. */
+/**
+ * The most bytes of a first flight; a ClientHello has a few hundred. Beyond this limit, nothing more is read from the
+ * client until an answer comes.
+ */
 const firstFlightMaxBytes = 64 * 1024;
 
-/** Pause after all backends failed a held client, milliseconds. */
+/** The pause after all backends have failed for a waiting client, milliseconds. */
 const roundPauseMs = 25;
 
 /** @throws OperatingError `PORT_IN_USE` */
@@ -54,7 +57,7 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
   const track = (socket: Socket): Socket => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
-    // Whatever breaks one side ends the other, through its close event.
+    // An error on one side closes the other side, through the close event.
     socket.on('error', (error) => logger.debug('forwarded connection broke', { reason: messageOf(error) }));
     return socket;
   };

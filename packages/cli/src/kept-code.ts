@@ -1,10 +1,10 @@
 /**
- * Compiled code that is kept between runs. V8 compiles a function when it is first called, which is a third of what a member does until
- * it serves; what it compiled of a script it can hand out, and take back in another process. Node's own cache of modules
- * (`module.enableCompileCache`) is made before a module has run, and holds none of the functions inside.
+ * Compiled code that is kept between runs. V8 compiles a function at its first call, which takes a third of a member's
+ * start time. V8 can export the compiled code of a script, and import it in another process. Node's own cache of
+ * modules (`module.enableCompileCache`) is made before a module has run, and holds none of the functions inside.
  *
- * Code from elsewhere would be run as ours: it is kept in a directory that belongs to this user and lets nobody else in, or not at all.
- * V8 believes what it is given, so each file ends with a checksum.
+ * Kept code runs with this user's rights. So it is kept only in a directory that belongs to this user and that nobody
+ * else can enter. V8 does not check the code, so each file ends with a checksum.
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -17,7 +17,7 @@ import * as zlib from 'node:zlib';
 /** The function of a script. It gets the variables of a module, and calls `keepCode` once all code that a start needs has run. */
 type ScriptFunction = (require: NodeJS.Require, filename: string, keepCode: () => void) => void;
 
-/** Its first line is a comment: what tells its text from that of any other version. */
+/** A script's first line is a comment with a digest, which identifies that version of the script. */
 const digestPattern = /^[/][/](\w{32,})\n/;
 
 /** The third parameter of the script in which this module runs. Outside of the bundle there is none. */
@@ -57,7 +57,10 @@ function engineKey(): string | undefined {
   return [process.version, process.arch, cachedDataVersionTag(), binary.size, Math.trunc(binary.mtimeMs)].join('-');
 }
 
-/** For this user alone; undefined where there is no such place, or where Node's own cache is not wanted either. */
+/**
+ * A directory that only this user can enter. Undefined when there is none, or when Node's own compile cache is turned
+ * off.
+ */
 function privateDirectory(): string | undefined {
   const uid = process.getuid?.();
   if (uid === undefined || process.env['NODE_DISABLE_COMPILE_CACHE'] || !existsSync(tmpdir())) return undefined;
@@ -76,7 +79,7 @@ const sumBytes = 4;
 /** From Node 20.15 on; before that nothing is kept. */
 const { crc32 } = zlib as { readonly crc32?: (data: Uint8Array) => number };
 
-/** Undefined when there is none, or it is damaged. */
+/** Returns the kept code, or undefined when it is missing or damaged. */
 function readKept(path: string): Buffer | undefined {
   try {
     const bytes = readFileSync(path);
@@ -87,7 +90,7 @@ function readKept(path: string): Buffer | undefined {
   }
 }
 
-/** Whole or not at all; that it could not be kept harms nobody. */
+/** Writes the whole file or nothing. A failure is harmless, and is ignored. */
 function keep(path: string, code: Buffer): void {
   if (!crc32) return;
   const sum = Buffer.alloc(sumBytes);
@@ -96,6 +99,6 @@ function keep(path: string, code: Buffer): void {
     writeFileSync(`${path}.${process.pid}`, Buffer.concat([code, sum]), { mode: 0o600 });
     renameSync(`${path}.${process.pid}`, path);
   } catch {
-    // No room, or no right.
+    // The disk is full, or the write is not permitted.
   }
 }

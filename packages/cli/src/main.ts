@@ -1,6 +1,6 @@
 /**
- * The `flotilla` command. A component's process loads that component and nothing else, so it is told apart before anything
- * that serves people is loaded.
+ * The `flotilla` command. A component's process loads that component and nothing else, so components are dispatched
+ * before the code of the interactive commands is loaded.
  */
 import { isComponentName } from './components/component.ts';
 import { runComponent } from './components/run-component.ts';
@@ -17,7 +17,8 @@ async function main(): Promise<number> {
   }
   const { runProgram } = await import('./commands/run-program.ts');
   const code = await runProgram(process.argv);
-  // `up` keeps its code when the cluster is ready. With `--detach` another process does that, and this one has run little.
+  // `up` saves its compiled code when the cluster is ready. With `--detach` another process does that, and this one has
+  // run little.
   if (code === 0 && word !== 'up') keepCompiledCode();
   return code;
 }
@@ -29,5 +30,5 @@ function fail(error: unknown): void {
   process.exit(1);
 }
 
-// Exit rather than drain: what was left open is nobody's any more.
+// Exit without waiting for the event loop to drain: nothing needs the handles that are still open.
 main().then((code) => process.exit(code), fail);

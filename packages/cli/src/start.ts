@@ -1,6 +1,7 @@
 /**
- * The entry point of `flotilla`. It runs a script that lies beside this one, with what V8 compiled of that script earlier. The components of
- * which a cluster has many have small scripts of their own; `program.cjs` has all commands.
+ * The entry point of `flotilla`. It runs a script that lies beside this one, with the code that V8 compiled for that
+ * script earlier. The components of which a cluster has many have small scripts of their own; `program.cjs` has all
+ * commands.
  */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

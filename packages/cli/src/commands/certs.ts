@@ -39,7 +39,7 @@ machines of the members: only this command needs it.
 export async function runCerts(options: CertsCommandOptions): Promise<string> {
   const { directory, force, nowMs } = options;
   const problems: string[] = [];
-  // With only one kind named, the certificates that exist stay.
+  // When the user names only members or only clients, the existing certificates stay.
   const isFirst = !hasAuthority(directory);
   const memberTexts = options.members.length === 0 && options.clients.length === 0 ? ['default'] : options.members;
   const members = memberTexts.map((member) => memberOf(member, problems));

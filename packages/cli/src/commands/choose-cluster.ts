@@ -1,4 +1,4 @@
-/** Which cluster a command is about: a named one, that of a config, or the only one that is up. */
+/** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
 import { existsSync, readdirSync } from 'node:fs';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { loadClusterConfig } from '../config/load.ts';

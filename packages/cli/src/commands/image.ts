@@ -19,7 +19,7 @@ export interface ImageFlags {
 export async function listImages(flags: ImageFlags): Promise<string> {
   const rows = await withImages(flags, ({ list }) => {
     const images = list().flatMap(({ id, repo_tags: tags, repo_digests: digests, size, pinned }) =>
-      // A digest names an image that has no other name.
+      // An image without a tag is listed by its digest.
       (tags.length > 0 ? tags : digests).map((name) => [name, shortId(id), megabytes(size), pinned ? 'yes' : 'no']),
     );
     return Promise.resolve(images.sort(([a = ''], [b = '']) => a.localeCompare(b)));
@@ -27,12 +27,12 @@ export async function listImages(flags: ImageFlags): Promise<string> {
   return textTable([['IMAGE', 'ID', 'SIZE', 'IN USE'], ...rows]);
 }
 
-/** Returns the names of what was in the file. */
+/** Returns the names of the images in the file. */
 export function loadArchive(flags: ImageFlags & { readonly name?: string }, file: string): Promise<readonly string[]> {
   return withImages(flags, ({ load }) => load(file, flags.name));
 }
 
-/** With what `docker login` left, if that is for the image. */
+/** Uses the credentials that `docker login` saved, if they are for the image's registry. */
 export function pullImage(flags: ImageFlags, name: string, signal: AbortSignal): Promise<string> {
   return withImages(flags, async ({ pull }) => {
     const [auth] = credentialsFor(parseImageName(name), [ownCredentials()]);
@@ -59,7 +59,7 @@ async function withImages<T>(
   try {
     return await use(library);
   } catch (error) {
-    // Node's own words name the file, and that is all there is to say.
+    // Node's own message names the file, which is enough.
     if (codeOf(error) === undefined || error instanceof OperatingError) throw error;
     throw new OperatingError('IMAGES_UNUSABLE', (error as Error).message, { cause: error });
   } finally {

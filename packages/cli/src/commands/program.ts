@@ -1,6 +1,6 @@
 /**
- * The commands that people type. Components are dispatched before, in main.ts; here they only have their line in the help.
- * A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
+ * The commands that people type. Components are dispatched earlier, in main.ts; here they only get their line in the
+ * help. A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
  */
 import { readFileSync } from 'node:fs';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';

@@ -19,8 +19,8 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
       stopping.abort();
       return;
     }
-    // One Ctrl-C can arrive twice, from the terminal and from npm or make. Whoever asks again later does not want to wait:
-    // the components notice that the supervisor is gone.
+    // One Ctrl-C can arrive twice, from the terminal and from npm or make. A later signal means that the user does not
+    // want to wait. The components then notice that the supervisor is gone, and end.
     if (systemClock.monotonicMs() - askedMs > impatientAfterMs) process.exit(130);
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop);
@@ -35,7 +35,7 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
     await program.parseAsync(argv);
     return 0;
   } catch (error) {
-    // Commander has said what is wrong; asking for help is no error.
+    // Commander has already printed the error; asking for help is no error.
     if (error instanceof CommanderError) return error.exitCode;
     if (stopping.signal.aborted) return 0;
     const message = failureText(error);
@@ -53,7 +53,7 @@ function ownScreen(): Screen {
   });
   return {
     isTerminal: process.stdout.isTTY,
-    // A terminal that nobody gave a size says 0.
+    // A terminal without a known size reports 0.
     get rows() {
       return process.stdout.rows || 24;
     },

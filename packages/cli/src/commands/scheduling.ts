@@ -38,7 +38,7 @@ import { workloadPods } from './workload-pods.ts';
 
 interface Asked {
   readonly namespace: string;
-  /** A KubeSchedulerConfiguration; undefined for the standard's defaults. */
+  /** A KubeSchedulerConfiguration; undefined for Kubernetes' defaults. */
   readonly configFile: string | undefined;
   readonly signal: AbortSignal;
 }
@@ -126,7 +126,7 @@ interface SimulationAsked extends Asked {
   readonly filename: string;
 }
 
-/** The count of further pods ends here. */
+/** The upper limit for the count of further pods. */
 const most = 10_000;
 
 export async function simulateManifest(asked: SimulationAsked): Promise<string> {
@@ -157,7 +157,7 @@ export async function simulateManifest(asked: SimulationAsked): Promise<string> 
   return `${textTable([['POD', 'NODE'], ...rows])}\n\n${verdict}`;
 }
 
-/** The cluster with the objects of a manifest, but for its pods and claims: the simulation adds those one by one. */
+/** The cluster with the objects of a manifest, except its pods and claims: the simulation adds those one by one. */
 function snapshotWith(there: readonly KubeObject[], coming: readonly KubeObject[]): ClusterSnapshot {
   const ofKinds = (...kinds: readonly Kind[]) => coming.filter(({ kind }) => kinds.some((one) => one.kind === kind));
   // The volume controller makes a new volume available.

@@ -1,4 +1,4 @@
-/** `flotilla status`: one look at a cluster that is up. */
+/** `flotilla status`: prints the state of a cluster that is up. */
 import { observeCluster } from '../view/observe.ts';
 import { openObserver } from '../view/open-observer.ts';
 import { renderView } from '../view/render.ts';

@@ -6,7 +6,7 @@ import { OperatingError } from '@flotilla/base';
 import { loadClusterConfig } from '../config/load.ts';
 import { prepareStateDirectory, stateDirectory } from '../state/state-directory.ts';
 
-/** Set in the environment of the background process: its parent listens. */
+/** Set in the environment of the background process: it means that the parent waits for messages. */
 export const detachedVariable = 'FLOTILLA_DETACHED';
 
 type DetachedMessage =
@@ -23,7 +23,7 @@ export interface UpDetachedOptions {
 
 const command = fileURLToPath(new URL('../../bin/flotilla.js', import.meta.url));
 
-/** @throws OperatingError `UP_FAILED` with the sentence of the background process */
+/** @throws OperatingError `UP_FAILED` with the error message of the background process */
 export async function upDetached({ configFile, stateDir, apply, write }: UpDetachedOptions): Promise<void> {
   const state = stateDirectory(loadClusterConfig(configFile).name, stateDir);
   prepareStateDirectory(state);
@@ -64,11 +64,11 @@ function untilReady(
   });
 }
 
-/** Speaks to the parent as long as it listens. */
+/** Sends a message to the parent process, if the parent still listens. */
 export function tellParent(message: DetachedMessage): Promise<void> {
   return new Promise((resolve) => {
     if (process.env[detachedVariable] === undefined || !process.send || !process.connected) return resolve();
-    // A parent that is gone needs to hear nothing.
+    // Errors are ignored: the parent may be gone.
     process.send(message, undefined, {}, () => resolve());
   });
 }

@@ -29,7 +29,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const { print } = screen;
   // The terminal is given back however the process ends, and before the last words are printed.
   process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
-  // A manifest that cannot be read is better known now than when the cluster is ready.
+  // Read the manifest first, so that a mistake in it shows before the cluster starts.
   const manifests = apply === undefined ? [] : readManifests(apply);
   const following = createTaskGroup();
   const running = withCluster(

@@ -1,6 +1,6 @@
 /**
- * `--config-file`: the configuration of a member in one YAML file, in etcd's form. Its keys are the names of the flags; those about TLS
- * stand in sections. As in etcd, it takes the place of all other flags and of the environment.
+ * `--config-file`: the configuration of a member in one YAML file, in etcd's form. Its keys are the names of the flags;
+ * those about TLS are in sections. As in etcd, the file replaces all other flags and of the environment.
  */
 import { readFileSync } from 'node:fs';
 import { OperatingError, type OptionTable, messageOf } from '@flotilla/base';
@@ -42,7 +42,7 @@ const sections: Readonly<Record<string, Section>> = {
   'discovery-config.client.auth': { username: 'discovery-user', password: 'discovery-password' },
 };
 
-/** Keys of older releases, which etcd's sample file still has and etcd 3.7 passes over. */
+/** Keys of older releases, which etcd's sample file still has and etcd 3.7 ignores. */
 const retired = new Set([
   'discovery',
   'discovery-fallback',
@@ -93,7 +93,7 @@ function contentOf(file: string): string {
   }
 }
 
-/** As a flag has it; a duration without a unit counts nanoseconds, as everywhere in Go. */
+/** Returns a value in the form that its flag takes. A duration without a unit is in nanoseconds, as in Go. */
 function textOf(value: unknown, { isDuration }: { readonly isDuration: boolean }): string | undefined {
   if (Array.isArray(value)) return value.every((item) => !isRecord(item)) ? value.map(String).join(',') : undefined;
   if (typeof value === 'number' && isDuration) return `${value}ns`;

@@ -46,7 +46,7 @@ async function optionsOf({ argv, env }: Pick<StartInput, 'argv' | 'env'>): Promi
   return parseOptions(brainOptionTable, { argv: flagsOfConfigFile(file, brainOptionTable), env: {} });
 }
 
-/** As `etcdutl snapshot restore` has them, beside the flags of the member. */
+/** The flags of `etcdutl snapshot restore`, in addition to the member's flags. */
 const restoreOptionTable = {
   ...brainOptionTable,
   'bump-revision': { kind: 'integer', default: 0, min: 0, help: 'How much to raise the revision by' },
@@ -88,7 +88,7 @@ const snapshotOptionTable = {
   },
 } as const satisfies OptionTable;
 
-/** As `etcdutl snapshot status` prints it. */
+/** The output formats of `etcdutl snapshot status`. */
 const statusForms: Readonly<Record<string, (status: SnapshotFileStatus) => string>> = {
   simple: ({ hash, revision, keyCount, sizeBytes }) =>
     [hash.toString(16), revision, keyCount, sizeText(sizeBytes)].join(', '),

@@ -24,9 +24,9 @@ export interface StartInput {
 
 /** A component that runs. */
 export interface Started extends Running {
-  /** Resolves when it does its work; absent when it does from the start. */
+  /** Resolves when the component serves. Absent when it serves from the start. */
   readonly ready?: Promise<void>;
-  /** How long its end may take by what it was told, milliseconds; beyond that it has 5 s. Default: 0. */
+  /** The time that the component's flags allow for its shutdown, milliseconds. It gets 5 s more. Default: 0. */
   readonly endsWithinMs?: number;
 }
 
@@ -38,7 +38,7 @@ export interface Component {
   readonly commands?: Readonly<Record<string, (input: StartInput) => Promise<string>>>;
   /** @throws OperatingError whose message says what to do */
   start(input: StartInput): Promise<Started>;
-  /** For a process of its own, once the component does its work and what it needs for that is loaded. */
+  /** Called once the component serves and its code is loaded, only if the component has a process of its own. */
   readonly whenReady?: () => void;
 }
 
@@ -46,7 +46,7 @@ export function isComponentName(word: string | undefined): word is ComponentName
   return componentNames.some((name) => name === word);
 }
 
-/** One line a component, for the help text. */
+/** One line for each component, for the help text. */
 export const componentSummaries: Readonly<Record<ComponentName, string>> = {
   brain: "run one member of the replicated store; takes etcd's flags",
   apiserver: 'run one API server',

@@ -19,7 +19,8 @@ export const dnsComponent: Component = {
         address,
         port: flags.port,
         clusterDomain: flags['cluster-domain'],
-        // The file may change, as it does on a laptop that comes to another network. A server that asks itself gets no answer.
+        // The file may change, as it does on a laptop that comes to another network. The DNS server must not forward
+        // questions to itself.
         async servers() {
           const { servers } = parseResolverFile(await readFile(flags['resolv-conf'], 'utf8'));
           return servers.filter((server) => server !== address);

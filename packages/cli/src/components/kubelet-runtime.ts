@@ -28,7 +28,9 @@ export interface RuntimeChoice {
   /** Present in a dual-stack cluster. */
   readonly ipv6: Ipv6Place | undefined;
   readonly network: NetworkChoice;
-  /** Only the process runtime uses it: others' pods end with their world, or are containerd's. */
+  /**
+   * Only the process runtime uses this option. Sandbox pods end with their world, and containerd manages its own pods.
+   */
   readonly endsWhenKilled: boolean;
   /** The first process of the world in which this kubelet was started; without one a sandbox has a world of its own. */
   readonly worldPid: number | undefined;
@@ -40,7 +42,7 @@ export interface RuntimeChoice {
   readonly logger: Logger;
 }
 
-/** Pods of a kubelet that names no range: those of the first node, as kubeadm gives them out. */
+/** The pod range of a kubelet that names none: the range that kubeadm gives to the first node. */
 export const defaultSandboxCidr = '10.244.0.0/24';
 
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` with what would help, and what the runtimes throw */

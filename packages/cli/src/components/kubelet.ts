@@ -52,7 +52,7 @@ export const kubeletComponent: Component = {
     const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, logger: log });
     const clusterId = flags['cluster-id'] ?? 'default';
     const sandbox = flags.runtime === 'sandbox';
-    // Elsewhere than on Linux pods share the node's address.
+    // On systems other than Linux, pods share the node's address.
     const givenCidr = process.platform === 'linux' ? flags['pod-cidr'] : undefined;
     const {
       nodeAddress,
@@ -110,7 +110,7 @@ export const kubeletComponent: Component = {
         reserved,
         shutdownPeriods: periods,
         nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
-        // Pods in a world of this process end with it anyway: so they are asked first.
+        // If this process owns the world, its pods die with the process anyway. So they are first stopped gracefully.
         stopPodsOnClose: (sandbox && flags['sandbox-world'] === undefined) || flags['stop-pods-on-exit'],
         logger: log,
       }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
@@ -172,7 +172,7 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
   return tls;
 }
 
-/** A machine may have none; one that was named must be there. */
+/** The default file may be missing. A file that the user named must exist. */
 async function readResolver(file: string): Promise<string> {
   if (file === '') return '';
   try {

@@ -2,7 +2,10 @@
 import { namespaces } from '@flotilla/api';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 
-/** Resolves when a namespace has been written more than once, as each one has that is being deleted. Rejects when the signal is aborted. */
+/**
+ * Resolves when a namespace has been written more than once, which is true of every namespace that is being deleted.
+ * Rejects when the signal is aborted.
+ */
 export async function untilNamespaceChanges(store: EtcdClient, signal: AbortSignal): Promise<void> {
   const range = prefixRange(namespaces.resource.storagePrefix);
   const { header, kvs } = await store.kv.range({ ...range, keysOnly: true }, { signal });

@@ -1,4 +1,4 @@
-/** The client of a kubelet's process, with the certificates that the kubelet has got by itself or is to get. */
+/** The client of a kubelet's process, with the certificates that the kubelet has requested itself, or will request. */
 import { join } from 'node:path';
 import { type ApiClient, createRenewableClient } from '@flotilla/api-client';
 import type { Logger } from '@flotilla/base';
@@ -15,19 +15,22 @@ import { transportNamed, withoutKubeconfig } from './with-client.ts';
 
 interface NodeInput {
   readonly nodeName: string;
-  /** PEM: those who sign the certificates of the cluster. */
+  /** PEM: the authorities that sign the cluster's certificates. */
   readonly authorities: string;
   readonly logger: Logger;
 }
 
 interface NodeClient {
   readonly client: ApiClient;
-  /** With which the server begins; absent: with the one that the flags name. */
+  /** The certificate that the kubelet's server starts with. Undefined: the one that the flags name. */
   readonly keptServing: Pick<KubeletTls, 'cert' | 'key'> | undefined;
   readonly ownCertificates: NonNullable<KubeletOptions['ownCertificates']>;
 }
 
-/** Waits, on a machine that is new to the cluster, until it is let in. @throws OperatingError `INVALID_OPTIONS`, `INVALID_KUBECONFIG` */
+/**
+ * On a machine that is new to the cluster, waits until the kubelet gets its certificate. @throws OperatingError
+ * `INVALID_OPTIONS`, `INVALID_KUBECONFIG`
+ */
 export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Promise<NodeClient> {
   const { kubeconfig, 'bootstrap-kubeconfig': bootstrapKubeconfig } = flags;
   if (kubeconfig === undefined) throw withoutKubeconfig();

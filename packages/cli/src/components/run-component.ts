@@ -1,6 +1,6 @@
 /**
- * The life of a component's process: start, say so, run until told to stop, end. It is told by SIGTERM, SIGINT, or the end of
- * its supervisor.
+ * Runs a component's process: starts the component, reports that it is ready, and closes it on SIGTERM, on SIGINT, or
+ * when the supervisor is gone.
  */
 import {
   type LogLevel,
@@ -17,7 +17,7 @@ import { tellSupervisor } from '../supervisor/child-messages.ts';
 import { type ComponentName, type Started, componentSummaries } from './component.ts';
 import { loadComponent } from './load-component.ts';
 
-/** Without a supervisor nobody ends a component that does not close. */
+/** The process exits after this time even if the component has not closed: there may be no supervisor to kill it. */
 const closeDeadlineMs = 5000;
 
 /** @returns the exit code */
@@ -42,7 +42,8 @@ export async function runComponent(name: ComponentName, argv: readonly string[])
       env: process.env,
       logger: (level) => createLogger({ component: name, level }),
     });
-    // A start may wait for others, as a member that is to find its cluster does: whoever is told to stop meanwhile need not go on.
+    // A start may wait for other processes, as a member waits for its cluster. A request to stop must end that wait
+    // too.
     const given = await Promise.race([starting, told.then(() => sleep(systemClock, closeDeadlineMs))]);
     if (!given) return 0;
     running = given;
@@ -65,12 +66,12 @@ export async function runComponent(name: ComponentName, argv: readonly string[])
 }
 
 interface Life {
-  /** Resolves when it is over, with what failed. */
+  /** Resolves when the component has stopped, with the reason if it failed. */
   readonly stopped: Promise<string | undefined>;
   readonly whenReady: (() => void) | undefined;
 }
 
-/** Says when the component is ready; resolves when it is over, with what failed. */
+/** Reports when the component is ready. Resolves when it has stopped, with the reason if it failed. */
 async function untilOver({ ready }: Started, { stopped, whenReady }: Life): Promise<string | undefined> {
   const failedEarly = Promise.resolve(ready).then(
     () => undefined,
@@ -83,7 +84,7 @@ async function untilOver({ ready }: Started, { stopped, whenReady }: Life): Prom
     whenReady?.();
     return await stopped;
   }
-  // Why it was never ready, it says better when it stops.
+  // A component that never became ready gives a better reason when it stops.
   return await Promise.race([stopped, sleep(systemClock, closeDeadlineMs).then(() => failedEarly)]);
 }
 
@@ -95,7 +96,7 @@ function toldToStop(): Promise<undefined> {
     process.on('SIGINT', stop);
     // Only a supervised process has a channel; losing it means that the supervisor is gone.
     process.once('disconnect', stop);
-    // It may have been gone before anybody listened here: that is not told twice.
+    // The supervisor may have gone before the listener was added, and Node does not repeat the event.
     if (process.send && !process.connected) stop();
   });
 }

@@ -1,10 +1,12 @@
 /**
- * `flotilla envtest`: programs that stand in for those which the envtest package of controller-runtime starts. Without flags it prints their directory;
- * with flags it is their kube-apiserver. It takes the flags that envtest gives, which are kube-apiserver's.
+ * `flotilla envtest`: programs that stand in for those which the envtest package of controller-runtime starts. Without
+ * flags it prints their directory; with flags it is their kube-apiserver. It takes the flags that envtest gives, which
+ * are kube-apiserver's.
  *
- * An API server alone ends no namespace. This one does, and `FLOTILLA_CONTROLLERS` adds more. They work through a second API server on the same
- * store, because the certificate of the first one is signed by an authority that only the test knows. Many suites delete no namespace, so a
- * controller of namespaces that is alone starts when it is first needed.
+ * An API server alone ends no namespace. This one does, and `FLOTILLA_CONTROLLERS` adds more. They work through a
+ * second API server on the same store, because the certificate of the first one is signed by an authority that only the
+ * test knows. Many suites delete no namespace, so when the namespace controller is the only controller, it starts at
+ * its first use.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -62,7 +64,7 @@ export const testApiServerComponent: Component = {
     const server = await startApiServer({ ...serverOptions, logger });
     const endings: EndStep[] = [() => server.close()];
     const closing = new AbortController();
-    // Tests begin meanwhile.
+    // The tests do not wait for these components.
     const starting = untilNeeded(workers, serverOptions, closing.signal).then(() =>
       startBeside(serverOptions, { ...workers, logger, endLater: (end) => endings.unshift(end) }),
     );
@@ -92,12 +94,12 @@ interface ChosenWorkers {
   readonly nodes: number;
 }
 
-/** Words for what is asked for most. */
+/** Short names for the controllers that users ask for most. */
 const shortWords: Readonly<Record<string, readonly string[]>> = {
   all: ['*'],
   gc: ['garbagecollector'],
   deployment: ['deployment', 'replicaset'],
-  // It takes away the taint with which each node begins.
+  // This controller removes the taint that each new node has.
   nodes: ['nodelifecycle'],
 };
 
@@ -130,7 +132,7 @@ async function untilNeeded(
   try {
     await untilNamespaceChanges(store, signal);
   } catch (error) {
-    // The controller looks for itself at what the watch has missed.
+    // The controller lists all namespaces, so it finds any change that the watch missed.
     if (!(error instanceof CompactedError)) throw error;
   } finally {
     store.close();

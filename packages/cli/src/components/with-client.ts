@@ -49,7 +49,7 @@ export async function startOver(client: ApiClient, start: (client: ApiClient) =>
   }
 }
 
-/** The default name of a candidate: no two processes of a cluster have the same. */
+/** The default name of a candidate: no two processes of a cluster have the same name. */
 export function defaultIdentity(): string {
   return `${hostname()}_${process.pid}`;
 }

@@ -1,9 +1,9 @@
-/** A component that tells of its health and metrics over HTTP while it runs. */
+/** Adds an HTTP server for health and metrics to a running component. */
 import type { Logger } from '@flotilla/base';
 import type { HealthServer } from '@flotilla/base/metrics';
 import type { Started } from './component.ts';
 
-/** @param serve opens the door; the component is closed if that fails. */
+/** @param serve starts the HTTP server; the component is closed if that fails. */
 export async function withHealth(
   running: Started,
   serve: () => Promise<HealthServer>,

@@ -1,6 +1,6 @@
 /**
- * The content of a file under cluster-configs/: the components of a cluster, where they listen, and the few times that people
- * want to choose. README.md documents each field; this file is its truth.
+ * The content of a file under cluster-configs/: the components of a cluster, where they listen, and the few times that
+ * people want to choose. README.md documents each field; this file defines them.
  */
 import { type Path, type Schema, boolean, integer, list, oneOf, optional, record, text } from '@flotilla/base/schema';
 
@@ -18,9 +18,9 @@ export interface ListenerConfig {
 export interface ClusterConfig {
   /** State is kept under `.flotilla/<name>/`. */
   readonly name: string;
-  /** `separate`: a process a component; `one`: all in one process, still over their sockets. */
+  /** `separate`: one process for each component; `one`: all in one process, still over their sockets. */
   readonly processes: 'separate' | 'one';
-  /** Whether a process that ends is started again; `never` lets one watch a cluster that loses a machine. */
+  /** Whether a process that ends is started again; with `never` you can watch how a cluster handles a lost machine. */
   readonly restart: 'always' | 'never';
   /** `auto`: every port left out or 0 is drawn when the cluster is first started, and kept. */
   readonly ports: 'fixed' | 'auto';
@@ -29,7 +29,10 @@ export interface ClusterConfig {
   readonly brain: {
     readonly heartbeatIntervalMs: number;
     readonly electionTimeoutMs: number;
-    /** Members speak TLS, with each other and with clients, and take only those who show a certificate. False: whoever is on this machine may read and change everything. */
+    /**
+     * Members speak TLS, with each other and with clients, and accept only callers with a certificate. False: every
+     * user of this machine may read and change everything.
+     */
     readonly tls: boolean;
     readonly members: readonly BrainMemberConfig[];
   };
@@ -44,16 +47,19 @@ export interface ClusterConfig {
   readonly kubelets: readonly ListenerConfig[];
   /** The runtime of pods: `sandbox` gives each its own network, files and processes, `process` none. `auto` takes the best that works. */
   readonly runtime: 'auto' | 'sandbox' | 'process';
-  /** Pods have an address of IPv6 besides, and services can have one. */
+  /** Pods also get an IPv6 address, and services can have one. */
   readonly dualStack: boolean;
   /** How long a dead leading scheduler or controller manager stays the leader, at most. */
   readonly electionTtlSeconds: number;
   readonly nodes: {
-    /** A node whose heartbeat is older is taken for dead. */
+    /** A node whose heartbeat is older counts as dead. */
     readonly monitorGraceSeconds: number;
     /** How long pods wait for a dead node to come back before they move. */
     readonly podEvictionSeconds: number;
-    /** The time that pods get to end with the cluster, the system's own after the others. 0: 1.5 s, and all at once. */
+    /**
+     * The time that pods get to end when the cluster stops. System pods end after the others. 0: all pods end at once,
+     * within 1.5 s.
+     */
     readonly shutdownGraceSeconds: number;
     /** Pods outlive `flotilla up`, and the next one takes them over. */
     readonly keepPods: boolean;
@@ -61,21 +67,24 @@ export interface ClusterConfig {
   readonly network: {
     /** Addresses of pods that are plain processes; each node has a /24 of it. */
     readonly podRange: string;
-    /** Addresses of their services. */
+    /** Addresses of the services, where pods are plain processes. */
     readonly serviceRange: string;
     /** Addresses of this machine for services of type LoadBalancer. */
     readonly loadBalancerRange: string;
   };
 }
 
-/** 0 stands for "to be drawn". */
+/** 0 means that a free port is chosen at random. */
 const port = optional(integer({ min: 0, max: 65_535 }), 0);
 const name = text(/^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/, 'a name of lower case letters, digits and dashes');
 const range = text(/^127\.\d{1,3}\.\d{1,3}\.\d{1,3}\/\d{1,2}$/, 'a range of loopback addresses such as 127.10.0.0/16');
 const flag = text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7');
 const seconds = integer({ min: 1, max: 3600 });
 
-/** The shape alone; `checkMeaning` holds what concerns several fields. @param fallbackName when the file names none. */
+/**
+ * Checks only the shape. `checkMeaning` has the rules about several fields.
+ * @param fallbackName the cluster's name when the file gives none
+ */
 export function clusterConfigSchema(fallbackName: string): Schema<ClusterConfig> {
   return record<ClusterConfig>({
     name: optional(name, fallbackName),
@@ -117,7 +126,7 @@ export function clusterConfigSchema(fallbackName: string): Schema<ClusterConfig>
 
 export interface PortUse {
   readonly path: Path;
-  /** The owner's name, for people. */
+  /** The owner's name, for messages. */
   readonly owner: string;
   readonly port: number;
 }
@@ -127,7 +136,7 @@ export function portUses(config: ClusterConfig): readonly PortUse[] {
   return [...controlPlanePorts(config), ...kubeletPorts(config)];
 }
 
-/** Kubelets listen on them in the network of their node, which may be another than the machine's. */
+/** The kubelets' ports. A kubelet listens in its node's network, which may differ from the machine's network. */
 export function kubeletPorts({ kubelets }: ClusterConfig): readonly PortUse[] {
   return kubelets.map(({ name, port }, i) => ({ path: ['kubelets', i, 'port'], owner: name, port }));
 }

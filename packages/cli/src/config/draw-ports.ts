@@ -1,6 +1,7 @@
 /**
- * Gives every port that a config leaves open a number, once: the numbers are kept with the cluster's state, because a member's
- * identity contains its peer port. Ports are drawn below the range from which systems take the ports of outgoing connections.
+ * Chooses a number for every port that a config leaves open, only once: the numbers are kept with the cluster's state,
+ * because a member's identity contains its peer port. Ports are drawn below the range from which systems take the ports
+ * of outgoing connections.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';

@@ -44,7 +44,7 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
   throw new OperatingError('CONFIG_INVALID', texts.join('\n'));
 }
 
-/** The line of the deepest node on the path that is there. */
+/** The line of the deepest node on the path that exists. */
 function lineOf(document: Document, lines: LineCounter, path: Path): number {
   for (let length = path.length; length > 0; length--) {
     const node = document.getIn(path.slice(0, length), true);

@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** docs/decisions/the-default-cluster-is-small.md says why. */
+/** The config that `up` uses by default. docs/decisions/the-default-cluster-is-small.md says why. */
 export const defaultConfigName = 'single';
 
 /** Returns the file that `--config` means: a path, or a word such as `local`. A file of that name wins over the package's config. */

@@ -1,9 +1,9 @@
 /**
- * A browser's way to the dashboard. A browser has neither the cluster's authority nor the user's certificate, so this proxy on loopback
- * passes its requests on to the API server, with the credential of a kubeconfig.
+ * A browser's way to the dashboard. A browser has neither the cluster's authority nor the user's certificate, so this
+ * proxy on loopback passes its requests on to the API server, with the credential of a kubeconfig.
  *
- * Every user of the machine and every web page can reach loopback. So each path begins with a secret that only the link has. A cookie
- * would not do: browsers send it to all ports of a host, those of pods too.
+ * Every user of the machine and every web page can reach loopback. So each path begins with a secret that only the link
+ * has. A cookie would not be safe: browsers send it to all ports of a host, those of pods too.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -114,7 +114,7 @@ function relayAnswer(call: ClientRequest, response: ServerResponse): void {
   });
 }
 
-/** A refusal just ends the connection: browsers show a page nothing of it. */
+/** A refusal just ends the connection: browsers do not show the reason to a page. */
 function relayWebSocket(call: ClientRequest, browser: Socket): void {
   const end = (): void => void browser.destroy();
   browser.on('close', () => call.destroy());

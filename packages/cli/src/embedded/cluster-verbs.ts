@@ -1,4 +1,4 @@
-/** The verbs that a program has for a cluster inside it. */
+/** The methods that a program calls on its embedded cluster. */
 import { randomBytes } from 'node:crypto';
 import { createApiClient } from '@flotilla/api-client';
 import { type KubeConnection, connectionTo, successful } from '../kube/kube-connection.ts';
@@ -42,7 +42,7 @@ async function makeNamespace(connection: KubeConnection, name: string): Promise<
     successful(answer);
     return true;
   };
-  // Without it pods would be refused.
+  // Pods are refused until the namespace has its default service account.
   while (!(await isThere(`${path}/serviceaccounts/default`))) await pause(pollMs);
   const remove = async (): Promise<void> => {
     const answer = await connection.send({ method: 'DELETE', path });

@@ -1,7 +1,8 @@
 /**
- * A whole control plane in this process, in memory: one member of the store, an API server, a scheduler, the controllers, and nodes that run
- * nothing. Components speak over their sockets, as everywhere. Nothing is open to other users of the machine: the store wants a client
- * certificate, the API server a token, and both are drawn anew at each start.
+ * A whole control plane in this process, in memory: one member of the store, an API server, a scheduler, the
+ * controllers, and nodes that run nothing. Components speak over their sockets, as everywhere. Nothing is open to other
+ * users of the machine: the store requires a client certificate, the API server a token, and both are generated anew at
+ * each start.
  */
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';

@@ -26,11 +26,12 @@ export interface Scope {
    */
   apply(...manifests: readonly (string | object)[]): Promise<void>;
   /**
-   * Resolves when all of these are ready: `ready('deployment/web', 'job/load', { timeoutMs: 5000 })`. Rejects with the code `NOT_READY` when
-   * time is over, or when one has failed for good; the message says what is missing, and has the report below.
+   * Resolves when all of these are ready: `ready('deployment/web', 'job/load', { timeoutMs: 5000
+   * })`. Rejects with the code `NOT_READY` at the timeout, or when one of them has failed for good; the message says
+   * what is missing, and has the report below.
    */
   ready(...of: readonly (string | ReadyOptions)[]): Promise<void>;
-  /** Pods and why they don't run, events and the last lines of logs: what one wants to read of a test that failed. */
+  /** Pods and why they don't run, events and the last lines of logs: the text to print when a test has failed. */
   report(): Promise<string>;
 }
 
@@ -38,7 +39,7 @@ export interface Scope {
 export interface TestNamespace extends Scope {
   /** Deletes the namespace with all that it holds, and waits until it is gone. */
   delete(): Promise<void>;
-  /** The same, for `await using`. */
+  /** Like `delete`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
@@ -47,7 +48,7 @@ export interface ClusterSnapshot {
   readonly id: number;
 }
 
-/** A cluster that ends with this process at the latest. Its own verbs work in the namespace `default`. */
+/** A cluster that ends with this process at the latest. Its methods work in the namespace `default`. */
 export interface Cluster extends Scope {
   /** `https://127.0.0.1:PORT` */
   readonly server: string;
@@ -59,10 +60,10 @@ export interface Cluster extends Scope {
   namespace(name?: string): Promise<TestNamespace>;
   /** Remembers all objects. Rejects with the code `NOT_SUPPORTED` where pods are real. */
   snapshot(): Promise<ClusterSnapshot>;
-  /** Brings all objects back to what they were. */
+  /** Restores all objects to their state in the snapshot. */
   restore(snapshot: ClusterSnapshot): Promise<void>;
   /** Stops the cluster; nothing of it is left. Idempotent. */
   close(): Promise<void>;
-  /** The same, for `await using`. */
+  /** Like `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }

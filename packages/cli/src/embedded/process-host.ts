@@ -12,7 +12,8 @@ export type ProcessMessage =
 
 export async function startProcess({ nodes }: { readonly nodes: number }): Promise<ClusterHost> {
   const child = fork(fileURLToPath(new URL('./start.cjs', import.meta.url)), ['real-cluster', String(nodes)], {
-    // The loaders and debuggers of a test runner are not meant for the cluster, nor is a signal to the runner's group.
+    // The cluster must not get a test runner's loaders and debuggers, nor signals that are sent to the runner's process
+    // group.
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: undefined },
     detached: true,
@@ -35,7 +36,7 @@ export async function startProcess({ nodes }: { readonly nodes: number }): Promi
   });
   const ready = await Promise.race([started, ended]);
   if (!ready) throw failure ?? new OperatingError('CLUSTER_ENDED', 'the cluster was stopped before it was ready');
-  // A program that forgets to close its cluster ends all the same, and the cluster with it.
+  // A program that forgets to close its cluster still ends, and the cluster ends with it.
   child.unref();
   child.channel?.unref();
   return {

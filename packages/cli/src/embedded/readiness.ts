@@ -4,7 +4,7 @@ import { type Fields, isFields, listOf, textOf } from '../kube/fields.ts';
 export type Readiness =
   | { readonly state: 'ready' }
   | { readonly state: 'waiting'; readonly why: string }
-  /** It will never be ready. */
+  /** The object will never be ready. */
   | { readonly state: 'failed'; readonly why: string };
 
 const ready: Readiness = { state: 'ready' };
@@ -44,7 +44,7 @@ interface ReplicaFields {
 function replicas(object: Fields, fields: ReplicaFields): Readiness {
   const status = part(object, 'status');
   const wanted = numberOf(part(object, 'spec')['replicas'] ?? 1);
-  // Without it no controller has looked yet.
+  // Without `observedGeneration`, no controller has seen the object yet.
   if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
   const stalled = conditionOf(object, 'Progressing');
   if (stalled?.['status'] === 'False') return { state: 'failed', why: textOf(stalled['message']) };

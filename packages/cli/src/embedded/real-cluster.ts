@@ -14,7 +14,7 @@ import { withCluster } from '../supervisor/up.ts';
 import { untilAccountExists } from './default-account.ts';
 import type { ProcessMessage } from './process-host.ts';
 
-/** Name, ports and loopback addresses are drawn, so that test files can run side by side. */
+/** Name, ports and loopback addresses are chosen at random, so that test files can run side by side. */
 function drawConfig(nodes: number): object {
   const net = `127.${randomInt(32, 255)}`;
   return {

@@ -1,4 +1,7 @@
-/** Time for the verbs that wait. A test may replace timers and clocks, so these functions are taken when the module loads. */
+/**
+ * The clock and timers for the methods that wait. A test may replace timers and clocks, so these functions are taken
+ * when the module loads.
+ */
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
 

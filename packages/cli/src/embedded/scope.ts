@@ -1,4 +1,4 @@
-/** One namespace of an embedded cluster, with the verbs that tests need. */
+/** One namespace of an embedded cluster, with the methods that tests need. */
 import { OperatingError } from '@flotilla/base';
 import { discoverResources, findKind, findResource, resourcePath } from '../kube/discovery.ts';
 import { type Fields, isFields, listOf, textOf } from '../kube/fields.ts';
@@ -11,7 +11,7 @@ import { monotonicMs, pause } from './real-time.ts';
 const defaultTimeoutMs = 30_000;
 const pollMs = 25;
 
-/** Kinds that others need, in the order in which they are applied; then all others, as they stand. */
+/** Kinds that others need, in the order in which they are applied; all other kinds follow in the manifest's order. */
 const first = ['Namespace', 'CustomResourceDefinition'];
 
 export function scopeOf(connection: KubeConnection, namespace: string): Scope {
@@ -132,7 +132,7 @@ async function reportOf(connection: KubeConnection, namespace: string): Promise<
 interface LogSource {
   readonly pod: string;
   readonly container: string;
-  /** Stands before each line: the pod's name, and the container's where the pod has several. */
+  /** The prefix of each line: the pod's name, and the container's where the pod has several. */
   readonly label: string;
 }
 

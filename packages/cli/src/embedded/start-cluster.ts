@@ -1,4 +1,4 @@
-/** A cluster inside a program: starts the thread or process that runs it, and gives the program its verbs. */
+/** A cluster inside a program: starts the thread or process that runs it, and returns the cluster's methods. */
 import { OperatingError } from '@flotilla/base';
 import type { Cluster, StartClusterOptions } from './options.ts';
 import { startProcess } from './process-host.ts';
@@ -8,7 +8,7 @@ const hosts = { simulated: startThread, real: startProcess };
 
 /**
  * Starts a cluster: store, API server, scheduler, controllers and nodes. Resolves when pods can be created.
- * @throws OperatingError `INVALID_OPTIONS`, or with the code and the sentence of what did not start
+ * @throws OperatingError `INVALID_OPTIONS`, or with the code and the message of the component that did not start
  */
 export async function startCluster({ nodes = 1, pods = 'simulated' }: StartClusterOptions = {}): Promise<Cluster> {
   if (!Number.isSafeInteger(nodes) || nodes < 0) {

@@ -1,6 +1,7 @@
 /**
- * All objects of a cluster at one moment, and the way back to it. A restore is one transaction that writes what differs: watchers see ordinary changes,
- * and resource versions go on rising. Node heartbeats, leases of leaders and events stay as they are: they tell of the present.
+ * All objects of a cluster at one moment, and the way back to it. A restore is one transaction that writes what
+ * differs: watchers see ordinary changes, and resource versions go on rising. Node heartbeats, leases of leaders and
+ * events stay as they are: they describe the present.
  */
 import { type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
 

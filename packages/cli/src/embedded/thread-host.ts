@@ -12,7 +12,8 @@ type Asked = { readonly type: 'snapshot' | 'close' } | { readonly type: 'restore
 export async function startThread(workerData: ThreadData): Promise<ClusterHost> {
   const file = fileURLToPath(new URL('./cluster-thread.cjs', import.meta.url));
   const worker = new Worker(file, { workerData, execArgv: [] });
-  // Node reads its root certificates once in a process, needed or not. This thread has the time for it; the cluster's has not.
+  // Node reads its root certificates once in a process, needed or not. This thread is idle now, so it reads them and
+  // the cluster's thread need not.
   createSecureContext();
   const waiting = new Map<number, { resolve(snapshot?: number): void; reject(error: Error): void }>();
   let requests = 0;
@@ -49,7 +50,7 @@ export async function startThread(workerData: ThreadData): Promise<ClusterHost> 
   };
   try {
     const access = await Promise.race([started, ended]);
-    // A program that forgets to close its cluster ends all the same, and the cluster with it.
+    // A program that forgets to close its cluster still ends, and the cluster ends with it.
     worker.unref();
     return {
       access: { server: access.server, tls: { ca: access.authority }, token: access.token },

@@ -6,7 +6,7 @@ import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { type Caller, type CallersServer, clientOf } from './callers.ts';
 
 export interface WorkersOptions extends CallersServer {
-  /** In the words of `--controllers`. */
+  /** The controllers' names, as `--controllers` takes them. */
   readonly controllers: readonly string[];
   /** How many nodes to simulate. 0: there is no scheduler either. */
   readonly nodes: number;
@@ -18,7 +18,7 @@ export interface Workers {
   close(): Promise<void>;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` for a controller that there is not */
+/** @throws OperatingError `INVALID_OPTIONS` for an unknown controller */
 export async function startWorkers({ controllers, nodes, ...server }: WorkersOptions): Promise<Workers> {
   /** The last step added runs first. */
   const endings: EndStep[] = [];

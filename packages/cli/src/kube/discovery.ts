@@ -1,4 +1,4 @@
-/** Which resources a server has, and the one that a word of the user means: `po`, `pods`, `pod`, `deployments.apps`. */
+/** Finds a server's resources, and the resource that a user's word names: `po`, `pods`, `pod`, `deployments.apps`. */
 import { restPath } from '@flotilla/api-client/rest';
 import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, successful } from './kube-connection.ts';

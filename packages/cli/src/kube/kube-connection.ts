@@ -1,6 +1,6 @@
 /**
- * Requests by path, for what the typed client has no verbs for: tables, short names, log streams. They travel over the REST connection of
- * @flotilla/api-client; this file adds JSON, and errors in words for people.
+ * Requests by path, for features that the typed client lacks: tables, short names, log streams. They use the REST
+ * connection of `@flotilla/api-client`. This file adds JSON, and readable errors.
  */
 import type { IncomingMessage } from 'node:http';
 import { type ApiClientOptions, loadKubeconfig } from '@flotilla/api-client';
@@ -69,7 +69,7 @@ function parseBody(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    // A proxy in between answers with text of its own.
+    // A proxy in between may answer with text of its own.
     if (error instanceof SyntaxError) return { message: text.trim() };
     throw error;
   }

@@ -1,4 +1,7 @@
-/** Reads the objects of manifest files: YAML or JSON, several documents a file, Lists taken apart. */
+/**
+ * Reads the objects of manifest files: YAML or JSON, with several documents in a file. Lists are split into their
+ * items.
+ */
 import { readFileSync } from 'node:fs';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { parseAllDocuments } from 'yaml';

@@ -9,7 +9,7 @@ interface ServiceName {
   readonly name: string;
 }
 
-/** An address that does not answer by then is none of this machine. */
+/** An address that does not answer within this time is not served on this machine. */
 const timeoutMs = 2000;
 
 /** A line for each port that answers. @throws OperatingError `NOT_SERVED_HERE` with what would help */

@@ -1,4 +1,4 @@
-/** Columns of text, as wide as they must be. */
+/** Columns of text, each as wide as its longest cell. */
 
 export function textTable(rows: readonly (readonly string[])[]): string {
   const widths: number[] = [];

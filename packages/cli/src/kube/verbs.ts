@@ -148,7 +148,7 @@ export interface DeleteTarget {
   readonly namespace: string;
 }
 
-/** Deletes each; what is not there is said and not an error. */
+/** Deletes each target. A missing object is reported, but is not an error. */
 export async function deleteTargets(
   connection: KubeConnection,
   targets: readonly DeleteTarget[],
@@ -194,7 +194,7 @@ export interface LogsOptions {
   readonly signal: AbortSignal;
 }
 
-/** The log as it comes. */
+/** Opens the log as a stream. */
 export async function openLogs(connection: KubeConnection, options: LogsOptions): Promise<AsyncIterable<Buffer>> {
   const name = await podOf(connection, options);
   const query = new URLSearchParams();

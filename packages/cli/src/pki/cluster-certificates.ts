@@ -1,6 +1,7 @@
 /**
- * The certificates of a cluster: one CA, and what each component serves with or shows. They are made on the first start, used
- * again on the next, and renewed when they near their end, do not fit the config any more, or were not signed by the present CA.
+ * The certificates of a cluster: one CA, and each component's serving and client certificates. They are made on the
+ * first start, used again on the next, and renewed when they near their end, do not fit the config any more, or were
+ * not signed by the present CA.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,12 +43,12 @@ export interface CertificateSet {
 }
 
 export interface ClusterCertificates extends CertificateSet {
-  /** Ids of those that were made anew. */
+  /** Ids of the certificates that were newly made. */
   readonly made: readonly string[];
 }
 
 export interface ClusterCertificatesOptions {
-  /** Exists already. */
+  /** The directory must exist. */
   readonly directory: string;
   readonly clusterName: string;
   readonly specs: readonly CertificateSpec[];

@@ -1,7 +1,7 @@
 /**
- * The certificates that a store of one's own needs for TLS, made into one directory: a CA, two pairs a member (for clients, and
- * for the other members), one pair a client. The CA is used again when it is there, so that members and clients can be added,
- * and pairs renewed, later.
+ * The certificates that a standalone store needs for TLS, made into one directory: a CA, two pairs for each member (for
+ * clients, and for the other members), one pair for each client. The CA is used again when it is there, so that members
+ * and clients can be added, and pairs renewed, later.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -25,7 +25,7 @@ export interface StoreCertificatesOptions {
   readonly clients: readonly string[];
   /** How long certificates live; the CA lives ten times as long. */
   readonly days: number;
-  /** Makes pairs anew that are there. The CA always stays. */
+  /** Whether existing pairs are replaced. The CA always stays. */
   readonly overwrite: boolean;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
@@ -150,7 +150,7 @@ function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | unde
   return pair;
 }
 
-/** A pair that is half replaced is no pair: members that read it meanwhile go on with the one they have. */
+/** A member that reads a half-replaced pair rejects it, and keeps using its old pair. */
 function save({ certificate, key }: CertificateFiles, pair: KeyPair): void {
   replaceFile(key, pair.key);
   replaceFile(certificate, pair.certificate, 0o644);

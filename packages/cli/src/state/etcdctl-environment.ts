@@ -1,4 +1,4 @@
-/** `etcdctl.env`: a shell that reads it has all that `etcdctl` needs to reach the store: `. .flotilla/NAME/etcdctl.env`. */
+/** `etcdctl.env`: the variables that `etcdctl` needs to reach the store: `. .flotilla/NAME/etcdctl.env`. */
 import type { StoreCredential } from '../supervisor/plan-store-tls.ts';
 import { quoted } from './shell-words.ts';
 

@@ -13,7 +13,7 @@ const othersAccess = 0o077;
 
 /**
  * @param root the cluster's directory
- * @param trusted the directories in it of which every file is believed
+ * @param trusted the directories in it whose files are all trusted
  * @throws OperatingError `STATE_NOT_OURS`
  */
 export function checkOwnDirectory(root: string, trusted: readonly string[]): void {
@@ -30,9 +30,9 @@ export function checkOwnDirectory(root: string, trusted: readonly string[]): voi
   }
 }
 
-/** Why somebody else may have made what is there; undefined for what is ours. */
+/** Says why another user may have made the file. Undefined when the file belongs to this user. */
 export function ownerProblem(path: string): string | undefined {
-  // A link is as good as what it leads to: whose it is, has chosen that.
+  // Check a link itself, not its target: the link's owner has chosen the target.
   const found = lstatSync(path, { throwIfNoEntry: false });
   // A file that has gone meanwhile was being replaced.
   if (!found || !process.getuid || found.uid === process.getuid()) return undefined;

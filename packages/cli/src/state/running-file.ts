@@ -1,4 +1,4 @@
-/** `running.json`: who runs a cluster now, so that `down`, `status` and a second `up` find it. */
+/** `running.json`: the processes that run a cluster now, so that `down`, `status` and a second `up` find it. */
 import { existsSync, lstatSync, readFileSync, rmSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import type { StoreCredential } from '../supervisor/plan-store-tls.ts';

@@ -3,18 +3,18 @@
  *
  *   kubeconfig           the admin's credential, mode 0600
  *   etcdctl.env          variables with which `etcdctl` reaches the store
- *   pki/                 the CA, a certificate and key a component, and the keys of service accounts' tokens
- *   pki/store/           the CA of the store, and what its members and clients show, where they speak TLS
+ *   pki/                 the CA, a certificate and key for each component, and the keys of service accounts' tokens
+ *   pki/store/           the CA of the store, and the certificates of its members and clients, if they use TLS
  *   kubeconfigs/<id>     the components' credentials
  *   brain/<member>/      the data of a member
  *   nodes/<node>/        the work of a kubelet
  *   volumes/<volume>/    the data of a claim
  *   logs/<process>.log   what a process wrote
  *   drawn.json           ports that were drawn for `ports: auto`
- *   egress.json          the way of API servers to kubelets, where pods have networks of their own
- *   egress.sock          where that way begins
- *   resolv.conf          whom pods ask for names
- *   registries.sock      the way of those kubelets to the registries of images
+ *   egress.json          how API servers reach kubelets, when pods have networks of their own
+ *   egress.sock          the socket that they use for this
+ *   resolv.conf          the name servers of pods
+ *   registries.sock      the socket through which those kubelets reach image registries
  *   kept-world.json      the processes that hold pods with networks of their own, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
  */

@@ -2,10 +2,10 @@
 
 export type ChildMessage =
   | { readonly type: 'ready' }
-  /** It could not start, and ends now; `message` is the one sentence for the user. */
+  /** The process could not start, and ends now; `message` is the one sentence for the user. */
   | { readonly type: 'failed'; readonly message: string };
 
-/** The message, if it is one; Node gives what was sent as it was. */
+/** Returns the value as a message, if it is one. Node does not check what a child sends. */
 export function asChildMessage(value: unknown): ChildMessage | undefined {
   if (typeof value !== 'object' || value === null || !('type' in value)) return undefined;
   if (value.type === 'ready') return { type: 'ready' };
@@ -17,7 +17,7 @@ export function asChildMessage(value: unknown): ChildMessage | undefined {
 export function tellSupervisor(message: ChildMessage): Promise<void> {
   return new Promise((resolve) => {
     if (!process.send || !process.connected) return resolve();
-    // A supervisor that is gone hears nothing: the disconnect says so.
+    // Errors are ignored: the `disconnect` event reports a supervisor that is gone.
     process.send(message, undefined, {}, () => resolve());
   });
 }

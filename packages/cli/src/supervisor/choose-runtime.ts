@@ -10,9 +10,9 @@ export interface PodRuntime {
   readonly network: ClusterNetwork;
   /** Undefined where pods are plain processes. */
   readonly world: ClusterWorld | undefined;
-  /** A sentence for people, without its full stop: what pods have, and what would give them more. */
+  /** A sentence for people, without its full stop: which isolation pods have, and how to get more. */
   readonly summary: string;
-  /** Advice on how to give pods a sandbox, where one was tried in vain. */
+  /** Advice on how to give pods a sandbox, when the sandbox was tried and failed. */
   readonly advice?: string;
 }
 

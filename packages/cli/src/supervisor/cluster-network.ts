@@ -1,7 +1,7 @@
 /**
- * The addresses of a cluster. Pods that are plain processes share the machine's loopback with everything else, in ranges that the config
- * names. Pods of the sandbox runtime live in a world that has all of IPv4 for itself: its ranges are those that people know from other
- * clusters.
+ * The addresses of a cluster. Pods that are plain processes share the machine's loopback with everything else, in
+ * ranges that the config names. Pods of the sandbox runtime live in a world that has its own IPv4 address space, with
+ * the ranges that are usual in other clusters.
  */
 import { ipAddressIn, ipv4Text } from '@flotilla/base';
 import type { Ipv6Place } from '@flotilla/kubelet';
@@ -19,7 +19,7 @@ export interface ClusterNode {
 }
 
 export interface ClusterDns {
-  /** Address of the service at which pods ask. */
+  /** Address of the DNS service that pods use. */
   readonly address: string;
   /** Addresses of the servers behind it. */
   readonly servers: readonly string[];
@@ -27,7 +27,7 @@ export interface ClusterDns {
 
 export interface ClusterNetwork {
   readonly serviceRange: string;
-  /** Absent where pods have no files of their own that could name it. */
+  /** Absent where pods have no `resolv.conf` of their own. */
   readonly dns?: ClusterDns;
   readonly nodes: readonly ClusterNode[];
   /** Present in a dual-stack cluster. */
@@ -38,16 +38,16 @@ export interface ClusterNetwork {
 export const gateway = { host: '10.243.0.1', port: 6443 } as const;
 export const gatewayCidr = `${gateway.host}/24`;
 
-/** The ranges of IPv6: each node has a /64 of that of pods. */
+/** The IPv6 ranges. Each node also has a /64 of the pods' range. */
 const ipv6Ranges = { nodes: 'fd00:10:243::/64', services: 'fd00:10:96::/112' } as const;
 const ipv6PodRange = (index: number): string => `${ipAddressIn(`fd00:10:244:${index.toString(16)}::/64`, 0)}/64`;
 
 const worldRanges = { nodes: '10.243.0.0/24', pods: '10.244.0.0/16', services: '10.96.0.0/12' } as const;
-/** Addresses of the nodes' network that are not theirs. */
+/** The number of addresses in the nodes' network that are not given to nodes. */
 const reservedForGateway = 10;
-/** After that of the gateway itself. */
+/** The DNS servers' addresses follow the gateway's address. */
 const firstDnsServer = 2;
-/** As kubeadm chooses it. */
+/** The offset of the DNS service in the service range, as in kubeadm. */
 const dnsServiceAddress = 10;
 
 export function loopbackNetwork({ network, kubelets }: ClusterConfig): ClusterNetwork {
@@ -86,7 +86,7 @@ function nodeRange(range: string, index: number): string {
   return `${addressAt(range, index * 256)}/24`;
 }
 
-/** The very last one stands for the network itself. */
+/** The last usable address. The very last address of a range is reserved. */
 export function lastAddress(range: string): string {
   return addressAt(range, -2);
 }
@@ -94,7 +94,7 @@ export function lastAddress(range: string): string {
 /** @param index counts from the end where it is negative */
 function addressAt(range: string, index: number): string {
   const parsed = parseRange(range);
-  // The config's were checked when it was read.
+  // The config's ranges were checked when the config was read.
   if (typeof parsed === 'string') throw new Error(parsed);
   return ipv4Text(parsed.first + (index < 0 ? parsed.size + index : index));
 }

@@ -1,7 +1,7 @@
 /**
- * The world of a cluster whose pods have networks of their own. The control plane stays outside of it, and this process holds the ways
- * between: a listener made inside, at which kubelets and pods reach the API servers, a proxy through which API servers reach kubelets, and
- * one through which kubelets reach the registries of images.
+ * The world of a cluster whose pods have networks of their own. The control plane stays outside of it, and this process
+ * connects the two: a listener made inside, at which kubelets and pods reach the API servers, a proxy through which API
+ * servers reach kubelets, and one through which kubelets reach the registries of images.
  */
 import type { Server } from 'node:net';
 import {
@@ -42,7 +42,7 @@ export interface ClusterWorld {
   readonly limits: string | undefined;
   /** The listener at which kubelets and pods reach the API servers. */
   readonly frontDoor: Server;
-  /** For whoever talks to pods and nodes. */
+  /** Opens connections to pods and nodes. */
   readonly access: NetworkAccess;
   /** The socket of an HTTP CONNECT proxy, through which kubelets reach the registries of images. */
   readonly registriesSocket: string;
@@ -50,7 +50,7 @@ export interface ClusterWorld {
   enterNode(name: string): readonly string[];
   /** The same for the network between the nodes. */
   readonly enterGateway: readonly string[];
-  /** Takes all ranges of services that there are, and gives the nodes their routes. One call at a time. */
+  /** Takes the complete list of service ranges, and gives the nodes their routes. One call at a time. */
   routeServiceRanges(cidrs: readonly string[]): Promise<void>;
   close(): Promise<void>;
 }
@@ -61,7 +61,7 @@ const addAddresses = 'for address; do ip address add "$address/32" dev nodes || 
 export interface ClusterWorldOptions {
   readonly network: ClusterNetwork;
   readonly state: StateDirectory;
-  /** The world outlives this process, and an earlier one's is taken over. */
+  /** Whether the world outlives this process, and whether an earlier process's world is adopted. */
   readonly keepsPods: boolean;
   readonly clock: Clock;
   readonly logger: Logger;

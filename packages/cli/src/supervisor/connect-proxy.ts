@@ -1,4 +1,4 @@
-/** A proxy that answers HTTP's CONNECT on a socket in the file system, for those who may open that file. */
+/** A proxy that answers HTTP's CONNECT on a socket in the file system, for every user who may open that file. */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -8,19 +8,19 @@ import type { Duplex } from 'node:stream';
 import { type Dial, type DialTarget, type Logger, OperatingError, joinSockets, messageOf } from '@flotilla/base';
 
 export interface ConnectProxyOptions {
-  /** A file that was left there is replaced. */
+  /** An old file at this path is replaced. */
   readonly socketPath: string;
   readonly dial: Dial;
   readonly logger: Logger;
 }
 
 export interface ConnectProxy {
-  /** The shorter one of its names: relative to this process's working directory, or absolute. */
+  /** The shorter of the socket's two paths: relative to this process's working directory, or absolute. */
   readonly socketPath: string;
   close(): Promise<void>;
 }
 
-/** Linux takes no longer names of sockets. */
+/** The longest socket path that Linux accepts. */
 const pathMaxBytes = 107;
 
 /** @throws OperatingError `PATH_TOO_LONG` */

@@ -57,7 +57,7 @@ export function writeKubeconfigs({ config, state, certificates, world }: Kubecon
   const common = { clusterName: config.name, server: serverOf(config), authority: certificates.authority };
   const admin = certificates.files(certificateIds.admin);
   writeKubeconfig({ ...common, file: state.kubeconfig, user: 'flotilla-admin', credential: admin });
-  // TLS knows no server names that are addresses: the components ask for the server's name, as inside of a cluster.
+  // A TLS server name can't be an IP address, so the components ask for the server's name, as inside of a cluster.
   const inside = { ...common, tlsServerName: 'kubernetes.default.svc' };
   for (const { id, onNode } of clientCredentials(config)) {
     const server = world && onNode ? `https://${gateway.host}:${gateway.port}` : inside.server;

@@ -1,4 +1,7 @@
-/** The storage of a new cluster: a default class whose volumes are directories of this machine. A class that is there stays as it is. */
+/**
+ * The storage of a new cluster: a default class whose volumes are directories of this machine. An existing class is not
+ * changed.
+ */
 import { type StorageClass, localProvisioner, storageClasses } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists } from '@flotilla/api-client';
 

@@ -23,7 +23,10 @@ export interface PlannedComponent {
   readonly component: ComponentName;
   readonly argv: readonly string[];
   readonly logFile: string;
-  /** The arguments of `nsenter` that lead to where it runs, if that is not where we are. It needs a process of its own then. */
+  /**
+   * The arguments of `nsenter`, if the component runs in other namespaces than this process. It then needs a process of
+   * its own.
+   */
   readonly enter?: readonly string[];
   /** `host:port` where it serves, if it does. */
   readonly serves?: string;
@@ -34,7 +37,7 @@ export interface Launcher {
   start(planned: PlannedComponent): Promise<void>;
   readonly planned: readonly PlannedComponent[];
   readonly processes: readonly RunningProcess[];
-  /** Rejects when a component has ended that is not started again. */
+  /** Rejects when a component has ended and will not be restarted. */
   readonly failed: Promise<never>;
   /** Stops the components of each stage together, stage after stage. */
   close(stages: readonly StopStage[]): Promise<void>;
@@ -42,7 +45,10 @@ export interface Launcher {
 
 export interface StopStage {
   readonly components: readonly ComponentName[];
-  /** After this time, milliseconds, what has not ended is killed. A stage that needs less leaves the rest to the next ones. */
+  /**
+   * Components that still run after this time are killed, milliseconds. A stage that needs less leaves the rest to the
+   * next ones.
+   */
   readonly graceMs: number;
 }
 
@@ -61,12 +67,16 @@ function stoppedBefore({ name }: PlannedComponent): OperatingError {
   return new OperatingError('COMPONENT_STOPPED', `${name} was not started: the cluster is stopping`);
 }
 
-/** These components call servers of others: registries, webhooks, issuers of tokens. The rest trusts only the cluster's authorities. */
+/**
+ * These components call outside servers: registries, webhooks, issuers of tokens. The rest trusts only the cluster's
+ * authorities.
+ */
 const callsOutside: ReadonlySet<ComponentName> = new Set(['apiserver', 'kubelet']);
 
 /**
- * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` when it starts, and its own 150 at the first use of
- * TLS. Both take longer than the rest of its start. A component that trusts none of them is given OpenSSL's instead, in an empty file.
+ * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` when it starts, and its own
+ * 150 at the first use of TLS. Both take longer than the rest of its start. A component that needs none of them is told
+ * to use OpenSSL's root certificates instead, from an empty file.
  */
 export function environmentOf(component: ComponentName, env: LauncherOptions['env']): LauncherOptions['env'] {
   if (callsOutside.has(component)) return env;
@@ -76,7 +86,7 @@ export function environmentOf(component: ComponentName, env: LauncherOptions['en
   return { ...env, NODE_EXTRA_CA_CERTS: undefined, NODE_OPTIONS: options, SSL_CERT_FILE: devNull };
 }
 
-/** A process a component, each started again when it ends. */
+/** Runs each component in a process of its own, and restarts a process that ends. */
 export function createProcessLauncher(options: LauncherOptions): Launcher {
   const entries: { planned: PlannedComponent; supervised: SupervisedProcess }[] = [];
   let closed = false;
@@ -122,7 +132,7 @@ export function createProcessLauncher(options: LauncherOptions): Launcher {
   };
 }
 
-/** All in this process, but for those that run elsewhere. */
+/** Runs all components in this process, except those that need other namespaces. */
 export function createMixedLauncher(options: LauncherOptions): Launcher {
   const [here, apart] = [createInProcessLauncher(options), createProcessLauncher(options)];
   return {
@@ -149,7 +159,7 @@ interface InProcessEntry {
   running?: Running;
 }
 
-/** Nothing is started again: what ends by itself ends the whole. */
+/** Nothing is restarted: a component that ends by itself stops the whole cluster. */
 function createInProcessLauncher(options: LauncherOptions): Launcher {
   const entries: InProcessEntry[] = [];
   let fail: (error: Error) => void;

@@ -1,6 +1,6 @@
 /**
- * The ways from this machine to the services of a cluster: load balancers at addresses of their own, node ports at 127.0.0.1, and an ingress
- * controller at the last address of the load balancers.
+ * Makes the services of a cluster reachable from this machine: load balancers at addresses of their own, node ports at
+ * 127.0.0.1, and an ingress controller at the last address of the load balancers.
  */
 import { hostname } from 'node:os';
 import { type IngressClass, ingressClasses } from '@flotilla/api';

@@ -1,7 +1,7 @@
 /**
- * Lets the nodes of a cluster have certificates of their own. What a kubelet asks for as a client the controllers approve, once nodes may
- * renew. What it asks for as a server nobody approves in Kubernetes: a node could ask for the address of another one. Here it is known
- * which addresses the nodes have.
+ * Lets the nodes of a cluster get certificates of their own. The controllers approve a kubelet's client certificate,
+ * once nodes may renew. Kubernetes does not approve a kubelet's serving certificate, because a node could ask for
+ * another node's address. The supervisor knows the nodes' addresses, so it approves these requests.
  */
 import {
   type CertificateSigningRequest,
@@ -58,7 +58,7 @@ export async function admitNodes({ client, nodes, clock, logger }: AdmitOptions)
   };
 }
 
-/** As kubeadm has it. */
+/** The same binding as in kubeadm. */
 function renewalBinding(): rbacV1.ClusterRoleBinding {
   const apiGroup = 'rbac.authorization.k8s.io';
   const role = 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient';

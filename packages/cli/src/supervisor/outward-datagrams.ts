@@ -1,15 +1,15 @@
 /**
- * The UDP of pods on its way out. Each flow (a sender and a target) has a connected socket of the machine, so that the target alone can
- * answer. A flow ends after two minutes of silence, or when a new flow needs its place.
+ * Forwards the outgoing UDP of pods. Each flow (a sender and a target) has a connected socket of the machine, so that
+ * the target alone can answer. A flow ends after two minutes of silence, or when a new flow needs its place.
  */
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Clock, type EndStep, type Logger, type Timer, ipFamilyOf, messageOf } from '@flotilla/base';
 import type { LeavingDatagram, TransparentDatagrams } from '@flotilla/kubelet';
 
-/** The least that RFC 4787 allows a NAT. */
+/** The shortest idle timeout that RFC 4787 allows a NAT. */
 const idleMs = 120_000;
-/** Beyond these, the flow that was silent for longest ends. */
+/** The most flows. Beyond this limit, the flow that was silent for longest ends. */
 const flowsMax = 1000;
 /** Datagrams of one flow that the kernel has not taken yet; more are dropped. */
 const waitingMax = 256;

@@ -59,8 +59,8 @@ function ownRanges({ serviceRange, nodes, ipv6 }: ClusterNetwork): readonly stri
 const rejectFlag = 0x200;
 
 /**
- * The ranges of IPv6 to which this machine has a route now. The way out accepts a connection before it has tried the target, so on a machine
- * without IPv6 a pod would take IPv6 for working, and never fall back to IPv4.
+ * The ranges of IPv6 to which this machine has a route now. The way out accepts a connection before it has tried the
+ * target, so on a machine without IPv6 a pod would believe that IPv6 works, and never fall back to IPv4.
  */
 async function machineIpv6Ranges(): Promise<readonly string[]> {
   const rows = (await readFile('/proc/net/ipv6_route', 'utf8')).split('\n').map((line) => line.split(/\s+/));
@@ -73,9 +73,9 @@ async function machineIpv6Ranges(): Promise<readonly string[]> {
 
 const resolverFile = '/etc/resolv.conf';
 const dnsPort = 53;
-/** As resolvers wait for an answer, milliseconds. */
+/** The time to wait for an answer, as in resolvers, milliseconds. */
 const answerTimeoutMs = 5000;
-/** Questions on the way; more are dropped, and asked again by whoever cares. */
+/** The most open questions. Further questions are dropped, and their senders ask again. */
 const questionsMax = 1000;
 
 /** The DNS settings of this machine; empty where it has no resolver file. */
@@ -146,7 +146,7 @@ function serve(
       if (client.destroyed) upstream.destroy();
       else joinSockets(client, upstream);
     } catch {
-      // As if the pod had tried by itself.
+      // The pod gets a reset, as if it had connected to the target directly.
       client.resetAndDestroy();
     }
   };

@@ -1,6 +1,6 @@
 /**
- * TLS of a cluster's store: a CA of its own, so that the certificate of a kubelet or a user opens no door past the API server, and
- * the flags with which members and clients use what it signed.
+ * TLS for a cluster's store. The store has its own CA, so that a kubelet's or a user's certificate can't be used to
+ * bypass the API server. This file also gives the TLS flags of members and clients.
  */
 import { existsSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
@@ -24,7 +24,10 @@ export interface StoreCredential extends CertificateFiles {
   readonly authority: string;
 }
 
-/** Certificates that members need before they start. All members share them, so the files of one open all. */
+/**
+ * Certificates that members need before they start. All members share them, so one member's files give access to all
+ * members.
+ */
 export const memberCertificates: readonly CertificateSpec[] = [
   {
     id: ids.server,
@@ -59,14 +62,14 @@ export function checkStoreTls({ config: { brain, name }, state }: Input, configF
   throw new OperatingError('STORE_TLS_CHANGED', `${text}, or remove ${state.root} to begin anew`);
 }
 
-/** With which a client comes to the store; undefined where it speaks clear text. */
+/** The credential of a client of the store. Undefined when the store does not use TLS. */
 function credentialOf({ config, state }: Input, id: string): StoreCredential | undefined {
   if (!config.brain.tls) return undefined;
   const certificates = certificatesIn(state.storePki, [...memberCertificates, ...storeClientCertificates]);
   return { authority: certificates.authority, ...certificates.files(id) };
 }
 
-/** The credential of people, and of the supervisor: the store's root, once it has users. */
+/** The credential of users, and of the supervisor: the store's root, once it has users. */
 export function storeAdmin(input: Input): StoreCredential | undefined {
   return credentialOf(input, ids.admin);
 }

@@ -1,4 +1,4 @@
-/** From a config with all its ports to the components to run, each with its flags. */
+/** Plans the components to run, each with its flags, from a config whose ports are all set. */
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import { host } from '../config/draw-ports.ts';
 import { accountKeysIn } from '../pki/account-keys.ts';
@@ -177,7 +177,7 @@ function planNodes(input: CredentialsInput): readonly PlannedComponent[] {
           'end-pods-when-killed': String(config.processes === 'one' && !config.nodes.keepPods),
           'shutdown-grace-period': `${config.nodes.shutdownGraceSeconds}s`,
           'shutdown-grace-period-critical-pods': `${Math.floor(config.nodes.shutdownGraceSeconds / 3)}s`,
-          // A laptop's disk is nearly full for months: a part of it says nothing about this cluster.
+          // A laptop's disk may be nearly full for months, so a threshold in percent would evict pods without need.
           'eviction-hard': 'memory.available<100Mi,nodefs.available<100Mi',
           'node-lease-duration-seconds': config.nodes.monitorGraceSeconds,
           address,
@@ -210,7 +210,7 @@ function planNodes(input: CredentialsInput): readonly PlannedComponent[] {
           'hostname-override': name,
           'nodeport-addresses': addresses,
           'cluster-cidr': network.nodes.map((node) => bothFamilies(node.podCidr, node.ipv6?.podCidr)).join(','),
-          // Addresses of the loopback don't pass the kernel's translation.
+          // The kernel does not translate loopback addresses.
           'proxy-mode': world ? 'auto' : 'userspace',
         }),
       },
@@ -218,7 +218,7 @@ function planNodes(input: CredentialsInput): readonly PlannedComponent[] {
   });
 }
 
-/** Everything that a config asks for where pods are plain processes, in the order of its start. */
+/** All components of a config, in the order of their start, for the case that pods are plain processes. */
 export function planAll(config: ClusterConfig, stateBase: string): readonly PlannedComponent[] {
   const state = stateDirectory(config.name, stateBase);
   const certificates = certificatesIn(state.pki, planCertificates(config));
@@ -251,7 +251,7 @@ export interface ClientCredential {
   readonly onNode: boolean;
 }
 
-/** Credentials with which components come to the API server. */
+/** Credentials that components present to the API server. */
 export function clientCredentials({ kubelets }: ClusterConfig): readonly ClientCredential[] {
   const { scheduler, controllers, proxy, dns, kubelet } = certificateIds;
   return [
@@ -266,7 +266,7 @@ export function planCertificates(config: ClusterConfig): readonly CertificateSpe
     subject: { commonName, ...(organization === undefined ? {} : { organization }) },
     purpose: { type: 'client' },
   });
-  // Both ways to run pods: the next start may choose the other one.
+  // Cover both runtimes, because the next start may choose the other one.
   const inWorld = worldNetwork(config);
   const apiServers = [host, gateway.host, ...[loopbackNetwork(config), inWorld].map(apiServerAddress)];
   const kubernetes = [
@@ -300,7 +300,7 @@ export function planCertificates(config: ClusterConfig): readonly CertificateSpe
   ];
 }
 
-/** As flags name an address or a range of each IP family. */
+/** Joins an address or a range of each IP family, in the form that flags take. */
 function bothFamilies(ipv4: string, ipv6: string | undefined): string {
   return ipv6 === undefined ? ipv4 : `${ipv4},${ipv6}`;
 }

@@ -1,4 +1,7 @@
-/** Tells a process from a later one with the same pid, by the moment it started, and whose it is. */
+/**
+ * Identifies a process by its start time, so that it is not confused with a later process with the same pid. Also finds
+ * the owner of a process.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 
@@ -14,7 +17,7 @@ export function processIdentity(pid: number): string | undefined {
     // The start time counts from the boot, so a program that starts with the machine may get the same one again.
     return `${pid}:${fields[19]}:${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()}`;
   } catch (error) {
-    // No such process: the one reason for which both ways fail.
+    // Both methods fail only when there is no such process.
     if (error instanceof Error) return undefined;
     throw error;
   }

@@ -16,7 +16,7 @@ export interface ReadinessOptions {
   readonly logs: string;
 }
 
-/** For the processes, and then for the cluster, milliseconds: what is not there then has a reason that time does not remove. */
+/** The time limit for the processes, and then again for the cluster, milliseconds. A longer wait would not help. */
 const timeoutMs = 60_000;
 const pollMs = 50;
 
@@ -24,7 +24,7 @@ const pollMs = 50;
 const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
 
 interface StartOptions extends Pick<ReadinessOptions, 'clock' | 'logs'> {
-  /** Names of what has not started yet. */
+  /** Names of the components that have not started yet. */
   readonly waitingFor: () => readonly string[];
 }
 

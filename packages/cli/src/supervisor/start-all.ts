@@ -53,7 +53,7 @@ export async function startAll(input: StartInput): Promise<{ readonly observer: 
   const credentials = makeCredentials({ config, state, nowMs: clock.wallMs() });
   const made = Promise.allSettled([credentials.all]);
   endLater(async () => void (await made));
-  // A pod is tried meanwhile.
+  // Meanwhile a trial pod shows which runtime works.
   const { chooseRuntime } = await import('./choose-runtime.ts');
   const choosing = chooseRuntime({ config, state, clock, logger });
   const chosen = choosing.catch(() => undefined);
@@ -74,9 +74,9 @@ export async function startAll(input: StartInput): Promise<{ readonly observer: 
   }
   const plan = { config, state, certificates, network, world, runtimeAdvice: advice };
   start(planApiServers(plan));
-  // The front door holds them until an API server serves: their code loads while the members elect.
+  // The front door holds these clients until an API server serves, so their code loads while the members elect.
   start(planClients(plan));
-  // Loaded now, while the processes start, and not before.
+  // This module is loaded late, while the processes start.
   const { openObserver } = await import('../view/open-observer.ts');
   const observer = await openObserver({
     endpoints: brainEndpoints(config),
@@ -123,7 +123,7 @@ function createStarting(launcher: Launcher): Starting {
   const failed = new Promise<never>((_, reject) => {
     fail = reject;
   });
-  // Between two steps nobody waits: the next step is told.
+  // Between two steps nothing awaits this promise. The next step sees the failure.
   failed.catch((error: unknown) => error);
   return {
     start(planned) {

@@ -32,12 +32,12 @@ export type ProcessEvent =
 export interface SupervisedProcess {
   readonly spec: ProcessSpec;
   readonly state: ProcessState;
-  /** While it runs. */
+  /** Undefined while the process does not run. */
   readonly pid: number | undefined;
   readonly restarts: number;
   /** Resolves when it was ready for the first time; rejects with `COMPONENT_FAILED` when it never will be. */
   readonly firstReady: Promise<void>;
-  /** Asks it to end, and kills it when it has not after `graceMs`. Idempotent. */
+  /** Asks the process to end, and kills it if it still runs after `graceMs`. Idempotent. */
   close(graceMs: number): Promise<void>;
 }
 

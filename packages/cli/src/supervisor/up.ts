@@ -39,7 +39,10 @@ export interface UpCluster {
   readonly readyMs: number;
 }
 
-/** Under 3 s in all, unless pods get more. A kubelet needs the most: it gives its pods 1.5 s to end before it kills them. */
+/**
+ * The stages take under 3 s in all, unless the config gives pods more time. A kubelet needs the most: it gives its pods
+ * 1.5 s to end before it kills them.
+ */
 function stopStages({ nodes }: ClusterConfig): readonly StopStage[] {
   const clients = ['kubelet', 'proxy', 'dns', 'scheduler', 'controllers'] as const;
   return [

@@ -1,6 +1,6 @@
 /**
- * Whether anything goes on in a cluster. While it does, and for a while after, somebody who watches wants a look each second. When
- * nothing does, a look each second would be most of what the cluster works on.
+ * Tracks whether a cluster is active. During activity, and for a while after it, the view is refreshed each second. In
+ * an idle cluster such refreshes would be most of the cluster's work.
  */
 import type { Clock } from '@flotilla/base';
 
@@ -24,7 +24,7 @@ export class Activity {
     this.#changedMs = this.#clock.monotonicMs();
   };
 
-  /** Whether it is time for a look, which the caller then takes. */
+  /** Whether a refresh is due. The caller must then refresh. */
   takeTurn(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const isDue = nowMs - this.#changedMs < settledMs || nowMs - this.#lookedMs >= restMs;

@@ -11,7 +11,7 @@ export interface LoadBalancersOptions {
   readonly print: (line: string) => void;
 }
 
-/** The first words of `up` wait no longer for an address. An address that comes later is printed then. */
+/** The longest time that the first output of `up` waits for an address. A later address is printed when it comes. */
 const patienceMs = 3_000;
 const pauseMs = 20;
 

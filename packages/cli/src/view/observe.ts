@@ -1,4 +1,4 @@
-/** One look at a running cluster, from outside: over the etcd API and the Kubernetes API, like anybody else. */
+/** Reads the state of a running cluster over the etcd API and the Kubernetes API, like any other client. */
 import { type Lease, type Node, type Pod, leases, nodes, podSummary, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
@@ -37,7 +37,7 @@ export interface Observer {
   readonly api: ApiClient;
 }
 
-/** A busy machine is no dead one. */
+/** The timeout is long, so that a busy machine does not look dead. */
 const limits = { timeoutMs: 3000 };
 
 export type ReadObjects = (signal: AbortSignal) => Promise<Pick<ClusterView, 'nodes' | 'pods'>>;
@@ -68,7 +68,7 @@ async function observeMember(etcd: EtcdClient, endpoint: string, signal: AbortSi
     const status = leader === 0n ? 'no leader' : leader === header.memberId ? 'leader' : 'follower';
     return { endpoint, status, term: header.raftTerm, revision: header.revision };
   } catch (error) {
-    // Why a member does not answer is in its log; here it is down.
+    // The member's log has the reason. The view only shows the member as down.
     if (!(error instanceof Error)) throw error;
     return { endpoint, status: 'down', term: 0, revision: 0 };
   }

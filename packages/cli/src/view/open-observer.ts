@@ -1,4 +1,4 @@
-/** Opens what an observer looks through. */
+/** Opens the clients that an observer uses. */
 import { readFileSync } from 'node:fs';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type EtcdClientOptions, createEtcdClient } from '@flotilla/etcd-client';
@@ -9,7 +9,7 @@ export interface OpenObserver extends Observer {
   close(): void;
 }
 
-/** @param from `endpoints`: of each member; `storeCredential`: where they speak TLS; `kubeconfig`: the admin's */
+/** @param from the members' `endpoints`, the `storeCredential` if the members use TLS, and the admin's `kubeconfig` */
 export async function openObserver(from: {
   readonly endpoints: readonly string[];
   readonly storeCredential?: StoreCredential | undefined;

@@ -16,7 +16,7 @@ export interface LiveScreen {
   readonly isTerminal: boolean;
   /** Prints a line that stays. A picture hides such lines until the screen is closed. */
   print(line: string): void;
-  /** Shows the lines that `render` makes for the present size. The lines must fit. */
+  /** Shows the lines that `render` makes for the present size. The lines must fit on the screen. */
   draw(render: (size: ScreenSize) => readonly string[]): void;
   /** Takes the picture away for good. Idempotent. */
   close(): void;
@@ -44,7 +44,7 @@ export function createLiveScreen(screen: Screen): LiveScreen {
       const { rows, columns } = screen;
       const text = clear + render({ rows, columns }).join('\n');
       const size = `${columns}x${rows}`;
-      // A redraw would take away the selection of somebody who copies a command.
+      // Skip a needless redraw: it would clear the selection of a user who copies a command.
       if (state.type === 'picture' && state.text === text && state.size === size) return;
       screen.write(state.type === 'picture' ? text : enterAlternate + text);
       state = { type: 'picture', text, size };
