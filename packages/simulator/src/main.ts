@@ -7,7 +7,7 @@ import { Marks, markNames } from './world/marks.ts';
 const seeds = Number(process.env['SEEDS'] ?? 100);
 const from = Number(process.env['FROM'] ?? 1);
 const threads = Number(process.env['JOBS'] ?? availableParallelism());
-/** So many seeds must come to every mark between them. */
+/** A set of at least this many seeds must reach every mark. */
 const seedsForAllMarks = 500;
 
 const marks = new Marks();

@@ -1,6 +1,7 @@
 /**
- * A model of access rights, as the log says: an oracle of its own for users, roles and permissions, and for what a request needs of them.
- * States are immutable. What the workload never asks for (passwords, prev_kv, nested transactions) is not here.
+ * A model of access rights, built from the log: an independent oracle for users, roles and permissions, and for the
+ * permissions that a request needs. States are immutable. Features that the workload never uses (passwords, prev_kv,
+ * nested transactions) are not modelled.
  */
 import type { Caller, EntryType } from '@flotilla/store';
 import { authpb, etcdserverpb } from '@flotilla/wire';
@@ -159,7 +160,10 @@ function withRole(auth: AuthModel, name: string, grants: readonly Grant[]): Auth
   return advanced({ ...auth, roles: new Map(auth.roles).set(name, grants) });
 }
 
-/** All but turning authentication on raise the revision, and so make what was asked before it too old. */
+/**
+ * Every change except turning authentication on raises the auth revision. Requests made before the change are then too
+ * old.
+ */
 function advanced(auth: AuthModel): AuthModel {
   return { ...auth, revision: auth.revision + 1 };
 }

@@ -1,6 +1,6 @@
 /**
- * When leaders were elected, and in which stretches of time no leader got anything committed: an entry lay in a log for long,
- * or none was committed at all although there was work. Promises about time hold but for these.
+ * Records when leaders were elected, and the periods in which commits stalled: an entry stayed uncommitted for long, or
+ * nothing was committed although there was work. Promises about time do not apply in these periods.
  */
 import type { Scheduler } from '../world/scheduler.ts';
 
@@ -28,7 +28,7 @@ export class CommitPace {
     this.#electionsMs.push(this.#time.nowMs);
   }
 
-  /** An entry stands in the first log. */
+  /** Records that an entry was appended to a log for the first time. */
   appended(name: string): void {
     this.#appendedMs.set(name, this.#time.nowMs);
   }
@@ -41,7 +41,7 @@ export class CommitPace {
     this.#committedMs = nowMs;
   }
 
-  /** There is no steady work any more: silence proves nothing. */
+  /** Records that steady work has ended. From now on, a time without commits is no stall. */
   idle(): void {
     this.#stalled(this.#committedMs);
     this.#isIdle = true;

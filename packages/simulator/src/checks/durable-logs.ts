@@ -1,6 +1,6 @@
 /**
- * Tracks the entries that each member's disk surely holds, as the member itself was told that its writes are durable. From that follows what it
- * may say to others, what must be there when it starts again, and what may be called committed.
+ * Tracks the entries that each member's disk surely holds, from the syncs that the member saw complete. These entries
+ * decide what the member may tell others, what it must find at a restart, and what may count as committed.
  */
 import type { Config, Entry, EntryId, HardState, Message, NodeId, Ready } from '@flotilla/raft';
 import type { Verdict } from './verdict.ts';
@@ -41,7 +41,7 @@ export class DurableLogs {
     this.#logs.set(id, found);
   }
 
-  /** Its disk was rolled back: it knows no more of what it has confirmed. */
+  /** Records that the member's disk was rolled back, so the member has forgotten what it confirmed. */
   forget(id: NodeId): void {
     this.#logs.delete(id);
   }
@@ -52,7 +52,7 @@ export class DurableLogs {
     return `${log?.term}/${log?.vote}`;
   }
 
-  /** Whether all others hold whatever this one does: then nothing is lost if it forgets. */
+  /** Whether all other members hold everything that this member holds. Then its disk can be lost safely. */
   isHeldByAll(id: NodeId, others: readonly NodeId[]): boolean {
     const log = this.#logs.get(id);
     if (!log) return false;
@@ -78,7 +78,7 @@ export class DurableLogs {
     log.replacedFrom = Infinity;
   }
 
-  /** These messages leave: no vote and no acknowledgement for what a crash could take. */
+  /** Checks outgoing messages: no vote or acknowledgement may depend on data that a crash could lose. */
   left(id: NodeId, messages: readonly Message[]): void {
     const log = this.#logs.get(id);
     if (!log) return;
@@ -96,7 +96,7 @@ export class DurableLogs {
     }
   }
 
-  /** An entry is said to be committed: under one of the configurations that may count, a majority has it durably. */
+  /** Checks a committed entry: a majority must hold it durably, in one of the configurations that may apply. */
   committed(who: string, entry: EntryId, configs: readonly Config[]): void {
     const missing = configs.map((config) => this.#missing(config, entry));
     if (missing.includes(undefined)) return;
@@ -105,7 +105,10 @@ export class DurableLogs {
     );
   }
 
-  /** A member leads: of each half of its configuration, a majority durably gave it its vote, or may have before a later term. */
+  /**
+   * Checks a new leader: in each half of its configuration, a majority has durably voted for it, or may have done so
+   * before moving to a later term.
+   */
   elected(id: NodeId, who: string, { term, config }: { readonly term: number; readonly config: Config }): void {
     const mayHaveVoted = (voter: NodeId): boolean => {
       const log = this.#logs.get(voter);
@@ -118,7 +121,7 @@ export class DurableLogs {
     }
   }
 
-  /** "2 of 5" when that is no majority of a half. */
+  /** Returns a text such as "2 of 5" when the entry lacks a majority in one half of the configuration. */
   #missing({ voters, votersOutgoing }: Config, entry: EntryId): string | undefined {
     for (const half of [voters, votersOutgoing]) {
       const holders = half.filter((id) => this.#holds(id, entry));

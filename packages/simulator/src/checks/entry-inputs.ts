@@ -10,7 +10,7 @@ const { AlarmAction } = etcdserverpb.AlarmRequest;
 export type EntryMeaning =
   | { readonly kind: 'input'; readonly input: EtcdInput }
   | { readonly kind: 'compact'; readonly revision: number }
-  /** An alarm about space is raised, or disarmed. */
+  /** A space alarm is raised or disarmed. */
   | { readonly kind: 'alarm'; readonly member: string; readonly active: boolean }
   | { readonly kind: 'other' };
 

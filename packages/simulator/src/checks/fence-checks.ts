@@ -1,11 +1,11 @@
 /**
- * Locks: a write that is fenced by its holder's key (it happens only while that key is as its holder made it) never follows one
- * of a later holder.
+ * Checks locks. A fenced write succeeds only while its holder's lock key is unchanged. Such a write must never follow a
+ * write of a later holder.
  */
 import type { EtcdInput, KeyspaceState } from '../linearizability/etcd-model.ts';
 import type { Verdict } from './verdict.ts';
 
-/** Fenced writes go to keys under this. */
+/** The prefix of the keys of fenced writes. */
 export const fencePrefix = 'fence/';
 
 export class FenceChecks {

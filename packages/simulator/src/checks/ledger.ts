@@ -34,16 +34,16 @@ export interface KeyEvent {
 interface CommittedEntry {
   readonly term: number;
   readonly crc: number;
-  /** The term in which it was known to be committed first. */
+  /** The term in which the entry was first known to be committed. */
   readonly knownInTerm: number;
-  /** The store's revision once it is applied. */
+  /** The store's revision after the entry is applied. */
   readonly revision: number;
 }
 
 /** A change of keys that no key client asked for. */
 export interface ForeignChange {
   readonly input: EtcdInput;
-  /** Before anybody can have seen it. */
+  /** A stamp from before any client could see the change. */
   readonly stamp: number;
   readonly output: EtcdOutput;
 }
@@ -55,10 +55,10 @@ export interface LeaseChange {
   readonly kind: 'grant' | 'revoke';
   readonly lease: string;
   readonly atMs: number;
-  /** Before anybody can have seen it. */
+  /** A stamp from before any client could see the change. */
   readonly stamp: number;
   readonly revision: number;
-  /** It took keys along. */
+  /** Whether the end of the lease deleted keys. */
   readonly deletes: boolean;
 }
 
@@ -98,7 +98,7 @@ export class Ledger {
     return (this.#auths.at(-1) as { auth: AuthModel }).auth;
   }
 
-  /** Whether a user might read an interval at some moment since a stamp. */
+  /** Whether a user was allowed to read an interval at some moment since a stamp. */
   mightRead(user: string, interval: KeyInterval, since: number): boolean {
     return this.#auths.some(({ auth }, i) => {
       const isOver = (this.#auths[i + 1]?.since ?? Infinity) < since;
@@ -128,7 +128,7 @@ export class Ledger {
     return this.#committed[index]?.term;
   }
 
-  /** The term in which an entry was known to be committed first. */
+  /** The term in which an entry was first known to be committed. */
   knownInTerm(index: number): number {
     return this.#committed[index]?.knownInTerm ?? 0;
   }
@@ -137,7 +137,9 @@ export class Ledger {
     return this.#committed[index]?.revision;
   }
 
-  /** A member was told that these are committed. Returns those of which it is the first to learn. */
+  /**
+   * Records entries that a member learnt are committed. Returns the entries that no member knew as committed before.
+   */
   commit(who: string, inTerm: number, entries: readonly Entry[]): readonly Entry[] {
     const news: Entry[] = [];
     for (const entry of entries) {
@@ -153,7 +155,7 @@ export class Ledger {
     return news;
   }
 
-  /** Rows as a range of a revision must find them. */
+  /** The rows that a range request at this revision must return. */
   rowsAt(revision: number, interval: { readonly key: string; readonly end: string | undefined }): readonly KeyRow[] {
     const state = this.#states[revision] ?? emptyKeyspace;
     const { answers } = execute(state, { kind: 'range', ...interval }).output;
@@ -230,7 +232,7 @@ function needsSpace(input: EtcdInput): boolean {
   return input.kind === 'put' || input.kind === 'grant';
 }
 
-/** Lock service and fenced writes: their clients keep no history. */
+/** Whether the input belongs to the lock service or is a fenced write. Those clients keep no history. */
 function isOfLocks(input: EtcdInput): boolean {
   if (input.kind === 'txn') return [...input.success, ...input.failure].some(isOfLocks);
   return (input.kind === 'put' || input.kind === 'delete') && !input.key.startsWith('k');

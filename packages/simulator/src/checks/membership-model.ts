@@ -1,5 +1,5 @@
 /**
- * The members and voters after each committed conf change: an oracle of its own for the rules of the state (which
+ * The members and voters after each committed conf change: an independent oracle for the rules of the state (which
  * changes are refused) and for raft's configurations. A change names one member, as the cluster service makes them.
  */
 import { type ConfChange, type Config, type Entry, type NodeId, decodeConfChange, isJoint } from '@flotilla/raft';
@@ -13,7 +13,7 @@ export interface ModelMember {
 }
 
 export interface Members {
-  /** Since when, as a stamp of the scheduler. */
+  /** The scheduler's stamp from which this membership applies. */
   readonly since: number;
   /** The conf change that led here. */
   readonly index: number;
@@ -46,26 +46,26 @@ export class MembershipModel {
     return this.#history.at(-1) as Members;
   }
 
-  /** As of an entry that was applied. */
+  /** The members after the entry at this index was applied. */
   at(index: number): Members {
     return this.#history.findLast((one) => one.index <= index) as Members;
   }
 
-  /** All that held at some moment since a stamp. */
+  /** All memberships that applied at some moment since a stamp. */
   since(stamp: number): readonly Members[] {
     return this.#history.filter((_, i) => (this.#history[i + 1]?.since ?? Infinity) >= stamp);
   }
 
   /**
-   * Under which configurations an entry may be called committed: a change takes effect when it is applied, so the one before
-   * the newest may still have counted.
+   * The configurations under which an entry may have been committed. A change takes effect when it is applied, so the
+   * configuration before the newest one may still have been in use.
    */
   countingAt(index: number): readonly Config[] {
     const newest = this.#history.findLastIndex((one) => one.index < index);
     return this.#history.slice(Math.max(0, newest - 1), newest + 1).map(({ config }) => config);
   }
 
-  /** A conf change is committed. */
+  /** Applies a committed conf change. */
   apply({ index, term, data }: Entry): void {
     const change = decodeConfChange(data);
     const before = this.now;
@@ -134,7 +134,7 @@ function configOf(byId: ReadonlyMap<NodeId, ModelMember>, votersOutgoing: readon
   const ids = (isLearner: boolean): NodeId[] =>
     [...byId].filter(([, member]) => member.isLearner === isLearner).map(([id]) => id);
   const autoLeave = votersOutgoing.length > 0;
-  // A learner to be does not occur: no change of the cluster service takes a vote and leaves the member.
+  // `learnersNext` never occurs: the cluster service never turns a voter into a learner.
   return { voters: ids(false), votersOutgoing, learners: ids(true), ...(autoLeave && { autoLeave }) };
 }
 

@@ -1,4 +1,4 @@
-/** Raft's core with somebody looking over its shoulder: everything goes through unchanged, and is told to the checks. */
+/** A wrapper around raft's core. It passes every call through unchanged, and reports it to the checks. */
 import {
   type Acceptance,
   type Config,
@@ -24,7 +24,7 @@ import type { Ledger } from './ledger.ts';
 import { configText } from './membership-model.ts';
 import type { RaftChecks } from './raft-checks.ts';
 
-/** Something that raft does, and after which a crash is worth more than at other times. */
+/** A step of raft after which a crash is most likely to reveal a bug. */
 export type RaftMoment = 'election' | 'vote' | 'truncation' | 'write' | 'handover' | 'install' | 'reconfiguration';
 
 export interface Observers {
@@ -33,7 +33,7 @@ export interface Observers {
   readonly durable: DurableLogs;
   readonly ledger: Ledger;
   readonly marks: Marks;
-  /** How conf changes that are proposed here are made. */
+  /** The transition that this member's conf changes use. */
   readonly transition: Transition;
   readonly note: (what: string) => void;
   /** The state machine has applied everything up to `index`. */
@@ -120,7 +120,7 @@ export class ObservedRaft implements Raft {
     if (ledBefore && this.#raft.role !== 'leader') marks.hit('leader deposed while it still led for itself');
   }
 
-  /** Paper, 5.4.2: a leader commits by counting only what is of its own term. */
+  /** Paper, 5.4.2: a leader commits by counting only entries of its own term. */
   #leading(act: () => void): void {
     const { role, commit } = this.#raft;
     act();
@@ -161,7 +161,7 @@ export class ObservedRaft implements Raft {
     for (const { term } of entries) this.#terms.push(term);
   }
 
-  /** Equal membership at equal index; a newcomer that waits for its first snapshot knows nobody. */
+  /** Checks that equal indexes have equal membership; a newcomer that waits for its first snapshot knows nobody. */
   #compareConfig(index: number, what: string): void {
     const { who, ledger, checks } = this.#observers;
     const { config } = this;

@@ -12,7 +12,7 @@ export class RaftChecks {
   readonly #leaders = new Map<number, string>();
   /** `index/term` → what every log holds there, and the term before it. */
   readonly #entries = new Map<string, { readonly crc: number; readonly previousTerm: number }>();
-  /** `member/term` → whom it gave its vote. */
+  /** `member/term` → the candidate that the member voted for. */
   readonly #votes = new Map<string, NodeId>();
   #elections = 0;
 
@@ -26,7 +26,7 @@ export class RaftChecks {
     this.#verdict.violate(text);
   }
 
-  /** Leaders that took over from another. */
+  /** The number of leaders that took over from another leader. */
   get leaderChanges(): number {
     return Math.max(0, this.#elections - 1);
   }
@@ -48,7 +48,7 @@ export class RaftChecks {
     }
   }
 
-  /** Log matching: an index and a term name one entry, with one before it. */
+  /** Log matching: an index and a term identify one entry, and the term of the entry before it. */
   appended(who: string, entries: readonly Entry[], termBefore: number): void {
     let previousTerm = termBefore;
     for (const { index, term, data } of entries) {
@@ -74,7 +74,7 @@ export class RaftChecks {
     this.#verdict.violate(`${who} commits entry ${index} of term ${term} by counting, as the leader of term ${inTerm}`);
   }
 
-  /** These messages leave. A vote is given once a term, also across restarts. */
+  /** Checks outgoing messages: a member votes only once in a term, even across restarts. */
   left(who: string, messages: readonly Message[]): void {
     for (const message of messages) {
       const isVote = message.type === 'vote' && message.from !== message.to;

@@ -1,5 +1,5 @@
 /**
- * The administrator: makes users and roles, turns authentication on, and goes on changing who may do what while requests of
+ * The administrator: makes users and roles, turns authentication on, and keeps changing permissions while requests of
  * those users are under way.
  */
 import { messageOf } from '@flotilla/base';
@@ -79,7 +79,7 @@ export class AuthClient {
     };
   }
 
-  /** Until it is answered, with a refusal too. */
+  /** Repeats the change until it gets an answer. A refusal counts as an answer. */
   async #insist(change: Change): Promise<void> {
     const { calls, machines, scheduler, marks } = this.#cast;
     const signal = new AbortController().signal;

@@ -12,7 +12,7 @@ export type CallResult<T> =
   | { readonly kind: 'answered'; readonly value: T; readonly run: MemberRun }
   /** The member answered with an error. */
   | { readonly kind: 'failed'; readonly error: unknown }
-  /** It never reached a member that serves. */
+  /** The call never reached a member that serves. */
   | { readonly kind: 'unreached' }
   /** No answer came. */
   | { readonly kind: 'lost' };
@@ -81,7 +81,7 @@ export class Calls {
   }
 }
 
-/** The context of a call with these request bytes, of somebody whose certificate names a user. Default: the user who may do all. */
+/** The context of a call with these request bytes, from a caller whose certificate names `user`. Default: root. */
 export function contextOf(host: string, requestBytes: Uint8Array, signal: AbortSignal, user = 'root'): CallContext {
   return {
     signal,

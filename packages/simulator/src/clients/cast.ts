@@ -25,14 +25,14 @@ export interface Cast {
   readonly trace: Trace;
   /** Every call that counts for linearizability. */
   readonly history: Operation<EtcdInput, EtcdOutput>[];
-  /** Writes that have not come back: at the end of the run they count as of unknown outcome. */
+  /** Writes without an answer yet. At the end of the run, their outcome counts as unknown. */
   readonly underWay: Set<Operation<EtcdInput, EtcdOutput>>;
   /** Leases that clients may put keys under; one may have ended meanwhile. */
   readonly leases: string[];
   acknowledged: number;
   /** The highest revision that any client was told. */
   knownRevision: number;
-  /** No new work is begun. */
+  /** Whether clients must begin no new work. */
   isOver: boolean;
 }
 

@@ -1,21 +1,21 @@
 /**
- * Disks that are damaged, or put back to what they once were, while the members change: one at a time, and only of a member that
- * no majority can come to need before it is replaced. Until that is done, no other change is asked for.
+ * Damages disks, or rolls them back, while the membership changes. Only one disk is lost at a time, and only if no
+ * majority can need its member before the member is replaced. No other change is requested until then.
  */
 import { isJoint } from '@flotilla/raft';
 import type { Machine } from '../run/machine.ts';
 import type { Chance } from '../world/chance.ts';
 import { type Cast, pass } from './cast.ts';
 
-/** With so many voters, one may be lost whatever becomes of a change that is still under way. */
+/** With this many voters, one may be lost even while a change is under way. */
 const plentyVoters = 5;
-/** With so many voters, one may be lost when no change is under way. */
+/** With this many voters, one may be lost when no change is under way. */
 const enoughVoters = 3;
-/** A member that was asked for a change, and has not answered, proposes it within this or never. */
+/** A member that was asked for a change, and has not answered, proposes it within this time or never. */
 const proposedWithinMs = 8000;
-/** A member that was told to stop has stopped within this, or is left as it is. */
+/** A member that was told to stop has stopped within this time, or is left as it is. */
 const stopsWithinMs = 4000;
-/** A moment at which the disk can be spared comes within this, or it is kept. */
+/** The longest wait for a moment at which the disk can be spared. After that, the disk is kept. */
 const patienceMs = 12_000;
 const lookMs = 50;
 
@@ -29,12 +29,12 @@ export class DiskLosses {
     this.#chance = chance;
   }
 
-  /** Whether a disk is to be lost next, and not a change to be made. */
+  /** Whether the next step is the loss of a disk instead of a membership change. */
   get isDue(): boolean {
     return this.#chance.happens(0.3);
   }
 
-  /** A change was asked for, and nobody has said what became of it. */
+  /** Records that a change was requested and its outcome is unknown. */
   changeIsUncertain(): void {
     this.#quietFromMs = this.#cast.scheduler.nowMs + proposedWithinMs;
   }
@@ -50,7 +50,7 @@ export class DiskLosses {
     return machines.filter(({ hasLostDisk, id }) => hasLostDisk && ledger.membership.removed.has(id));
   }
 
-  /** Comes back once the member has noticed, or goes on as before. */
+  /** Resolves when the member has noticed the loss, or runs on as before. */
   async loseOne(): Promise<void> {
     const { machines, scheduler, ledger } = this.#cast;
     const machine = this.#chance.pick(machines);
@@ -78,14 +78,17 @@ export class DiskLosses {
   #canBeSpared(machine: Machine): boolean {
     const { config } = this.#cast.ledger.membership.now;
     if (!machine.isSettled || !machine.isMember || isJoint(config) || this.lost) return false;
-    // A newcomer that has yet to begin is one disk less already, and half of the voters must be there to tell it who it is.
+    // A newcomer that has not begun counts as a missing disk. It also needs half of the voters to learn its id.
     if (!this.#others(machine).every(({ hasBegun }) => hasBegun)) return false;
     const { length } = config.voters;
     if (length >= plentyVoters) return true;
     return this.#isQuiet(machine) && (length >= enoughVoters || !config.voters.includes(machine.id));
   }
 
-  /** No change of the members is under way, and none can turn up; the machine itself was asked before it stopped. */
+  /**
+   * Whether no membership change is under way, and none can still appear. The machine itself was checked before it
+   * stopped.
+   */
   #isQuiet(machine: Machine): boolean {
     const { scheduler } = this.#cast;
     const isClear = (other: Machine): boolean => other.knowsNoChange;

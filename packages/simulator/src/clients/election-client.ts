@@ -1,7 +1,7 @@
 /**
- * A client that stands for election with the election service, leads a while (it proclaims, and writes under the fence of its
- * key), and resigns; or is slow, and goes on although its lease has ended. Another part of it looks who leads, once and over
- * time, and compares what it is told with the ledger.
+ * A client that stands for election with the election service, leads a while (it proclaims, and writes under the fence
+ * of its key), and resigns; sometimes it is slow, and continues after its lease has ended. The client also reads who
+ * leads, once and over time, and compares what it is told with the ledger.
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3electionpb } from '@flotilla/wire';
 import type { KeyState } from '../linearizability/etcd-model.ts';

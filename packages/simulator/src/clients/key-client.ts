@@ -1,4 +1,4 @@
-/** A client that reads and writes keys, one call after the other, at one member until that one fails it. */
+/** A client that reads and writes keys, one call after the other, at one member until a call there fails. */
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
 import { messageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
@@ -41,12 +41,12 @@ export class KeyClient {
   readonly #chance: Chance;
   readonly #name: string;
   readonly #number: number;
-  /** The name under which it calls where authentication is on. */
+  /** The user name of the client's calls when authentication is on. */
   readonly #user: string;
   readonly #mix: readonly (readonly [weight: number, work: Work])[];
   #machine: Machine;
   #values = 0;
-  /** The last serializable read: never to be followed by an older one of the same run. */
+  /** The last serializable read. The same run of a member must never answer with an older revision. */
   #seen: { readonly run: MemberRun; readonly revision: number } | undefined;
 
   constructor(cast: Cast, chance: Chance, number: number) {
@@ -59,7 +59,7 @@ export class KeyClient {
     this.#mix = (Object.keys(workMix) as Work[]).map(
       (work) => [workMix[work] * chance.magnitude(0.5, 2), work] as const,
     );
-    // Where leaders are to stay for long, nobody moves them.
+    // Do not move leaders in plans that need long leaderships.
     const isLeftAlone = cast.plan.seeksDeposed && cast.plan.profile === 'deposed leaders';
     if (isLeftAlone) this.#mix = this.#mix.filter(([, work]) => work !== 'moveLeader');
   }
@@ -67,7 +67,7 @@ export class KeyClient {
   async run(): Promise<void> {
     const { scheduler, plan } = this.#cast;
     for (let i = 0; !this.#cast.isOver; i++) {
-      // Once there were enough, only leaders and faults are waited for.
+      // After enough operations the client slows down: the run then waits only for leader changes and faults.
       const thinkMs = this.#cast.acknowledged < plan.operations ? plan.thinkMs : 5 * plan.thinkMs;
       if (i % plan.burst === 0) await pass(scheduler, plan.burst * thinkMs * this.#chance.between(0, 2));
       const ok = await this.#work(this.#chance.pickWeighted(this.#mix));
@@ -84,7 +84,7 @@ export class KeyClient {
     return await this.#put();
   }
 
-  /** Whether it was answered. */
+  /** Returns whether the call was answered. */
   #work(work: Work): Promise<boolean> {
     switch (work) {
       case 'put':
@@ -183,7 +183,7 @@ export class KeyClient {
     return true;
   }
 
-  /** A read of an earlier revision: it is what it was, or compacted. */
+  /** Reads an earlier revision. The answer must be the state at that revision, or "compacted". */
   async #getPast(): Promise<boolean> {
     const { ledger, knownRevision } = this.#cast;
     const interval = this.#interval();
@@ -311,12 +311,12 @@ export class KeyClient {
 const refusals =
   /lease not found|compacted|key is not provided|permission denied|user name|auth store is old|space exceeded/;
 
-/** Nothing came of it, or what came of it changed nothing. */
+/** Whether the error means that the call changed nothing. */
 function isDefinite(error: unknown): error is RpcError {
   return isRpcError(error) && refusals.test(error.message);
 }
 
-/** A learner passes nothing on. */
+/** A learner forwards no requests. */
 function isRefusedByLearner(result: CallResult<unknown>): boolean {
   return result.kind === 'failed' && messageOf(result.error).includes('not supported for learner');
 }

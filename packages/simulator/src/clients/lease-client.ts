@@ -1,7 +1,8 @@
 /**
- * A client that takes leases, keeps them alive for a while, and lets them end or ends them. A lease must live at least its TTL
- * from the call of each renewal that was acknowledged, as the fastest clock of a member counts. It must not live longer than
- * its TTL, the time that a leader needs to end it, and what each change of leader may give it (docs/divergence.md).
+ * A client that takes leases, keeps them alive for a while, and lets them end or revokes them. A lease must live at
+ * least its TTL from the call of each renewal that was acknowledged, as the fastest clock of a member counts. It must
+ * not live longer than its TTL, the time that a leader needs to end it, and what each change of leader may give it
+ * (docs/divergence.md).
  */
 import { createAsyncQueue } from '@flotilla/base';
 import { checkpointStepMs } from '@flotilla/store';
@@ -15,16 +16,16 @@ import { type Cast, pass } from './cast.ts';
 interface HeldLease {
   readonly name: string;
   readonly ttlMs: number;
-  /** Calls of the grant and of the renewals that were acknowledged, the latest of them. */
+  /** The call time of the latest acknowledged grant or renewal. */
   aliveFromMs: number;
-  /** When the last of them, acknowledged or not, may have happened at the latest. */
+  /** The latest time at which a grant or renewal, acknowledged or not, may have taken effect. */
   renewedByMs: number;
   revoked: boolean;
 }
 
 /** The time that a leader needs to notice that a lease is due, and to end it. */
 const endingMs = 1500;
-/** It looks for those that are due this often, and some. */
+/** A little more than the interval at which a leader looks for expired leases. */
 const noticingMs = 600;
 const lookMs = 25;
 
@@ -33,7 +34,7 @@ export class LeaseClient {
   readonly #chance: Chance;
   readonly #name: string;
   readonly #held: HeldLease[] = [];
-  /** It waits for a lease that may be granted already. */
+  /** Whether the client waits for a grant that may have succeeded already. */
   isAsking = false;
 
   constructor(cast: Cast, chance: Chance, number: number) {
@@ -46,7 +47,7 @@ export class LeaseClient {
     return Math.max(0, ...this.#held.map(({ ttlMs }) => ttlMs));
   }
 
-  /** Leases of its own that have not ended. */
+  /** The number of this client's leases that have not ended. */
   get hold(): number {
     return this.#held.filter(({ name }) => !this.#cast.ledger.leaseEnds.has(name)).length;
   }
@@ -61,7 +62,7 @@ export class LeaseClient {
         await pass(scheduler, this.#chance.between(20, 200));
         continue;
       }
-      // Those that nobody renews show best what changes of leader give them.
+      // Leases that are never renewed show best how much time a change of leader adds.
       if (this.#chance.happens(0.5)) {
         await pass(scheduler, lease.ttlMs * this.#chance.between(0.05, 0.3));
         continue;
@@ -151,12 +152,12 @@ export class LeaseClient {
   }
 
   /**
-   * Waits for a leader that has been replaced, and does not know it, for so long that its successor may end the lease before a
-   * renewal there would let it; then renews there, and nowhere else.
+   * Renews a lease only at a leader that was replaced and does not know it. First waits so long that the new leader may
+   * end the lease earlier than this renewal would allow.
    */
   async #renewAtDeposed(held: HeldLease): Promise<void> {
     const { scheduler, machines, plan } = this.#cast;
-    // A pause that is meant for it is short.
+    // The pause in this plot is short.
     const noticedMs = plan.plot === 'renewal after a pause' ? this.#chance.between(200, 400) : noticingMs;
     let newest = { term: 0, sinceMs: 0 };
     const tooLateMs = scheduler.nowMs + 0.8 * held.ttlMs;
@@ -171,7 +172,7 @@ export class LeaseClient {
     }
   }
 
-  /** Another machine leads a later term than this one does. */
+  /** Whether another machine leads a later term than this machine. */
   #isReplaced({ leads, run }: Machine): boolean {
     const term = run?.raft?.term ?? 0;
     return leads && this.#cast.machines.some((other) => other.leads && (other.run?.raft?.term ?? 0) > term);
@@ -200,7 +201,7 @@ export class LeaseClient {
     });
     const answer = result.kind === 'answered' ? `${result.value} s` : result.kind;
     trace.note(this.#name, `asked ${machine.name} to renew ${held.name} at ${calledMs.toFixed(0)}: ${answer}`);
-    // A member asks the leader again and again for this long.
+    // A member may retry the renewal at the leader for this long.
     const askedForMs = result.kind === 'lost' ? 5000 + 2 * this.#electionTimeoutMs : 0;
     if (result.kind !== 'unreached') held.renewedByMs = Math.max(held.renewedByMs, scheduler.nowMs + askedForMs);
     if (result.kind !== 'answered') {
@@ -212,7 +213,7 @@ export class LeaseClient {
     if (endedBefore) verdict.violate(`lease ${held.name} was renewed after it had ended`);
   }
 
-  /** Mostly where the lease was last seen to lead: a leader that is deposed must not say yes. */
+  /** Mostly picks a machine that believes it leads: a deposed leader must not acknowledge a renewal. */
   #pickMachine(): Machine {
     const { machines, plan } = this.#cast;
     const leaders = machines.filter((machine) => machine.leads);

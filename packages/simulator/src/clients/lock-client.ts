@@ -1,6 +1,6 @@
 /**
- * A client that takes a lock with the lock service, writes a while under its fence, and lets go; or is slow, and goes on
- * although its lease has ended. The fence is what keeps that from doing harm.
+ * A client that takes a lock with the lock service, writes a while under its fence, and releases the lock. Sometimes it
+ * is slow, and continues after its lease has ended. The fence must then refuse its writes.
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3lockpb } from '@flotilla/wire';
 import { fencePrefix } from '../checks/fence-checks.ts';

@@ -1,9 +1,9 @@
 /**
- * The operator of the members: adds, promotes, moves, removes and replaces them while everything else goes wrong, one change at
- * a time, and asks who they are. What it is told is compared with the log's membership.
+ * The operator of the members: adds, promotes, moves, removes and replaces them while everything else goes wrong, one
+ * change at a time, and lists them. The answers are compared with the log's membership.
  *
- * It does what operators are told to do: a removed member's machine goes on until its member has stopped by itself, because the
- * others may need its vote until then.
+ * It does what operators are told to do: a removed member's machine goes on until its member has stopped by itself,
+ * because the others may need its vote until then.
  */
 import { messageOf } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
@@ -26,9 +26,9 @@ interface Change {
   readonly machine: Machine;
 }
 
-/** Calls for one change, until it is given up; it may happen later all the same. */
+/** The most calls for one change. A change that was given up may still happen later. */
 const tries = 5;
-/** A machine whose member has left is looked for this often. */
+/** The interval of checks for machines whose members have left. */
 const lookMs = 100;
 
 export class MembershipClient {
@@ -105,7 +105,7 @@ export class MembershipClient {
 
   async #add(url: string, { isLearner }: { readonly isLearner: boolean }): Promise<void> {
     if (this.#members.byId.size >= mostMembers) return;
-    // One that was not added for sure is tried again.
+    // A machine whose addition is uncertain is tried again.
     const waiting = this.#cast.machines.find((machine) => !machine.isSettled && machine.isLost);
     const machine = waiting ?? this.#fleet.newcomer(url);
     const peerURLs = [...machine.settings.membership.self.peerUrls];
@@ -145,7 +145,7 @@ export class MembershipClient {
     });
   }
 
-  /** Returns whose member is gone for sure. */
+  /** Returns the machine whose member was removed for sure. */
   async #remove(): Promise<Machine | undefined> {
     const voters = this.#known.filter(({ isVoter }) => isVoter);
     const leader = voters.find(({ leads }) => leads);
@@ -220,17 +220,17 @@ export class MembershipClient {
     verdict.violate(`p1 is told by ${asked.name} that the members are ${seen.join()}, not ${known.join(' or ')}`);
   }
 
-  /** Machines whose members have left are started once more on their old disks, and go. */
+  /** Starts the machines of removed members once more on their old disks, and then retires them. */
   async #clearAway(chance: Chance): Promise<void> {
     const { scheduler, machines } = this.#cast;
     for (;;) {
       await pass(scheduler, lookMs);
       for (const machine of machines.filter(({ hasLeft }) => hasLeft)) {
-        // Without a directory it would ask again who it is; its operator knows better.
+        // A machine without a data directory would try to join again, so its operator does not start it.
         if (chance.happens(0.5) && !machine.isBlank) {
           machine.isHeld = false;
           machine.start();
-          // It refuses, and is held again; unless a crash comes first.
+          // The member refuses to start and is held again, unless it crashes first.
           for (let i = 0; i < 20 && !machine.isHeld; i++) await pass(scheduler, lookMs);
         }
         this.#fleet.retire(machine);

@@ -17,7 +17,7 @@ export class SpaceClient {
     this.#chance = chance;
   }
 
-  /** Also at the end: a healed cluster without space would not serve. */
+  /** Keeps running until the end of the run: a healed cluster without space would not serve. */
   async run(): Promise<void> {
     const { scheduler, marks } = this.#cast;
     for (;;) {

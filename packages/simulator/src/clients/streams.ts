@@ -1,4 +1,7 @@
-/** A call of a bidirectional stream, without a wire: requests as they were queued, answers as the client reads them. */
+/**
+ * A bidirectional stream call without a network: the handler gets the queued requests, and the client reads the
+ * answers.
+ */
 import { type AsyncQueue, createAsyncQueue } from '@flotilla/base';
 import { type CallContext, Encoded, type HandlerOf, type RequestStream, pushFormOf, runPushed } from '@flotilla/wire';
 import type { BidiMethod } from '@flotilla/wire';

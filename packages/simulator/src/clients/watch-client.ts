@@ -22,7 +22,7 @@ export class WatchClient {
   readonly #key: string;
   readonly #end: string;
   readonly #wantsPrevious: boolean;
-  /** Reads an answer only this long after the one before. */
+  /** The client waits this long between reading two answers. */
   readonly #readingMs: number;
   /** The first revision that it has not been told about; 0 before the first answer. */
   #next = 0;
@@ -53,12 +53,12 @@ export class WatchClient {
     }
   }
 
-  /** A change has happened that it was not told of. */
+  /** Whether a change has happened that the client has not received. */
   get isBehind(): boolean {
     return this.#firstMatchFrom(this.#next, this.#cast.ledger.revision) !== undefined;
   }
 
-  /** Everything must have arrived by now. */
+  /** Checks that all changes have arrived. */
   check(): void {
     const { ledger, verdict } = this.#cast;
     const missing = this.#firstMatchFrom(this.#next, ledger.revision);
@@ -81,7 +81,7 @@ export class WatchClient {
     network.throwAt(this.#name, machine.name, () => {
       const { run } = machine;
       if (!run?.services) return network.throwAt(machine.name, this.#name, give);
-      // A process that ends before it gets there serves nobody.
+      // If the process ends before the request arrives, the stream is never served.
       run.process.take(() => {
         answered = true;
         this.#serve(run, stream);
@@ -159,7 +159,7 @@ export class WatchClient {
   #cancelled({ compact_revision, cancel_reason }: WatchResponse): void {
     const { verdict, ledger, marks } = this.#cast;
     const compacted = clampInteger(compact_revision);
-    // The permissions changed while it was asked who asks.
+    // The permissions changed while the member checked the caller.
     if (/auth store is old|user name/.test(cancel_reason ?? '')) return this.#ended();
     marks.hit('watch told that its revision is compacted');
     if (compacted <= this.#next || compacted > ledger.compactRevision) {

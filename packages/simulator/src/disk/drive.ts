@@ -18,7 +18,7 @@ export class Drive {
   readonly speed: DriveSpeed;
   slowness = 1;
   #isFull = false;
-  /** How often it was full. */
+  /** How often the drive was full. */
   timesFull = 0;
   /** An extra factor for syncs: data in the page cache is read at once. */
   syncSlowness = 1;
@@ -54,12 +54,12 @@ export class Drive {
     return this.#busyUntilMs;
   }
 
-  /** No sync takes longer while nothing is wrong with it. */
+  /** The longest time of a sync on this drive without faults. */
   get longestSyncMs(): number {
     return this.speed.syncMs * slowest;
   }
 
-  /** Nothing is wrong with it, and nothing under way. */
+  /** Whether the drive has no fault and no request under way. */
   get isAtRest(): boolean {
     const idle = Math.max(this.#busyUntilMs, this.#stalledUntilMs) <= this.#scheduler.nowMs;
     return idle && this.slowness * this.syncSlowness === 1 && !this.isFull && !this.failsNextSync;
@@ -86,7 +86,7 @@ export class Drive {
     await this.#take(process, this.speed.writeMs);
   }
 
-  /** Why a write fails while it is full. */
+  /** The error of a write to the full drive. */
   noRoom(): Error {
     this.refusals++;
     return failure('ENOSPC', 'no space left on device');

@@ -7,10 +7,10 @@ import type { Chance } from '../world/chance.ts';
 import type { Process } from '../world/process.ts';
 
 export class StoredDatabase {
-  /** The process that holds the lock. */
+  /** The process that holds the database's lock. */
   holder: Process | undefined;
   #batches: (readonly RowChange[])[] = [];
-  /** That many of them are surely there. */
+  /** The number of batches that are durable. */
   #durable = 0;
 
   get batchCount(): number {
@@ -24,14 +24,14 @@ export class StoredDatabase {
     return copy;
   }
 
-  /** A batch is in the page cache. */
+  /** Adds a batch to the page cache. */
   add(changes: readonly RowChange[]): void {
     this.#batches.push(
       changes.map(({ key, value }) => ({ key: new Uint8Array(key), value: value && new Uint8Array(value) })),
     );
   }
 
-  /** A sync has returned that began when there were this many batches. */
+  /** Records the end of a sync that began when there were `count` batches. */
   synced(count: number): void {
     this.#durable = Math.max(this.#durable, count);
   }

@@ -9,7 +9,7 @@ export interface FilesOptions {
   readonly process: Process;
   readonly volume: Volume;
   readonly drive: Drive;
-  /** A write that its caller may be held up by takes no time, while the drive is at rest. */
+  /** Whether synchronous writes take no time while the drive is at rest. */
   readonly writesOnTheSpot?: boolean;
   /** Called before each use of a file, with the kind of use. */
   readonly onUse: (what: 'write' | 'synced' | 'writeNow', path: string) => void;

@@ -1,8 +1,9 @@
 /**
- * The applied state on a volume, for one process: the databases behind the level seam, and the record of the current one.
+ * The applied state on a volume, for one process: the databases behind the level seam, and the record of the current
+ * one.
  *
- * A full drive does to them what it does to LevelDB: a batch that fails spends the database; so does, with some luck, a compaction
- * in the background that nobody hears of before the next batch; and there is room to be for a database to open.
+ * A full drive affects these databases as it affects LevelDB. A failed batch makes the database unusable. So does, by
+ * chance, a background compaction, whose failure shows only at the next batch. Opening a database needs free space too.
  */
 import { OperatingError } from '@flotilla/base';
 import { type OpenDatabase, type Row, type StateDatabase, type StateDirectory, isNoRoom, spent } from '@flotilla/store';
@@ -75,7 +76,7 @@ function openDatabase(
       onBatch?.();
       if (failure) throw failure;
       if (compactionFailed()) throw fail(drive.noRoom());
-      // The caller's memory is the caller's again afterwards.
+      // The caller may reuse its buffers afterwards, so they are copied.
       const changes = rowChanges.map(({ key, value }) => ({
         key: new Uint8Array(key),
         value: value && new Uint8Array(value),

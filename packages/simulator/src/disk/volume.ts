@@ -1,7 +1,8 @@
 /**
- * The content of a machine's disk, and the part of it that would survive a loss of power. Contents and names are durable once a sync that
- * covers them has returned; what was written since lies in the page cache. A killed process loses nothing of that, a power failure does:
- * each write since may be there, or in part, or with a flipped bit, in any order; names go back to a moment since their sync.
+ * The content of a machine's disk, and the part of it that would survive a loss of power. Contents and names are
+ * durable once a sync that covers them has returned; what was written since lies in the page cache. A killed process
+ * loses none of that data. After a power failure each unsynced write may be whole, partial or have a flipped bit, in
+ * any order. Names go back to some moment since their last sync.
  */
 import type { Chance } from '../world/chance.ts';
 import type { Marks } from '../world/marks.ts';
@@ -12,7 +13,7 @@ interface PendingChange {
   readonly position: number;
   /** Undefined: the file was cut off here. */
   readonly bytes: Uint8Array | undefined;
-  /** How often the bytes follow each other. */
+  /** How many times the bytes are repeated. */
   readonly times: number;
 }
 
@@ -26,7 +27,7 @@ export class StoredFile {
     this.pending.push(change);
   }
 
-  /** A sync that began when `count` changes were pending has returned. */
+  /** Records the end of a sync that began when `count` changes were pending. */
   synced(count: number): void {
     for (const change of this.pending.splice(0, count)) applyTo(this.durable, change);
   }
@@ -67,7 +68,7 @@ export class Volume {
     return [...this.files.values()].some(({ pending }) => pending.length > 0);
   }
 
-  /** The power fails: whatever is left is what the disk holds from now on. */
+  /** Cuts the power: decides which unsynced data survives, and makes that data durable. */
   losePower(chance: Chance, marks: Marks): void {
     this.namesSynced(chance.below(this.#nameChanges.length + 1));
     this.#nameChanges = [];
@@ -79,7 +80,7 @@ export class Volume {
     for (const database of this.databases.values()) database.losePower(chance);
   }
 
-  /** All of it, as somebody copies the disk of a machine that is off. */
+  /** Copies the whole disk, as if the machine were off. */
   copy(): VolumeCopy {
     return {
       files: new Map([...this.files].map(([path, { content }]) => [path, new Uint8Array(content.bytes)] as const)),
@@ -89,7 +90,7 @@ export class Volume {
     };
   }
 
-  /** An older copy takes the place of everything. */
+  /** Replaces the whole content with an older copy. */
   rollBack({ files, directories, databases, records }: VolumeCopy): void {
     for (const map of [this.files, this.directories, this.databases, this.records, this.#durableNames]) map.clear();
     this.#nameChanges = [];
@@ -105,7 +106,7 @@ export class Volume {
     }
   }
 
-  /** Something that was durable is not any more, or not as it was; returns what, for the trace. */
+  /** Removes or changes some durable data. Returns a description for the trace. */
   damage(chance: Chance): string {
     if (chance.happens(0.5)) return this.#damageFile(chance);
     const [folder, record] = chance.pick([...this.records]);

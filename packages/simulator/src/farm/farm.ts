@@ -8,11 +8,11 @@ export interface FarmOptions {
   readonly seeds: readonly number[];
   /** Default: one for each processor. */
   readonly threads?: number;
-  /** Called once a seed, in the order of the seeds. */
+  /** Called once for each seed, in the order of the seeds. */
   readonly onReport: (report: RunReport) => void;
 }
 
-/** A run leaves little behind and throws much away: a large nursery makes for few collections. */
+/** A run makes much short-lived garbage, so a large young generation saves collections. */
 const resourceLimits = { maxYoungGenerationSizeMb: 96 };
 
 /** Runs the seeds; one that is named twice is run twice. @throws what ends a thread. */

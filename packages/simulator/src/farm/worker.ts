@@ -5,14 +5,14 @@ import { runSeed } from '../run/run-seed.ts';
 const port = parentPort;
 if (!port) throw new Error('this is a thread of the farm, not a program');
 
-// Most errors of a run are answers, and where each was made is seldom read and takes long to gather. A seed that fails is
-// replayed outside of the farm (`make sim SEEDS=1`), where it is told.
+// Most errors of a run are ordinary answers, and their stack traces are slow to collect. To see the stack of a failed
+// seed, replay it outside the farm (`make sim SEEDS=1`).
 Error.stackTraceLimit = 0;
 
 port.on('message', (seed: number) => {
   runSeed(seed).then(
     (report) => port.postMessage(report),
-    // A run reports what goes wrong in it: this is a bug of the simulator.
+    // A run reports its own violations, so an exception here is a bug of the simulator.
     (error: unknown) => {
       throw error;
     },

@@ -1,6 +1,6 @@
 /**
- * Judges a history of an etcd, with all it says: first that revisions never go back in real time, which finds most violations
- * at once, then that there is an order that explains every answer.
+ * Checks an etcd history in two steps. First, revisions must never go back in real time; this finds most violations at
+ * once. Second, some order of the operations must explain every answer.
  */
 import {
   type EtcdInput,
@@ -15,7 +15,7 @@ import { type SearchOptions, type Verdict, checkLinearizable } from './search.ts
 
 type EtcdOperation = Operation<EtcdInput, EtcdOutput>;
 
-/** @param log what the store's own log says, where it is at hand. */
+/** @param log facts from the store's own log, if available. */
 export function checkEtcdHistory(
   history: History<EtcdInput, EtcdOutput>,
   log?: LogFacts,

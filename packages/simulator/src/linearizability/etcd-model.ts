@@ -98,7 +98,7 @@ export function execute(state: KeyspaceState, input: EtcdInput): { state: Keyspa
 export interface LogFacts {
   /** Value → the revision that wrote it, for all values that were written. */
   readonly written: ReadonlyMap<string, number>;
-  /** Leases that were granted at some time: the history holds no grants, and no ends but of leases with keys. */
+  /** Leases that were granted at some time: the history has no grants, and has the ends only of leases with keys. */
   readonly leases: Iterable<string>;
 }
 
@@ -112,8 +112,9 @@ export function plainEtcdModel(): Model<EtcdInput, EtcdOutput, KeyspaceState> {
 
 /**
  * Compares everything, for histories of a store that numbers its revisions. What the given history says about revisions
- * (who made one, and what it put where) rules out wrong guesses about the operations of unknown outcome before they are made.
- * @param log what the store's own log says, where it is at hand: then operations of unknown outcome are no riddle.
+ * (who made one, and what it put where) rules out wrong guesses about the operations of unknown outcome before they are
+ * made.
+ * @param log facts from the store's own log, if available. They decide the operations of unknown outcome.
  */
 export function revisionAwareEtcdModel(
   history: History<EtcdInput, EtcdOutput>,
@@ -161,7 +162,7 @@ export function valuesOf(input: EtcdInput): string[] {
   return input.kind === 'txn' ? [...input.success, ...input.failure].flatMap(valuesOf) : [];
 }
 
-/** Revisions as clients were told them. */
+/** Facts about revisions, from the answers that clients got. */
 interface Facts {
   /** Revisions that an operation of known outcome made. */
   readonly madeByOthers: ReadonlySet<number>;
@@ -187,7 +188,7 @@ function factsOf(history: History<EtcdInput, EtcdOutput>): Facts {
   return { madeByOthers, rows };
 }
 
-/** Cheap and first: an operation is served at its own revision, or at the one before if it changed something. */
+/** A cheap first check: an operation is served at its own revision, or at the one before if it changed something. */
 function mayBeServed(state: KeyspaceState, input: EtcdInput, { revision }: EtcdOutput): boolean {
   return input.kind === 'range' || input.kind === 'grant'
     ? revision === state.revision

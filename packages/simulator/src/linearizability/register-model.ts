@@ -1,4 +1,4 @@
-/** One key, seen through its values only: what holds of any store, whatever else it tells. */
+/** A model of one key that uses only its values. It applies to any store. */
 import type { Model } from './history.ts';
 
 export type RegisterInput =

@@ -1,21 +1,21 @@
 /**
- * Is a history linearizable? The search of Wing and Gong (1993) with Lowe's memoisation (2017): take, one after the other,
- * an operation that no other one must precede, as long as the model agrees; go back when none fits; never enter the same
- * pair of (operations taken, state) twice.
+ * Is a history linearizable? The search of Wing and Gong (1993) with Lowe's memoisation (2017): take, one after the
+ * other, an operation that no other one must precede, as long as the model agrees; go back when none fits; never enter
+ * the same pair of (operations taken, state) twice.
  *
  *     a: |--put 1--|            candidates at first: a and b, because b was called before a returned
  *     b:    |--get → 0--|       a first gives get → 1, which b did not see; so b first, then a
  *     c:             |-get → 1-|
  *
  * Operations of unknown outcome need not be taken at all, so they are tried last, and only where they change something.
- * An operation that fits and changes nothing (a read) is taken at once, without alternatives: whatever order goes on from here goes on
- * behind it as well.
+ * An operation that fits and changes nothing (a read) is taken at once, without alternatives: every order that is valid
+ * from here is also valid after that operation.
  */
 import type { History, Model, Operation } from './history.ts';
 
 export type Verdict<Input, Output> =
   | { readonly kind: 'linearizable' }
-  /** The longest order that was found, and the operations one of which had to come next. */
+  /** The longest order that was found, and the candidates for the next operation, of which none fitted. */
   | {
       readonly kind: 'violated';
       readonly order: History<Input, Output>;
@@ -37,7 +37,7 @@ export function checkLinearizable<Input, Output, State>(
   return new Search(model, history, maxSteps).run();
 }
 
-/** Something that was taken, and how things stood before. */
+/** An operation that was taken, and the state before it. */
 interface Step<State> {
   readonly candidate: number;
   readonly before: State;
@@ -101,7 +101,7 @@ class Search<Input, Output, State> {
     return { kind: 'linearizable' };
   }
 
-  /** Takes the first candidate from number `from` on that fits. Completed ones come first. */
+  /** Takes the first candidate from number `from` on that fits. Completed operations come first. */
   #takeFrom(from: number): boolean {
     const deadline = this.#deadline();
     if (from < this.#completed) {
@@ -132,7 +132,9 @@ class Search<Input, Output, State> {
     return false;
   }
 
-  /** The earliest return of those left: whatever was called after it must come later. */
+  /**
+   * The earliest return time of the remaining operations. An operation that was called after that time must come later.
+   */
   #deadline(): number {
     let deadline = Infinity;
     for (let i = this.#nextOf(this.#completed); i < this.#completed; i = this.#nextOf(i)) {
@@ -166,7 +168,7 @@ class Search<Input, Output, State> {
     return true;
   }
 
-  /** Goes back to the last choice; the candidate that was wrong there, or undefined when there is none left. */
+  /** Goes back to the last choice. Returns the candidate that was wrong there, or undefined when no choice is left. */
   #undo(): number | undefined {
     for (let step = this.#steps.pop(); step; step = this.#steps.pop()) {
       this.#state = step.before;
@@ -202,7 +204,10 @@ class Search<Input, Output, State> {
     this.#previous[after] = i;
   }
 
-  /** Names the completed operations that are taken by the first that is not and those taken beyond it. */
+  /**
+   * The key of the present search state. It names the first completed operation that is not taken, and the taken
+   * operations after it.
+   */
   #key(state: State): string {
     const first = this.#nextOf(this.#completed);
     let beyond = '';

@@ -1,4 +1,7 @@
-/** Mutant → a seed that caught it when `make mutants` was run last. A change of the code makes another run of a seed. */
+/**
+ * Mutant → a seed that caught it when `make mutants` was run last. After a change of the code, the same seed may give a
+ * different run.
+ */
 export const catchingSeeds: Readonly<Record<string, number>> = {
   'a write of the log is not waited for': 1,
   'what is to be written on the spot is not written': 1,

@@ -51,7 +51,10 @@ export function fits(mutant: Mutant): boolean {
   return bodyAround(readFileSync(new URL(mutant.file, packages), 'utf8'), mutant) !== undefined;
 }
 
-/** `count` seeds from `from` on, those first whose mix of faults suits the mutant; it is looked for among ten times as many. */
+/**
+ * Returns `count` seeds from `from` on. Seeds whose mix of faults suits the mutant come first; they are searched among
+ * ten times as many seeds.
+ */
 export function seedsFor({ profile, needs, plot }: Mutant, from: number, count: number): readonly number[] {
   const seeds = seedsFrom(from, 10 * count);
   const suits = (seed: number): boolean => {

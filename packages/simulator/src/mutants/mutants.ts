@@ -1,6 +1,6 @@
 /**
- * Known bugs, each one expression of the compiled production code put wrong. A simulator that lets one of them pass is blind to
- * that kind of bug.
+ * Known bugs, each of which changes one expression of the compiled production code. A simulator that lets one of them
+ * pass is blind to that kind of bug.
  */
 import type { PlotName } from '../run/plot-names.ts';
 import type { ProfileName } from '../run/profiles.ts';
@@ -14,7 +14,7 @@ export interface Mutant {
   readonly replace: string;
   /** The seeds with this mix of faults are tried first. */
   readonly profile?: ProfileName;
-  /** The seeds that have this are tried first. */
+  /** The seeds that have this trait are tried first. */
   readonly needs?: SeedTrait;
   /** The seeds with this plot are tried first. */
   readonly plot?: PlotName;
@@ -347,7 +347,8 @@ export const mutants: readonly Mutant[] = [
     needs: 'changing members',
   },
   {
-    // Seeds that catch it are rare (none of 1,200). A test of raft does, 'a request for a vote says what is committed, …'.
+    // Seeds that catch it are rare (none of 1,200). A test of raft catches it: 'a request for a vote says what is
+    // committed, …'.
     name: 'a request for a vote says nothing of what is committed',
     file: 'raft/dist/election.js',
     find: 'lastTerm, ...beside }',

@@ -1,10 +1,10 @@
 /**
- * The network between machines (members and clients): how long a parcel takes, which ways are cut, and what the two ends of a
- * connection learn of each other's end.
+ * The network between machines (members and clients): how long a parcel takes, which ways are cut, and what the two
+ * ends of a connection learn of each other's end.
  *
- * Two manners, drawn once a run. `streams`: as TCP, what is sent on a connection arrives in order and once, waits while the
- * way is cut, and the connection breaks when that takes too long. `parcels`: each is lost, doubled and overtaken by itself.
- * Raft promises to bear both.
+ * Each run draws one of two modes. `streams`: as TCP, what is sent on a connection arrives in order and once, waits
+ * while the way is cut, and the connection breaks when that takes too long. `parcels`: each parcel may be lost,
+ * duplicated or reordered. Raft must tolerate both modes.
  */
 import type { Chance } from '../world/chance.ts';
 import type { Marks } from '../world/marks.ts';
@@ -19,7 +19,7 @@ export interface NetworkPlan {
   readonly doubleShare: number;
 }
 
-/** Cut for longer than this, a connection breaks. */
+/** A connection breaks when its way is cut for longer than this. */
 const patienceMs = 3000;
 const resendMs = 50;
 
@@ -30,7 +30,7 @@ export class Network {
   readonly plan: NetworkPlan;
   /** `from to` → nothing gets through. */
   readonly #cut = new Set<string>();
-  /** `from to` → times slower. */
+  /** `from to` → the factor by which the way is slower. */
   readonly #slow = new Map<string, number>();
   /** `from to` → a firewall answers in the other's place: connections are reset, new ones are refused. */
   readonly #rejected = new Set<string>();
@@ -58,7 +58,7 @@ export class Network {
     this.#slow.set(`${from} ${to}`, times);
   }
 
-  /** Cuts both ways, and tells both that the other's process is gone, which it is not. */
+  /** Cuts both directions, and makes each side believe that the other's process is gone. */
   reject(a: string, b: string): void {
     for (const [from, to] of [
       [a, b],
@@ -93,7 +93,7 @@ export class Network {
     return this.plan.latencyMs * this.#chance.between(0.5, 2) * (this.#slow.get(`${from} ${to}`) ?? 1);
   }
 
-  /** One try of something small: it arrives once, or not at all. */
+  /** Sends one small message without retries: it arrives once, or not at all. */
   throwAt(from: string, to: string, arrive: () => void): void {
     if (this.isCut(from, to)) return;
     this.#scheduler.after(this.latencyMs(from, to), () => {
@@ -189,7 +189,7 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** From end `from` to the other, in whose process it is delivered. */
+  /** Sends from the end `from`. `deliver` runs in the process of the other end. */
   send(from: 0 | 1, deliver: () => void, how: SendManner = 'any'): void {
     if (!this.#isOpen) return;
     const receiver = this.#ends[1 - from] as Process;
@@ -214,7 +214,7 @@ export class Connection {
     for (const callback of this.#onBroken) callback();
   }
 
-  /** The system of a machine whose process is dead says so, if there is power and the way is open. */
+  /** The operating system resets the connections of a dead process, if the machine has power and the way is open. */
   #reset(dead: 0 | 1): void {
     if (this.#ends[dead].diedWithoutAWord) {
       // The other end does not answer. The sender gives up after a while.

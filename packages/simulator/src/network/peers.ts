@@ -5,7 +5,7 @@ import type { Process } from '../world/process.ts';
 import type { Network } from './network.ts';
 
 export interface PeerEnd {
-  /** Its name is that of its machine. */
+  /** The process, whose name is that of its machine. */
   readonly process: Process;
   readonly receiver: PeerReceiver;
 }
@@ -18,7 +18,7 @@ export class PeerPorts {
   /** Peer URL → machine. */
   readonly #hosts = new Map<string, string>();
   readonly #ends = new Map<NodeId, PeerEnd>();
-  /** Machines without power: their ports say nothing, not even that nobody listens. */
+  /** Machines without power: their ports do not answer, not even with a refusal. */
   readonly dark = new Set<string>();
   readonly #clusterId: bigint;
 
@@ -27,7 +27,7 @@ export class PeerPorts {
     this.#clusterId = clusterId;
   }
 
-  /** From now on a URL is one of this machine. */
+  /** Assigns a URL to a machine. */
   place(url: string, machine: string): void {
     this.#hosts.set(url, machine);
   }
@@ -43,12 +43,12 @@ export class PeerPorts {
     return this.#ends.get(id);
   }
 
-  /** The machine with a URL; empty for none. */
+  /** The machine that has one of the URLs; empty for none. */
   host(urls: readonly string[]): string {
     return this.#hosts.get(urls[0] ?? '') ?? '';
   }
 
-  /** Asks whoever listens at a URL who the members of its cluster are. */
+  /** Asks the member at a URL for the members of its cluster. */
   ask(process: Process, url: string): Promise<KnownCluster> {
     const there = this.host([url]);
     return new Promise((resolve, reject) => {

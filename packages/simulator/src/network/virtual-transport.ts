@@ -1,7 +1,8 @@
 /**
- * Brain's transport on the virtual network. A link to each other member is kept up as the real one does it: the caller says how
- * far its log goes, and is told how far the other's does; what is sent while there is no connection is dropped; a broken
- * connection and a port that refuses are evidence that the process is dead. Messages travel as the real frames.
+ * Brain's transport on the virtual network. A link to each other member is maintained as in the real transport: the
+ * caller says how far its log goes, and is told how far the other's does; what is sent while there is no connection is
+ * dropped; a broken connection and a port that refuses are evidence that the process is dead. Messages travel as the
+ * real frames.
  */
 import { createAsyncQueue, messageOf } from '@flotilla/base';
 import { type Peer, type PeerTransport, type SnapshotTransfer, decodeFrame, encodeFrames } from '@flotilla/brain';
@@ -88,7 +89,7 @@ class Link {
     this.#connection?.break();
   }
 
-  /** Tries once; whatever comes of it leads to the next try. */
+  /** Makes one attempt to connect. Every outcome leads to the next attempt. */
   connect(): void {
     const { end, ports, marks } = this.#options;
     const { process, receiver } = end;
@@ -206,7 +207,7 @@ class Link {
     return answered.finally(() => signal.removeEventListener('abort', abort));
   }
 
-  /** A connection of its own, in order, chunk by chunk. */
+  /** Sends a snapshot on a connection of its own, chunk by chunk and in order. */
   async sendSnapshot({ message, chunks }: SnapshotTransfer, signal: AbortSignal): Promise<void> {
     const { end, ports, self, marks } = this.#options;
     const other = ports.end(this.#peer);

@@ -1,11 +1,11 @@
-/** Follows healed members on their way to the last entry, and finds those that stand still. */
+/** Follows members as they catch up after healing, and finds those that make no progress. */
 
-/** A member as far as this goes. */
+/** The facts about a member that this check needs. */
 export interface Walker {
   readonly name: string;
   /** The last entry that it has applied; -1 while it does not run. */
   readonly appliedIndex: number;
-  /** It is for its operator, and will not come. */
+  /** Whether the member waits for its operator, and so will not catch up. */
   readonly isLost: boolean;
 }
 
@@ -17,7 +17,10 @@ interface Step {
 export class CatchingUp {
   readonly #walkers: readonly Walker[];
   readonly #stepsWithinMs: number;
-  /** The furthest that each has come, and when. One that starts again is back where it was only once it is further. */
+  /**
+   * The highest index that each member has applied, and when. A restarted member makes progress only when it passes
+   * that index.
+   */
   readonly #furthest = new Map<Walker, Step>();
 
   constructor(walkers: readonly Walker[], options: { readonly stepsWithinMs: number }) {
@@ -25,7 +28,7 @@ export class CatchingUp {
     this.#stepsWithinMs = options.stepsWithinMs;
   }
 
-  /** The first one that is behind `lastIndex` and for too long has applied nothing that was new to it; to be asked often. */
+  /** Finds the first member that is behind `lastIndex` and has made no progress for too long. Call this often. */
   stuck({ lastIndex, nowMs }: { readonly lastIndex: number; readonly nowMs: number }): string | undefined {
     for (const walker of this.#walkers) {
       const { name, appliedIndex, isLost } = walker;

@@ -1,6 +1,6 @@
 /**
- * Faults of a machine's disk that no crash causes: files are damaged, or all of it is put back to what it was at an earlier stop.
- * Its member must notice, and is then its operator's to replace.
+ * Faults of a machine's disk that no crash causes: files are damaged, or all of it is put back to what it was at an
+ * earlier stop. Its member must notice, and its operator must then replace it.
  */
 import type { NodeId } from '@flotilla/raft';
 import { configText } from '../checks/membership-model.ts';
@@ -9,7 +9,7 @@ import type { Chance } from '../world/chance.ts';
 import type { MemberRun } from './member-run.ts';
 import type { Surroundings } from './surroundings.ts';
 
-/** A member that finds its files damaged says one of these, and does not start. */
+/** The error codes with which a member refuses to start on damaged files. */
 const refusals = new Set([
   'DATA_CORRUPT',
   'DATA_MISSING',
@@ -40,7 +40,7 @@ export class DiskFate {
     this.#surroundings = surroundings;
   }
 
-  /** How often something was done to it. */
+  /** The number of faults done to the disk. */
   get faults(): number {
     return this.#faults;
   }
@@ -49,7 +49,7 @@ export class DiskFate {
     return this.#isDamaged;
   }
 
-  /** Its files are damaged or older than what the member had confirmed, and the member has said so. */
+  /** Whether the files are damaged or older than what the member had confirmed, and the member has said so. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -58,7 +58,7 @@ export class DiskFate {
     return this.#copy !== undefined;
   }
 
-  /** The member has stopped in good order. */
+  /** Copies the disk after the member has stopped in good order. */
   copy(id: NodeId, { raft }: MemberRun): void {
     const config = raft ? configText(raft.config) : '';
     this.#copy = { volume: this.#volume.copy(), promise: this.#surroundings.durable.promiseOf(id), config };
@@ -74,9 +74,9 @@ export class DiskFate {
   }
 
   /**
-   * Goes back to the copy. Only where the cluster can bear it: a majority of disks must live, so the others hold all that is
-   * forgotten here, and no vote and no change of the members is forgotten.
-   * @param note told when it is done
+   * Rolls the disk back to the copy, only if the cluster can tolerate that. The other members must hold everything that
+   * is lost here, and no vote or membership change may be lost.
+   * @param note called after the rollback
    */
   rollBack(id: NodeId, { others, note }: { readonly others: readonly NodeId[]; readonly note: () => void }): void {
     const copy = this.#copy;
@@ -97,7 +97,7 @@ export class DiskFate {
 
   /** Whether a member that ended with this code has noticed what was done to its disk. */
   isNoticed(code: string, { isSettled }: { readonly isSettled: boolean }): boolean {
-    // Without a witness it takes itself for a newcomer, and the others know better.
+    // Without a witness file the member believes that it is new, and the others refuse its join.
     const isRefused = refusals.has(code) || (isSettled && code === 'JOIN_FAILED');
     if (this.#isDamaged && isRefused) return this.#lose('damage refused');
     return this.#isRolledBack && code === 'DISK_ROLLED_BACK' && this.#lose('rolled back disk found');

@@ -1,12 +1,15 @@
-/** Whether a member may end, or not begin, because of its drive: only when that has failed it, or had no room, in this very run. */
+/**
+ * Decides whether a drive excuses a member that stops or does not start: only if the drive failed or was full during
+ * this run of the member.
+ */
 import type { Drive } from '../disk/drive.ts';
 
-/** How a member ended that nobody had killed. */
+/** The way in which a member ended when nobody had killed it. */
 export type EndKind = 'refuses to start' | 'stops' | 'does not stop in good order';
 
 /** Errors with which a member may stop when its drive has failed. Every other one is a bug. */
 const diskFailures = new Set(['LOG_WRITE_FAILED', 'STATE_WRITE_FAILED', 'EIO']);
-/** A member that runs outlives a full disk; one that starts or stops may say one of these. */
+/** A running member survives a full disk. A member that starts or stops may fail with one of these codes. */
 const wantsOfRoom = new Set([
   ...diskFailures,
   'ENOSPC',
@@ -20,7 +23,7 @@ export class DriveFailures {
   readonly #drive: Drive;
   readonly #before: { readonly failures: number; readonly refusals: number };
 
-  /** As a run begins. */
+  /** Create it when a run of the member begins. */
   constructor(drive: Drive) {
     this.#drive = drive;
     this.#before = { failures: drive.failures, refusals: drive.refusals };

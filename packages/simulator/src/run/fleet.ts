@@ -17,7 +17,7 @@ export class Fleet {
   #count: number;
   #urls = 0;
 
-  /** @param chance draws what newcomers need */
+  /** @param chance the random source for new machines */
   constructor(machines: Machine[], options: { plan: Plan; surroundings: Surroundings; chance: Chance }) {
     this.machines = machines;
     this.#plan = options.plan;
@@ -39,12 +39,12 @@ export class Fleet {
     this.#surroundings.ports.place(url, machine.name);
   }
 
-  /** A machine with an empty disk, for a member at a URL; off until it is no longer held. */
+  /** A machine with an empty disk, for a member at a URL; it stays off while it is held. */
   newcomer(url: string): Machine {
     const name = `m${++this.#count}`;
     const isSlow = this.#plan.membership?.disks === 'slow' && this.#chance.happens(0.3);
     const driveSpeed = isSlow ? slowButElecting(this.#plan) : (this.#plan.driveSpeeds.at(-1) as DriveSpeed);
-    // Before it has begun its directory, its member may have been moved.
+    // The member may have been moved to another URL before its data directory was created.
     const flags = (id?: bigint): BrainSettings => this.#flags(name, this.#urlOf(id) ?? url);
     const machine = new Machine({ settings: flags(), driveSpeed, flags }, this.#chance.fork(), this.#surroundings);
     machine.isHeld = true;
@@ -54,7 +54,7 @@ export class Fleet {
     return machine;
   }
 
-  /** In a write of its witness, the first file that it makes, or just after. */
+  /** Cuts the power during the write of the witness, which is the member's first file, or just after it. */
   #losePowerAsItBegins(machine: Machine): void {
     const { scheduler, marks } = this.#surroundings;
     const { syncMs, writeMs } = machine.drive.speed;
@@ -70,14 +70,14 @@ export class Fleet {
     return id === undefined ? undefined : this.#surroundings.ledger.membership.now.byId.get(id)?.peerUrls[0];
   }
 
-  /** A machine is gone for good. */
+  /** Removes a machine for good. */
   retire(machine: Machine): void {
     machine.kill();
     machine.isHeld = true;
     this.machines.splice(this.machines.indexOf(machine), 1);
   }
 
-  /** As `etcdctl member add` prints them, from the present members. */
+  /** The flags that `etcdctl member add` would print, from the present members. */
   #flags(name: string, url: string): BrainSettings {
     const [template] = this.#plan.settings as [BrainSettings];
     const urls = [...this.#surroundings.ledger.membership.now.byId.values()].map(

@@ -1,17 +1,18 @@
 /**
- * How long a healed cluster may take until it serves, and then from one step forward to the next until all members agree: what
- * takes longer is a stall of the code.
+ * The time limits for a healed cluster: until it serves, and then for each step of progress until all members agree. A
+ * longer time means that the code has stalled.
  *
- * To serve, it needs a majority, whose drives are fast in every mix. To agree, it needs its slowest drive too, and that may take
- * a second for a sync: a member on it is busy for 20 s before it has as much as started, and one that takes few entries at a
- * time catches up in a hundred syncs. So each step has its bound, in syncs; the steps come to an end, because clients have ended.
+ * To serve, it needs a majority, whose drives are fast in every mix. To agree, it needs its slowest drive too, and that
+ * may take a second for a sync: a member on it is busy for 20 s before it has even started, and one that takes few
+ * entries at a time catches up in a hundred syncs. So each step has its bound, in syncs; the steps come to an end,
+ * because clients have ended.
  */
 import type { Drive } from '../disk/drive.ts';
 import type { Plan } from './plan.ts';
 
 export interface HealingBounds {
   readonly servesWithinMs: number;
-  /** A member that is behind has come further within this. */
+  /** A member that is behind must make progress within this time. */
   readonly stepsWithinMs: number;
 }
 
@@ -21,9 +22,9 @@ export interface HealedDrives {
   readonly nowMs: number;
 }
 
-/** For all that is no sync: connections, questions, retries; beside what elections take. */
+/** Time for everything except syncs and elections: connections, questions, retries. */
 const recoveryMs = 10_000;
-/** Elections may fail so often, one after the other. */
+/** The number of elections that may fail in a row. */
 const elections = 20;
 
 /**

@@ -33,7 +33,7 @@ export interface MachineOptions {
 }
 
 /**
- * How well a member knows who it is. A member only moves down this list.
+ * How well a member knows its own identity. A member only moves down this list.
  * - `unknown`: a newcomer has not learnt its id yet
  * - `told`: the member knows its id, from its flags or from half of the voters
  * - `on disk`: the member has run, and its data directory says who it is
@@ -55,7 +55,7 @@ export class Machine {
   #identity: Identity;
   #departure: Departure = 'none';
   #notBeforeMs = 0;
-  /** Its operator keeps it off. */
+  /** Whether the operator keeps the machine off. */
   isHeld = false;
   readonly drive: Drive;
   readonly #surroundings: Surroundings;
@@ -103,27 +103,27 @@ export class Machine {
     return this.member?.machine.store.appliedIndex ?? -1;
   }
 
-  /** Its files are damaged, and it has said so, or it is no member: it is for its operator. */
+  /** Whether the machine waits for its operator: its member has reported damaged files, or it is no member. */
   get isLost(): boolean {
     return this.#fate.isLost || !this.isMember;
   }
 
-  /** Its files are damaged or older than what it had confirmed, and it has said so. */
+  /** Whether the member has reported that its files are damaged, or older than what it had confirmed. */
   get hasLostDisk(): boolean {
     return this.#fate.isLost;
   }
 
-  /** How often something was done to its disk that no crash does. */
+  /** The number of disk faults that no crash could cause. */
   get diskFaults(): number {
     return this.#fate.faults;
   }
 
-  /** Its member runs, and has applied all changes of the members that its log holds. */
+  /** Whether the member runs, and has applied all membership changes in its log. */
   get knowsNoChange(): boolean {
     return this.#run?.raft?.knowsNoChange === true;
   }
 
-  /** Its member is one of the cluster, begun or not. */
+  /** Whether the member belongs to the cluster, even if it has not started yet. */
   get isMember(): boolean {
     const { byId } = this.#surroundings.ledger.membership.now;
     if (this.isSettled) return byId.has(this.id);
@@ -132,13 +132,13 @@ export class Machine {
     return [...byId.values()].some((member) => member.peerUrls.join() === peerUrls.join());
   }
 
-  /** Its member was removed, and has not said that it knows. */
+  /** Whether the member was removed, and has not yet reported that it knows. */
   get isStaying(): boolean {
     const { removed } = this.#surroundings.ledger.membership;
     return this.isSettled && !this.hasLeft && !this.hasLostDisk && removed.has(this.id);
   }
 
-  /** True when its member knows no voter that could tell it anything. */
+  /** True when the member knows no voter that could still inform it. */
   get isStranded(): boolean {
     const { voters } = this.#surroundings.ledger.membership.now.config;
     const { config, members } = this.member?.machine.store.membership ?? {};
@@ -146,7 +146,7 @@ export class Machine {
     return !voters.some((voter) => known.includes(voter));
   }
 
-  /** Its member knows its id. */
+  /** Whether the member knows its id. */
   get isSettled(): boolean {
     return this.#identity !== 'unknown';
   }
@@ -163,7 +163,7 @@ export class Machine {
     return this.#departure === 'left blank';
   }
 
-  /** A member with a vote, as the log says. */
+  /** Whether the member is a voter, according to the log. */
   get isVoter(): boolean {
     return this.isSettled && this.#surroundings.ledger.membership.now.byId.get(this.id)?.isLearner === false;
   }
@@ -204,7 +204,7 @@ export class Machine {
     );
   }
 
-  /** As a process with `--initial-cluster-state=existing` does it. */
+  /** Joins the cluster, as a process with `--initial-cluster-state=existing` does. */
   async #join({ process }: MemberRun, world: MemberWorld, flags: BrainSettings): Promise<Member> {
     const { ports } = this.#surroundings;
     const ask = (url: string): ReturnType<PeerPorts['ask']> => ports.ask(process, url);
@@ -220,7 +220,8 @@ export class Machine {
     if (this.hasLeft) this.#surroundings.verdict.violate(`${this.name} was removed, and starts again`);
     if (this.#fate.isDamaged) this.#surroundings.marks.hit('damage survived');
     checkStart(this.name, member.machine.store, this.#surroundings);
-    // Clients of a process are answered once it has caught up; these at once, which is harder.
+    // A real process answers clients only after it has caught up. Here they are answered at once, which is a harder
+    // test.
     run.services = servicesOf(member, world);
     const publishing = new AbortController();
     const clientUrls = this.settings.advertiseClientUrls;
@@ -237,7 +238,7 @@ export class Machine {
     const code = codeOf(error) ?? '';
     if (this.#fate.isNoticed(code, { isSettled: this.isSettled })) return this.kill();
     if (code === 'MEMBER_REMOVED' && this.#leaves()) return this.kill();
-    // The cluster does not know of it yet, or nobody could be asked.
+    // The cluster does not know this member yet, or nobody could be asked.
     if (code === 'JOIN_FAILED' && this.#flags) {
       if (this.isSettled && this.#surroundings.ledger.membership.removed.has(this.id)) this.#leavesBlank();
       this.#notBeforeMs = this.#surroundings.scheduler.nowMs + joinAgainMs;
@@ -250,7 +251,7 @@ export class Machine {
     if (this.#run === run) this.kill();
   }
 
-  /** Its member was removed, and stays away; false when that is not so. */
+  /** Keeps a removed member off. Returns false when the member was not removed. */
   #leaves(): boolean {
     const { ledger, marks } = this.#surroundings;
     if (!ledger.membership.removed.has(this.id)) return false;
@@ -260,7 +261,10 @@ export class Machine {
     return true;
   }
 
-  /** Marks a member that all others have forgotten and that has promised nothing: it can only be told that it can't join. */
+  /**
+   * Marks a member that all others have forgotten and that has promised nothing: the only answer that it can get is
+   * that it can't join.
+   */
   #leavesBlank(): void {
     this.#departure = 'left blank';
     this.isHeld = true;
@@ -303,7 +307,7 @@ export class Machine {
     this.volume.losePower(this.#chance, marks);
   }
 
-  /** Damages durable data while the member is stopped. Only after a stop in good order the mark is at the end. */
+  /** Damages durable data while the member is stopped. The mark is at the end only after a stop in good order. */
   damage(isAllowed: () => boolean = () => true): void {
     this.stop(() => {
       if (!isAllowed()) return;
@@ -311,7 +315,7 @@ export class Machine {
     });
   }
 
-  /** The member is stopped, and its disk goes back to what it was at an earlier stop, where the cluster can bear that. */
+  /** Stops the member, and rolls its disk back to an earlier stop, if the cluster can tolerate that. */
   rollBack(others: readonly Machine[], isAllowed: () => boolean = () => true): void {
     if (!this.#fate.hasCopy) return;
     this.stop(() => {
@@ -320,12 +324,12 @@ export class Machine {
     });
   }
 
-  /** Calls `act` once, when that next happens here. */
+  /** Calls `act` once, at the next such moment on this machine. */
   atNext(moment: Moment, act: () => void): void {
     this.#moments.atNext(moment, act);
   }
 
-  /** As for SIGTERM: hands over, then closes. */
+  /** Stops the member as SIGTERM does: it hands over leadership, then closes. */
   stop(whenGone: () => void = () => undefined): void {
     const run = this.#run;
     const member = run?.member;
@@ -369,7 +373,7 @@ export class Machine {
     });
   }
 
-  /** With others', if this is the last entry that its member has applied. */
+  /** Compares the member's state with the other members' states, if `index` is the last entry that it has applied. */
   compareState(index: number): void {
     const store = this.member?.machine.store;
     if (store?.appliedIndex === index) compareState(this.name, store, this.#surroundings);

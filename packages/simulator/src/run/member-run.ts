@@ -10,7 +10,7 @@ export interface MemberRun {
   raft: ObservedRaft | undefined;
   member: Member | undefined;
   services: Services | undefined;
-  /** Writes of its log under way: a crash leaves a part of them. */
+  /** The number of log writes under way: a crash leaves a part of them. */
   writesUnderWay: number;
   receivesSnapshot: boolean;
 }

@@ -19,7 +19,7 @@ const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };
 /** The world in which a machine lives. */
 export interface Ground {
   readonly name: string;
-  /** A newcomer learns its id between this and the start of its transport. */
+  /** A function, because a newcomer learns its id later, before its transport starts. */
   readonly id: () => bigint;
   readonly volume: Volume;
   readonly drive: Drive;
@@ -28,7 +28,7 @@ export interface Ground {
   readonly background: Chance;
   readonly moments: Moments;
   readonly surroundings: Surroundings;
-  /** The member can't go on. */
+  /** Called when the member can't continue. */
   readonly onFailure: (error: Error) => void;
 }
 

@@ -1,4 +1,7 @@
-/** The changes of the membership that a seed decides. They have a random source of their own, so that other seeds' runs stay the same. */
+/**
+ * The changes of the membership that a seed decides. The changes have a random source of their own, so that other
+ * seeds' runs stay the same.
+ */
 import type { Transition } from '@flotilla/raft';
 import type { Chance } from '../world/chance.ts';
 
@@ -16,19 +19,19 @@ export interface MembershipPlan {
   readonly transition: Transition;
   /** Share of the removals that strike the leader. */
   readonly leaderShare: number;
-  /** Share of the changes that are asked of the member that they are about. */
+  /** Share of the changes that are sent to the member that they concern. */
   readonly ownShare: number;
   readonly isStrict: boolean;
   readonly maxLearners: number;
-  /** `lost`: they are damaged or put back, one at a time. `slow`: some are much slower than others. */
+  /** `lost`: disks are damaged or rolled back, one at a time. `slow`: some are much slower than others. */
   readonly disks: 'usual' | 'lost' | 'slow';
 }
 
 export const mostMembers = 7;
 
 /**
- * Undefined: the members stay.
- * @param disks draws what becomes of disks
+ * Returns undefined when the membership does not change.
+ * @param disks the random source for disk faults
  */
 export function drawMembershipPlan(chance: Chance, disks: Chance): MembershipPlan | undefined {
   if (!chance.happens(0.4)) return undefined;

@@ -1,4 +1,7 @@
-/** The moments of a member at which a fault is worth more than at other times. Whoever strikes waits for one of them. */
+/**
+ * The moments in a member's work at which a fault is most likely to reveal a bug. Code that injects faults waits for
+ * one of them.
+ */
 import type { RaftMoment } from '../checks/observed-raft.ts';
 
 export type Moment = RaftMoment | 'logWrite' | 'witnessWrite' | 'stateWrite' | 'snapshot';
@@ -6,7 +9,7 @@ export type Moment = RaftMoment | 'logWrite' | 'witnessWrite' | 'stateWrite' | '
 export class Moments {
   readonly #awaited = new Map<Moment, () => void>();
 
-  /** Calls `act` once, when that next happens. An earlier `act` for the same moment is dropped. */
+  /** Calls `act` once, at the next such moment. An earlier `act` for the same moment is dropped. */
   atNext(moment: Moment, act: () => void): void {
     this.#awaited.set(moment, act);
   }

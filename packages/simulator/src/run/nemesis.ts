@@ -15,13 +15,13 @@ export interface NemesisOptions {
   readonly marks: Marks;
   readonly network: Network;
   readonly machines: readonly Machine[];
-  /** Something else goes wrong now, which is not to be disturbed. */
+  /** Whether to pause, because another fault is under way that must not be disturbed. */
   readonly rests: () => boolean;
 }
 
-/** A machine that is down is looked after this often. */
+/** The interval of checks for machines that are down. */
 const lookMs = 50;
-/** A fault that waits for its moment waits no longer. */
+/** The longest time that a fault waits for its moment. */
 const longestWaitMs = 2000;
 /** After this, faults come half as often. */
 const calmingMs = 8000;
@@ -41,7 +41,7 @@ export class Nemesis {
     this.#chance = options.chance;
   }
 
-  /** Kinds of fault that have happened. */
+  /** The number of kinds of fault that have happened. */
   get kinds(): number {
     return this.#seen.size;
   }
@@ -51,7 +51,7 @@ export class Nemesis {
     this.#lookAfter();
   }
 
-  /** No more faults; what is broken works again. */
+  /** Ends all faults, and injects no new ones. */
   heal(): void {
     const { network, machines } = this.#options;
     this.#isOver = true;
@@ -68,7 +68,7 @@ export class Nemesis {
     }
   }
 
-  /** Faults become rarer as a run grows longer, or one in which little succeeds would never end: a member alone recovers fast. */
+  /** Faults become rarer as a run grows longer. Otherwise a run in which little succeeds would never end. */
   #next(): void {
     const { scheduler, plan, machines } = this.#options;
     const calmer = machines.length === 1 ? 1 : 1 + scheduler.nowMs / calmingMs;
@@ -79,7 +79,7 @@ export class Nemesis {
     });
   }
 
-  /** Machines without a run start again when their time has come. */
+  /** Restarts the machines whose downtime is over. */
   #lookAfter(): void {
     const { scheduler, machines } = this.#options;
     for (const machine of machines) this.#startIfDue(machine);
@@ -134,7 +134,7 @@ export class Nemesis {
         );
       case 'cutOff':
         marks.hit('member cut off');
-        // With a change of the members that has only just begun, another leader may undo it.
+        // Another leader may undo a membership change that has only just begun.
         return plan.membership
           ? this.#atItsWorst(target, () => this.#cutOff(target, forMs))
           : this.#cutOff(target, forMs);
@@ -189,7 +189,10 @@ export class Nemesis {
     }
   }
 
-  /** Now, or mostly while the target does something that a crash could spoil, or just after; at last even if it does not. */
+  /**
+   * Calls `act` now or, more often, during or just after a step of the target that a crash could spoil. If no such step
+   * comes, calls `act` after a timeout.
+   */
   #atItsWorst(target: Machine, act: () => void): void {
     if (this.#chance.happens(0.3)) return act();
     const { syncMs, writeMs } = target.drive.speed;
@@ -204,7 +207,7 @@ export class Nemesis {
     this.#later(longestWaitMs, once);
   }
 
-  /** At most one disk: a majority of them must live, and where members change it would have to be of each configuration. */
+  /** Damages at most one disk. A majority of disks must survive, in each configuration if the membership changes. */
   #damage(target: Machine): void {
     if (!this.#mayLoseDisk(target)) return;
     this.#lostDisk = target;
@@ -224,7 +227,7 @@ export class Nemesis {
     this.#later(forMs, () => process.isPaused && process.resume());
   }
 
-  /** The leader gives its office away, and hears no more of what comes of it. */
+  /** The leader transfers its leadership, and is cut off before it learns the result. */
   #handOverAndCutOff(target: Machine, forMs: number): void {
     const { marks, machines, plan } = this.#options;
     const run = target.run;

@@ -58,13 +58,13 @@ export interface Plan {
   readonly faultForMs: readonly [number, number];
   /** Share of the faults that strike the leader. */
   readonly leaderShare: number;
-  /** When members die, and the weights. */
+  /** The moments at which members die, and their weights. */
   readonly moments: readonly (readonly [weight: number, moment: Moment])[];
   readonly clients: number;
   readonly keys: number;
   /** Mean time between two operations of a client. */
   readonly thinkMs: number;
-  /** As many operations follow each other at once. */
+  /** The number of operations that follow each other without a pause. */
   readonly burst: number;
   readonly leases: number;
   /** Share of the renewals that go to a member that calls itself leader. */
@@ -79,15 +79,15 @@ export interface Plan {
   readonly plot: PlotName | undefined;
   /** Clients look for a leader that is deposed and does not know it, to renew their leases there. */
   readonly seeksDeposed: boolean;
-  /** Followers write a single entry on the spot, as they do where the disk is fast. */
+  /** Followers write a single entry synchronously, as they do where the disk is fast. */
   readonly writesOnTheSpot: boolean;
   /** Authentication is on, and permissions change. */
   readonly hasUsers: boolean;
-  /** The quota is small: now and then the space ends. */
+  /** The quota is small: now and then the store runs out of space. */
   readonly hasLittleSpace: boolean;
   /** Share of the clients' answers that never arrive. */
   readonly lostAnswers: number;
-  /** Acknowledged operations that end the safety phase, and how long it lasts at least. */
+  /** The number of acknowledged operations that ends the safety phase, and the shortest duration of that phase. */
   readonly operations: number;
   readonly safetyMs: number;
 }
@@ -103,7 +103,10 @@ export function drawPlan(seed: number, chance: Chance): Plan {
   return bendToPlot(membership ? changing(plan, membership) : plan, plot);
 }
 
-/** Leaders are stopped for long, and then left alone for long: each change of leader would give the leases more time. */
+/**
+ * Adapts a plan so that leaders are paused for long, and then left alone for long: each change of leader would give the
+ * leases more time.
+ */
 function seeking(plan: Plan): Plan {
   const faults: Plan['faults'] = [
     [3, 'pause'],
@@ -123,12 +126,15 @@ function changing(plan: Plan, { disks }: MembershipPlan): Plan {
   const usual = plan.driveSpeeds.at(-1) as DriveSpeed;
   const first = disks === 'slow' ? slowButElecting(plan) : usual;
   const driveSpeeds = plan.driveSpeeds.map((_, i) => (i === 0 ? first : usual));
-  // A disk is lost once nobody can come to need it: that takes time.
+  // A disk is lost only when no majority can need it, and waiting for that takes time.
   const safetyMs = disks === 'lost' ? 15_000 : plan.safetyMs;
   return { ...plan, driveSpeeds, safetyMs, faults: [...faults, [2, 'kill'], [2, 'losePower'], [2, 'cutOff']], moments };
 }
 
-/** Two voters, of which it is one, still elect a leader: a candidate's own vote and the other's are durable before the next tries. */
+/**
+ * The speed of a slow drive with which two voters can still elect a leader: both votes are durable before the next
+ * election begins.
+ */
 export function slowButElecting({ driveSpeeds, settings }: Pick<Plan, 'driveSpeeds' | 'settings'>): DriveSpeed {
   const { writeMs, syncMs } = driveSpeeds.at(-1) as DriveSpeed;
   const { heartbeatMs, electionTicks } = settings[0] as BrainSettings;
@@ -153,7 +159,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
     .shuffle(faultNames)
     .slice(0, chance.within(4, faultNames.length))
     .map((fault) => [chance.magnitude(1, 10), fault] as const);
-  // Nothing else makes a member that is alone lead anew.
+  // In a cluster of one member, only a kill causes a new election.
   if (size === 1) faults.push([10, 'kill']);
   return {
     seed,
@@ -206,7 +212,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
   };
 }
 
-/** Small enough that what usually travels together is torn apart. */
+/** The limits are small, so that data that usually travels in one message is split. */
 function drawRaftLimits(chance: Chance): RaftLimits {
   return {
     maxMessageBytes: Math.floor(chance.magnitude(50, 5000)),

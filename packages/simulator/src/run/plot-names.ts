@@ -1,4 +1,4 @@
-/** Which plot a seed has, and how the plan is bent so that it can be played; see `plots.ts`. */
+/** Chooses the plot of a seed, and adapts the plan to that plot. See `plots.ts`. */
 import type { Chance } from '../world/chance.ts';
 import type { Plan } from './plan.ts';
 
@@ -12,7 +12,7 @@ const plotNames = [
 
 export type PlotName = (typeof plotNames)[number];
 
-/** Newcomers need members that change; whoever leads and is replaced needs two others. */
+/** Plots about newcomers need a changing membership. Plots that replace a leader need two other members. */
 export function drawPlot({ membership, settings }: Plan, chance: Chance): PlotName | undefined {
   if (!chance.happens(0.25)) return undefined;
   if (membership) return 'newcomers lose power';
@@ -30,7 +30,7 @@ const bends: Readonly<Record<PlotName, Bend>> = {
   'proposals of an earlier term': ({ network }) => ({
     network: { ...network, manner: 'parcels', doubleShare: 0.8 },
   }),
-  // Elections are quick beside the time in which a leader writes down what a lease has left.
+  // Elections must be quick compared with the interval at which a leader records a lease's remaining time.
   'renewal after a pause': ({ settings }) => ({
     settings: settings.map((one) => ({ ...one, heartbeatMs: 20, electionTicks: 5 })),
     leases: 3,

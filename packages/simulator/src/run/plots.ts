@@ -1,6 +1,6 @@
 /**
- * Plots: several faults, one after the other and each at its moment, that bring a member to a place where a mix of faults hardly
- * ever comes. A seed has one plot or none, drawn from a source of its own; while it is on, nothing else goes wrong.
+ * Plots are sequences of faults, each at a chosen moment. They bring a member into a state that random faults hardly
+ * ever reach. A seed has at most one plot, drawn from its own random source. While a plot runs, no other fault happens.
  */
 import type { Ledger } from '../checks/ledger.ts';
 import type { Network } from '../network/network.ts';
@@ -23,7 +23,7 @@ export interface PlotsOptions {
   readonly ledger: Ledger;
 }
 
-/** Other faults need their time too. */
+/** The limit leaves time for other faults. */
 const mostPlays = 6;
 const lookMs = 5;
 /** The longest time that a plot waits for its next step. */
@@ -40,12 +40,12 @@ export class Plots {
     this.#chance = options.chance;
   }
 
-  /** Whatever else could go wrong waits. */
+  /** Whether a plot runs now. Other faults wait meanwhile. */
   get isOn(): boolean {
     return this.#isOn;
   }
 
-  /** Again and again, with pauses for other faults. */
+  /** Plays the plot repeatedly, with pauses for other faults. */
   async run(): Promise<void> {
     const { plan, network, machines, trace } = this.#options;
     const play = plan.plot && this.#plays[plan.plot];
@@ -64,7 +64,7 @@ export class Plots {
     }
   }
 
-  /** Nothing goes wrong any more. */
+  /** Ends the plots. */
   end(): void {
     this.#isOver = true;
     this.#isOn = false;
@@ -75,13 +75,13 @@ export class Plots {
     'suffix behind a snapshot': (leader) => this.#suffixBehindSnapshot(leader),
     'proposals of an earlier term': (leader) => this.#lateProposals(leader),
     'renewal after a pause': (leader) => this.#renewalAfterPause(leader),
-    // Played by whoever brings newcomers.
+    // The fleet plays this plot when it creates a newcomer.
     'newcomers lose power': undefined,
   };
 
   /**
-   * A leader is cut off with entries that only it has, on its disk. Those of its successor take their place, are committed, and
-   * applied here, long before the disk has them; then the power fails.
+   * A leader is cut off with entries that only its own disk has. The next leader's entries replace them, and are
+   * committed and applied on this member long before its disk has them. Then the power fails.
    */
   async #suffixReplacedSlowly(leader: Machine): Promise<void> {
     const { network, marks } = this.#options;
@@ -103,7 +103,10 @@ export class Plots {
     await this.#until(() => isDown);
   }
 
-  /** A leader is cut off with entries that only it has, until the others need to send it a snapshot; it dies while it takes that. */
+  /**
+   * A leader is cut off with entries that only it has, until the others need to send it a snapshot; it dies while it
+   * installs the snapshot.
+   */
   async #suffixBehindSnapshot(leader: Machine): Promise<void> {
     const { network, marks } = this.#options;
     this.#cutOff(leader);
@@ -134,7 +137,7 @@ export class Plots {
     const { latencyMs } = plan.network;
     // One copy of a message may come four times as late as the other.
     const delayMs = this.#chance.magnitude(300, 1500);
-    // The others and the leader are a majority.
+    // The remaining followers and the leader are a majority.
     const slow = followers.slice(0, (machines.length - 1) >> 1);
     for (const { name } of slow) network.slow(name, leader.name, Math.max(1, delayMs / latencyMs));
     await this.#wait(delayMs * this.#chance.between(0.7, 2));
@@ -150,8 +153,9 @@ export class Plots {
   }
 
   /**
-   * A leader stands still just after a lease began, until it has long been replaced, but not so long that it would write down
-   * what the lease has left. Then all leave its successor alone, until the lease has ended.
+   * A leader is paused just after a lease began. The pause lasts until well after the leader was replaced, but ends
+   * before the leader would record the lease's remaining time. Then the new leader is left alone until the lease has
+   * ended.
    */
   async #renewalAfterPause(leader: Machine): Promise<void> {
     const { ledger, scheduler } = this.#options;
@@ -183,7 +187,7 @@ export class Plots {
     }
   }
 
-  /** False when it does not come, or everything heals meanwhile. */
+  /** Waits for the condition. Returns false after a timeout, or when everything heals meanwhile. */
   async #until(condition: () => boolean): Promise<boolean> {
     const { scheduler } = this.#options;
     const limitMs = scheduler.nowMs + patienceMs;
@@ -205,7 +209,7 @@ export class Plots {
   }
 }
 
-/** The longest of those that clients take, and what a change of leader gives it. */
+/** The longest TTL that clients use, plus the time that a change of leader adds. */
 const longestLeaseMs = 5500;
 
 function termOf({ run }: Machine): number {

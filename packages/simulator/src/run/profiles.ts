@@ -1,6 +1,6 @@
 /**
- * Directed mixes: each bends what a seed has drawn towards one kind of trouble that an even mix seldom comes to. A seed takes
- * one of them or none.
+ * Profiles: each one shifts a seed's plan towards a kind of trouble that an even mix of faults seldom reaches. A seed
+ * has at most one profile.
  */
 import type { Chance } from '../world/chance.ts';
 import type { Moment } from './moments.ts';
@@ -24,7 +24,7 @@ type Bend = (plan: Plan, chance: Chance) => Partial<Plan>;
 const weights = (faults: Partial<Record<FaultName, number>>): Plan['faults'] =>
   Object.entries(faults).map(([fault, weight]) => [weight, fault as FaultName]);
 
-/** At the moments that are named, often; at the others, now and then. */
+/** Gives the named moments a high weight, and the others a low weight. */
 function preferring(preferred: readonly Moment[]): Plan['moments'] {
   return [
     ...preferred.map((moment) => [4, moment] as const),
@@ -35,7 +35,7 @@ function preferring(preferred: readonly Moment[]): Plan['moments'] {
 const bends: Readonly<Record<ProfileName, Bend>> = {
   even: () => ({}),
 
-  /** Leaders that do not know yet that they are none, with clients that go on talking to them. */
+  /** Leaders that do not know yet that they were replaced, with clients that keep talking to them. */
   'deposed leaders': ({ settings, network, clients }, chance) => ({
     settings: settings.map((one) => ({ ...one, heartbeatMs: 20 })),
     faults: weights({ pause: 3, reject: 4, handOverAndCutOff: 3, cutOff: 1, partitionOneWay: 1 }),
@@ -48,7 +48,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     leases: 3,
   }),
 
-  /** News reach one member much later than the others. */
+  /** Messages reach one member much later than the others. */
   laggards: ({ network, clients }, chance) => ({
     faults: weights({ slowLink: 6, slowLinkFromLeader: 12, partitionOneWay: 1, kill: 1, losePower: 1 }),
     faultEveryMs: chance.magnitude(200, 600),
@@ -65,7 +65,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     moments: preferring(['vote', 'election', 'witnessWrite']),
   }),
 
-  /** Leaders that are cut off with entries that nobody else has, and come back to lose them. */
+  /** Leaders that are cut off with entries that nobody else has, and that lose those entries when they come back. */
   truncations: ({ clients }, chance) => ({
     faults: weights({ cutOff: 6, partition: 2, reject: 3, losePower: 4, kill: 2 }),
     faultEveryMs: chance.magnitude(150, 500),
@@ -75,7 +75,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     moments: preferring(['truncation']),
   }),
 
-  /** Logs that are short, so that who was away needs a snapshot. */
+  /** Short logs, so that a member that was away needs a snapshot. */
   compactions: (plan, chance) => ({
     settings: plan.settings.map((settings) => ({ ...settings, snapshotCount: 20, catchUpEntries: 1 })),
     segmentBytes: 4096,

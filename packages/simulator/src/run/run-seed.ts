@@ -46,7 +46,7 @@ export interface RunReport {
   readonly profile: ProfileName;
   /** The first promise that was broken; undefined when all held. */
   readonly violation: string | undefined;
-  /** Enough happened for the run to prove something. */
+  /** Whether enough happened for the run to prove something. */
   readonly counts: boolean;
   readonly members: number;
   readonly acknowledged: number;
@@ -54,7 +54,7 @@ export interface RunReport {
   readonly faultKinds: number;
   readonly virtualMs: number;
   readonly happened: number;
-  /** The search for an order gave up. */
+  /** Whether the search for a linearizable order gave up. */
   readonly undecided: boolean;
   readonly marks: MarkCounts;
   readonly traceHash: string;
@@ -216,7 +216,7 @@ class Run {
     const drives = this.#machines.map(({ drive }) => drive);
     const { servesWithinMs, stepsWithinMs } = healingBounds(this.#plan, { drives, nowMs: this.#scheduler.nowMs });
     let served = false;
-    // From one voter to the next: one that is behind on a slow disk answers nothing until it has caught up.
+    // Try the voters in turn: a voter that is behind on a slow disk answers nothing until it has caught up.
     const probe = async (client: KeyClient, first: number): Promise<void> => {
       for (let turn = first; !served; turn++) served = (await client.probe(turn)) || served;
     };
@@ -239,9 +239,10 @@ class Run {
     if (staying !== undefined) {
       return this.#verdict.violate(`${staying} was removed, and has not stopped within ${Math.ceil(stepsWithinMs)} ms`);
     }
-    // A member that was away forwards what it was asked long ago: such a lease has its whole time before it.
+    // A member that was away may forward an old grant. Such a lease still has its whole TTL to run.
     await this.#until(stepsWithinMs, () => !this.#leaseClients.some(({ isAsking }) => isAsking));
-    // The rest of every lease at the slowest pace, and the time that a leader needs to notice its end.
+    // Wait for the remaining time of every lease on the slowest clock, plus the time that a leader needs to notice its
+    // end.
     const longestMs = Math.max(...this.#leaseClients.map(({ longestTtlMs }) => longestTtlMs));
     const leaseMs = longestMs * (1 + 2 * this.#plan.drift) + 2 * heartbeatMs * electionTicks + 5000;
     await this.#until(leaseMs, () => this.#leaseClients.every(({ hold }) => hold === 0));

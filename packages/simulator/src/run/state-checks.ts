@@ -7,10 +7,10 @@ import type { Surroundings } from './surroundings.ts';
 
 type Store = Member['machine']['store'];
 
-/** Whole states are compared once in so many entries: that takes as long as there is state. */
+/** Whole states are compared only once in this many entries, because a comparison reads the whole state. */
 const stateCheckEntries = 16;
 
-/** Equal state at equal index, and the revision that the model has there. */
+/** Checks that equal indexes have equal state, and that the revision equals the model's. */
 export function checkApplied(
   who: string,
   { store, index }: { readonly store: Store | undefined; readonly index: number },

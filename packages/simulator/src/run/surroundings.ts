@@ -28,6 +28,6 @@ export interface Surroundings {
   readonly writesOnTheSpot: boolean;
   readonly raftLimits: RaftLimits;
   readonly transition: Transition;
-  /** Index → hash of the state there, from whoever came first. */
+  /** Index → hash of the state there, from the first member that reached the index. */
   readonly stateHashes: Map<number, number>;
 }

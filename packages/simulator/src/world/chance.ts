@@ -6,8 +6,8 @@ export class Chance {
   readonly randomness: Randomness;
 
   /**
-   * The source of one concern of a seed, which no other draws from: what is added to a concern later changes only the runs of
-   * the seeds that have it.
+   * A separate random source for one concern of a seed. A later change to a concern then affects only the runs of the
+   * seeds that have this concern.
    */
   static about(seed: number, concern: string): Chance {
     return new Chance(seededRandomness(crc32(`${concern} of ${seed}`)));
@@ -17,7 +17,7 @@ export class Chance {
     this.randomness = randomness;
   }
 
-  /** Another source, whose numbers do not depend on how many are drawn here from now on. */
+  /** Returns another source, whose numbers do not depend on how many are drawn here from now on. */
   fork(): Chance {
     return new Chance(seededRandomness(this.below(2 ** 32)));
   }
@@ -37,7 +37,7 @@ export class Chance {
     return from + (to - from) * this.randomness.next();
   }
 
-  /** Between `from` and `to`, as likely to be near the one as to be near ten times it. */
+  /** A number between `from` and `to`, uniform on a logarithmic scale. */
   magnitude(from: number, to: number): number {
     return Math.exp(this.between(Math.log(from), Math.log(to)));
   }

@@ -1,4 +1,7 @@
-/** How often each situation was reached that a run should come to: a simulation that never gets there proves nothing. */
+/**
+ * Counts how often runs reach each situation of interest. A simulation that never reaches a situation proves nothing
+ * about it.
+ */
 
 export const markNames = [
   'leader elected',

@@ -1,6 +1,6 @@
 /**
- * One run of a program on a machine: everything that it waits for comes back through here, so it can be killed between any two
- * things that happen to it, or stopped for a while. Its clock goes at a pace of its own.
+ * One run of a program on a machine. Every event for the program passes through this class, so the program can be
+ * killed or paused between any two events. Its clock runs at its own pace.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Scheduler } from './scheduler.ts';
@@ -11,7 +11,7 @@ const shortestTimerMs = 1;
 export class Process {
   readonly name: string;
   readonly #scheduler: Scheduler;
-  /** Milliseconds of its clock in one of the world's. */
+  /** Milliseconds on the process's clock for each millisecond of the world's time. */
   readonly #pace: number;
   readonly #bornMs: number;
   readonly #turnMs: number;
@@ -19,7 +19,7 @@ export class Process {
   #isAlive = true;
   #isPaused = false;
   #diedWithoutAWord = false;
-  /** Events that came while the process was paused. */
+  /** Events that came during a pause of the process. */
   #waiting: (() => void)[] = [];
   #wallOffsetMs = 0;
 
@@ -48,7 +48,7 @@ export class Process {
   readonly clock: Clock = {
     wallMs: () => startWallMs + this.#wallOffsetMs + this.#scheduler.nowMs,
     monotonicMs: () => (this.#scheduler.nowMs - this.#bornMs) * this.#pace,
-    // No timer is shorter: a wait for what is left until a deadline must not come back before it without end.
+    // Timers have a minimum length. Otherwise a wait for the rest of a deadline could fire too early again and again.
     after: (delayMs, callback) => this.after(Math.max(shortestTimerMs, delayMs) / this.#pace, callback),
     every: (periodMs, callback) => {
       let timer: Timer;
@@ -65,7 +65,7 @@ export class Process {
 
   readonly endOfTurn = (callback: () => void): void => void this.after(this.#turnMs, callback);
 
-  /** Calls back after `delayMs` of the world's time, if it still lives, and not while it is stopped. */
+  /** Calls back after `delayMs` of the world's time, if the process still lives, and not while it is paused. */
   after(delayMs: number, callback: () => void): Timer {
     let cancelled = false;
     const act = (): void => {
@@ -80,14 +80,14 @@ export class Process {
     };
   }
 
-  /** Something has come for it: it takes it now, or once it goes on; never when it is dead. */
+  /** Delivers an event to the process: now, or after its pause. A dead process gets nothing. */
   take(callback: () => void): void {
     if (!this.#isAlive) return;
     if (this.#isPaused) this.#waiting.push(callback);
     else callback();
   }
 
-  /** Resolves after `delayMs` of the world's time; never when it dies before. */
+  /** Resolves after `delayMs` of the world's time; never if the process dies before that. */
   wait(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve));
   }
@@ -113,12 +113,12 @@ export class Process {
     this.#wallOffsetMs += byMs;
   }
 
-  /** Its machine lost power: nobody tells the other ends of its connections. */
+  /** Whether the machine lost power, so that the other ends of its connections were not told. */
   get diedWithoutAWord(): boolean {
     return this.#diedWithoutAWord;
   }
 
-  /** From now on nothing happens to it any more. */
+  /** Kills the process: it gets no more events. */
   kill(options: { readonly withoutAWord: boolean } = { withoutAWord: false }): void {
     if (!this.#isAlive) return;
     this.#isAlive = false;

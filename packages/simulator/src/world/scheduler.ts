@@ -1,6 +1,6 @@
 /**
- * Virtual time: a queue of things that happen, in order of their time and, within one moment, of their arrival. After each of
- * them every promise that can go on has gone on, so nothing depends on how the engine interleaves them.
+ * Virtual time: a queue of events, ordered by their time and then by their arrival. After each event, all ready
+ * promises run before the next event. So nothing depends on how the engine interleaves them.
  */
 import type { Timer } from '@flotilla/base';
 
@@ -12,8 +12,8 @@ interface Happening {
 }
 
 /**
- * The engine runs all promises that are ready, and those that these make ready, after each callback of `setImmediate`; what
- * lies between two rounds of them (the poll of the sockets) costs more than most things that happen.
+ * The engine runs all ready promises after each `setImmediate` callback. Between two rounds of such callbacks it polls
+ * the sockets, which costs more than most events. So many steps are queued in one round.
  */
 const stepsAtOnce = 256;
 
@@ -28,12 +28,12 @@ export class Scheduler {
     return this.#nowMs;
   }
 
-  /** How many things happened so far. */
+  /** The number of events so far. */
   get happened(): number {
     return this.#happened;
   }
 
-  /** A number larger than all before: what was seen first has the smaller one, also within one moment. */
+  /** A number larger than all earlier stamps. Stamps order observations, even within one moment. */
   stamp(): number {
     return ++this.#order;
   }
@@ -73,7 +73,7 @@ export class Scheduler {
     });
   }
 
-  /** False when nothing is left to happen until then. */
+  /** Runs the next event. Returns false when there is none before `limitMs`. */
   #happenNext(limitMs: number): boolean {
     for (let next = this.#heap[0]; next && next.atMs <= limitMs; next = this.#heap[0]) {
       this.#pop();

@@ -24,7 +24,7 @@ export class Trace {
     if (!this.#keepsAll && this.#lines.length >= 2 * keptLines) this.#lines.splice(0, keptLines);
   }
 
-  /** Equal for runs in which the same happened at the same times. */
+  /** Equal for runs with the same events at the same times. */
   get hash(): string {
     return `${this.#hash.toString(16).padStart(8, '0')}-${this.#count}`;
   }
