@@ -5,7 +5,7 @@ import { isKind } from './kinds.ts';
 export interface Health {
   readonly tone: 'good' | 'waiting' | 'bad' | 'done';
   readonly word: string;
-  /** Present where somebody should have a look. */
+  /** The reason, when the object needs attention. */
   readonly why?: string | undefined;
 }
 
@@ -54,7 +54,7 @@ function whyItStays(object: KubeObject): string | undefined {
   return obstacles.map(({ message }) => message).join('. ') || undefined;
 }
 
-/** Reasons for which every container waits a moment. */
+/** Reasons for waiting that are normal for every container. */
 const usualWaits = new Set(['ContainerCreating', 'PodInitializing']);
 
 function podHealth(pod: Pod): Health {
@@ -88,7 +88,7 @@ function howItEnded(
 }
 
 function nodeHealth(node: Node): Health {
-  // Every condition but Ready names a trouble.
+  // For every condition except Ready, the status True means a problem.
   const trouble = conditionsOf(node).find(({ type, status }) => (type === 'Ready') !== (status === 'True'));
   if (trouble) return { ...failing(trouble), word: trouble.type === 'Ready' ? 'Not ready' : (trouble.type ?? '') };
   if (!conditionOf(node, 'Ready', 'True')) return { tone: 'waiting', word: 'Unknown' };

@@ -40,7 +40,7 @@ const units = [
   { suffix: 's', ms: 1_000 },
 ] as const;
 
-/** The time since a moment. It counts on by itself. */
+/** The time since a moment. It updates itself. */
 export function Age({ since }: { readonly since: string | undefined }): VNode {
   const [, setNowMs] = useState(0);
   const ageMs = Math.max(0, Date.now() - Date.parse(since ?? ''));

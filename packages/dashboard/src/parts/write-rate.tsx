@@ -6,7 +6,7 @@ import uPlot from 'uplot';
 
 const windowSeconds = 120;
 const height = 150;
-/** These greys can be read on dark and on light ground. */
+/** These greys can be read on dark and on light backgrounds. */
 const axis = { stroke: '#7d8590', grid: { stroke: '#7d859030', width: 1 }, ticks: { show: false } };
 
 const options: Omit<uPlot.Options, 'width'> = {

@@ -1,6 +1,6 @@
 /** Requests to the API server that served this page. The page holds no credential: a proxy or the browser adds it. */
 
-/** The server answered, and said no. The message is the server's own. */
+/** The server refused a request. The message is the server's own. */
 export class Refusal extends Error {
   /** The HTTP status. */
   readonly code: number;

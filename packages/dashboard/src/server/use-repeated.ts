@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { Refusal, sentenceOf } from './request.ts';
 
 export interface Reading<T> {
-  /** The newest value; undefined before the first one. It stays while the server is away. */
+  /** The newest value; undefined before the first one. It stays while the server can't be reached. */
   readonly value: T | undefined;
   /** Why the value is missing or old. */
   readonly problem: string | undefined;
