@@ -72,7 +72,7 @@ void t.test('a CA that is no good is not used, and nothing is written', async (t
   const before = names();
   await t.rejects(make({ members: ['b'], days: '3000' }), {
     code: 'CA_UNUSABLE',
-    message: /before what it would sign/,
+    message: /before the certificates that it would sign/,
   });
   writeFileSync(join(directory, 'ca.key'), readFileSync(join(directory, 'a-peer.key')));
   await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /is not for the key in .*: move it away/ });

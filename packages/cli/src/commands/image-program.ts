@@ -8,7 +8,7 @@ export function addImageCommands(program: Command, { screen, signal }: ProgramCo
   const load = () => import('./image.ts');
   const group = program
     .command('image')
-    .description('bring images to this machine, whose nodes share them, and see which there are');
+    .description('load, pull, list and remove the images that the nodes of this machine share');
   withDirectory(group.command('load <file>'))
     .description('take images from a file that docker save, podman save or skopeo wrote')
     .option('--name <name>', 'what to call an image that the file has no name for')
@@ -16,7 +16,7 @@ export function addImageCommands(program: Command, { screen, signal }: ProgramCo
       for (const name of await (await load()).loadArchive(flags, file)) say(`loaded ${name}`);
     });
   withDirectory(group.command('pull <image>'))
-    .description('bring an image from its registry')
+    .description('download an image from its registry')
     .option('--registries <file>', "mirrors, certificates and credentials, as in k3s's registries.yaml")
     .action(async (image: string, flags: ImageFlags) => {
       say(`pulled ${image}: ${await (await load()).pullImage(flags, image, signal)}`);

@@ -57,7 +57,7 @@ function addClusterCommands(program: Command, { screen, env, signal }: ProgramCo
   withState(program.command('up'))
     .description('start a cluster and watch over it; Ctrl-C stops it')
     .addOption(
-      new Option('--config <file>', 'cluster config; `local` is one with three nodes, whose every part may be killed')
+      new Option('--config <file>', 'cluster config; `local` has three nodes, and any of its components may be killed')
         .default(shippedConfig(defaultConfigName), defaultConfigName)
         .argParser(configFileOf),
     )
@@ -96,9 +96,9 @@ function addCertsCommand(program: Command, { screen }: ProgramContext): void {
     .command('certs [members...]')
     .description('make a CA and certificates, with which members and clients of the store speak TLS')
     .option('--dir <directory>', 'where to write them', 'certs')
-    .option('--client <name>', 'a client to make one for; may be given again', gather)
+    .option('--client <name>', 'make a certificate for this client; may be repeated', gather)
     .option('--days <days>', 'how long they live', '365')
-    .option('--force', 'make those anew that are there; the CA stays')
+    .option('--force', 'replace existing certificates; the CA stays')
     .addHelpText('after', () => certsHelp)
     .action(async (members: string[], { dir: directory, client: clients = [], days, force = false }: CertsFlags) => {
       screen.write(`${await runCerts({ members, directory, clients, days, force, nowMs: systemClock.wallMs() })}\n`);
@@ -184,7 +184,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
   withKube(program.command('logs <of>'))
     .description('show the log of a pod, or of one pod of deploy/NAME')
     .option('-c, --container <name>', 'of this container')
-    .option('-f, --follow', 'go on as more is written')
+    .option('-f, --follow', 'keep printing new lines')
     .option('--tail <lines>', 'only the last lines')
     .action((of: string, flags: LogsFlags) =>
       connected(flags, async (connection) => {

@@ -9,7 +9,7 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
   const load = () => import('./scheduling.ts');
 
   withKube(program.command('why <pod>'))
-    .description('show what each node says to a pod: why it can’t have the pod, or how good it would be')
+    .description('show for each node why a pod does not fit there, or which score the node gets')
     .option('--scheduler-config <file>', 'the KubeSchedulerConfiguration of the cluster’s scheduler')
     .action(async (pod: string, flags: KubeFlags & { schedulerConfig?: string }) => {
       const { whyPod } = await load();

@@ -57,5 +57,5 @@ export const componentSummaries: Readonly<Record<ComponentName, string>> = {
   dns: 'run one DNS server of the cluster',
   ingress: 'run an ingress controller',
   nodes: 'simulate many nodes that run nothing, for tests at scale',
-  envtest: 'print the directory of programs for envtest, with which operators in Go are tested',
+  envtest: 'print the directory of the programs for envtest, which tests Go operators',
 };

@@ -21,7 +21,7 @@ export function checkMeaning(config: ClusterConfig, report: Report): void {
     );
   }
   if (config.brain.members.length % 2 === 0) {
-    report(['brain', 'members'], 'must be an odd number of members: an even one survives no more deaths than one less');
+    report(['brain', 'members'], 'must be an odd number of members: 4 members tolerate no more failures than 3');
   }
 }
 

@@ -12,7 +12,7 @@ const hosts = { simulated: startThread, real: startProcess };
  */
 export async function startCluster({ nodes = 1, pods = 'simulated' }: StartClusterOptions = {}): Promise<Cluster> {
   if (!Number.isSafeInteger(nodes) || nodes < 0) {
-    throw new OperatingError('INVALID_OPTIONS', `nodes: ${nodes} is not a whole number from 0`);
+    throw new OperatingError('INVALID_OPTIONS', `nodes: ${nodes} is not a whole number of 0 or more`);
   }
   if (!Object.hasOwn(hosts, pods)) {
     throw new OperatingError('INVALID_OPTIONS', `pods: ${pods} is neither 'simulated' nor 'real'`);

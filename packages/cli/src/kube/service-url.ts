@@ -20,7 +20,7 @@ export async function serviceUrls(connection: KubeConnection, { namespace, name 
   const found = await Promise.all(ports.map(async (port) => firstThatAnswers(await placesOf(service, port))));
   const urls = found.flatMap((place, i) => (place ? [urlOf(place, ports[i])] : []));
   if (urls.length > 0) return urls.join('\n');
-  const way = service.spec.type === 'LoadBalancer' ? 'has it a pod that is ready?' : 'give it `type: LoadBalancer`';
+  const way = service.spec.type === 'LoadBalancer' ? 'does it have a ready pod?' : 'give it `type: LoadBalancer`';
   throw new OperatingError('NOT_SERVED_HERE', `service ${name} does not answer on this machine: ${way}`);
 }
 

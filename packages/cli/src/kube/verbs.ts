@@ -26,7 +26,7 @@ export async function getText(connection: KubeConnection, options: GetOptions): 
   if (options.allNamespaces && options.name !== undefined) {
     throw new OperatingError(
       'INVALID_OPTIONS',
-      'an object of all namespaces has no one name: leave out --all-namespaces or the name',
+      'a name needs a single namespace: leave out --all-namespaces or the name',
     );
   }
   const resources = await discoverResources(connection);

@@ -130,7 +130,7 @@ function refuseExisting(planned: readonly Planned[]): void {
 function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | undefined {
   const [hasCertificate, hasKey] = [existsSync(files.certificate), existsSync(files.key)];
   if (!hasCertificate && !hasKey) return undefined;
-  const wayOut = 'move it away to begin with a new CA, which all members and clients must then be told';
+  const wayOut = 'move it away to begin with a new CA, and give the new CA to all members and clients';
   const unusable = (why: string): OperatingError =>
     new OperatingError('CA_UNUSABLE', `${files.certificate} ${why}: ${wayOut}`);
   if (!hasCertificate || !hasKey) throw unusable(`and ${files.key} belong together, and one of them is missing`);
@@ -146,7 +146,7 @@ function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | unde
     throw unusable(`can't be used (${messageOf(error)})`);
   }
   if (Date.parse(certificate.validTo) < untilMs)
-    throw unusable(`ends on ${certificate.validTo}, before what it would sign`);
+    throw unusable(`expires on ${certificate.validTo}, before the certificates that it would sign`);
   return pair;
 }
 
