@@ -50,31 +50,32 @@ check: build ## types, lint, format, import rules, unused code
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' packages/*/src packages/*/test test || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
-# A test that takes minutes is called `X.long.test.ts`: hundreds of seeds, chaos, damages, every known bug. `make test` is for all others.
+# `make test` runs the tests of each package, and the README's first steps with a whole cluster. `make test-long` runs the folders of `test/`,
+# which put the packages together or beside foreign programs, and each `X.long.test.ts`: hundreds of seeds, killed processes, every known bug.
 TESTS = $(sort $(shell find packages/*/test test -name '*.test.ts'))
-LONG = $(filter %.long.test.ts,$(TESTS))
-SHORT = $(filter-out $(LONG),$(TESTS))
-# These tests kill parts of whole clusters, so they run one at a time. All others run two at a time.
+SHORT = $(filter-out %.long.test.ts,$(filter packages/%,$(TESTS))) $(wildcard test/*.test.ts) test/e2e/newcomer.test.ts
+LONG = $(filter-out $(SHORT),$(TESTS))
+# These tests start whole clusters or kill parts of them, so they run one at a time.
 ALONE := test/e2e/% test/chaos/%
 # The simulator and the controllers' histories only compute. Their long tests take the processor time that all others leave, on Node 24,
 # which computes faster. They may wait long for it, so their time limit is that of the whole run.
 SIMULATED := packages/simulator/% packages/controllers/test/histories.%
 RUN := node dist-test/run.js
 
-test: build ## every test that takes less than minutes
-	@$(MAKE) --no-print-directory $(OLDEST_NODE) $(NODE24) || echo 'make: the tests on other releases of Node are left out'
+test: build ## the tests of each package: run them before a commit
+	@$(MAKE) --no-print-directory $(NODE24) || echo 'make: the tests on Node 24 are left out'
 	@status=0; \
-	$(RUN) 2 $(filter-out $(ALONE),$(SHORT)) || status=1; \
+	$(RUN) 3 $(filter-out $(ALONE),$(SHORT)) || status=1; \
 	$(RUN) 1 $(filter $(ALONE),$(SHORT)) || status=1; \
 	exit $$status
 
-test-long: build tools ## simulated clusters, chaos, every known bug, clients of other languages
+test-long: build tools ## whole clusters, foreign clients, simulations, chaos, every known bug
 	@$(MAKE) --no-print-directory $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
 	@status=0; output=$$(mktemp); \
 	TAP_TIMEOUT=$${TAP_TIMEOUT:-3600} nice -n 19 $(NODE24) dist-test/run.js 2 $(filter $(SIMULATED),$(LONG)) >$$output 2>&1 & simulator=$$!; \
 	trap 'kill $$simulator; rm $$output; exit 130' INT TERM; \
-	$(RUN) 2 $(filter-out $(ALONE) $(SIMULATED),$(LONG)) || status=1; \
 	$(RUN) 1 $(filter $(ALONE),$(LONG)) || status=1; \
+	$(RUN) 2 $(filter-out $(ALONE) $(SIMULATED),$(LONG)) || status=1; \
 	wait $$simulator || status=1; \
 	cat $$output; rm $$output; \
 	exit $$status

@@ -11,7 +11,7 @@ import { give, unprivilegedUser } from './unprivileged.ts';
 
 const node = oldestNode();
 const isMissing = node === undefined && process.env['CI'] !== 'true';
-const skip = isMissing ? '`make test` brings the oldest Node' : missingTools('kubectl');
+const skip = isMissing ? '`make test-long` brings the oldest Node' : missingTools('kubectl');
 
 t.test('a cluster on the oldest Node', { skip }, async (t) => {
   // Where processes keep compiled code for each other.

@@ -25,7 +25,7 @@ export function nodeOf(release: string): string {
   return join(root, `.node/${release}/bin/node`);
 }
 
-/** The oldest Node that the README names, where `make test` puts it; undefined where npm could not bring it. */
+/** The oldest Node that the README names, where `make test-long` puts it; undefined where npm could not bring it. */
 export function oldestNode(): string | undefined {
   const version = /Node (\d+\.\d+) or newer/.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
   if (version === undefined) throw new Error('README.md does not say which Node is the oldest');

@@ -3,7 +3,7 @@
  * so that what they share is compiled once. Programs and libraries are kept in the user's cache directory, outside of the clone, under
  * a name that has a hash of their sources: another clone finds them there, and a change of their sources leads to new ones.
  *
- * `make test` uses those that are there and skips the tests of the others; `make tools` builds and installs them.
+ * A test whose program is missing is skipped. `make tools` builds and installs them all, and `make test-long` begins with that.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

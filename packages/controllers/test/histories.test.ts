@@ -1,12 +1,9 @@
 import t from 'tap';
 import { allControllers } from '../dist/all-controllers.js';
 import { subjects } from './support/histories/subjects.ts';
-import { testHistories } from './support/histories/test-histories.ts';
 
-t.test('every controller runs in the histories of some subject', async (t) => {
+t.test('every controller runs in the histories of some subject; histories.long.test.ts runs them', async (t) => {
   const covered = new Set(subjects.flatMap(({ controllers }) => controllers));
   const others = allControllers.map(({ name }) => name).filter((name) => !covered.has(name));
   t.same(others, []);
 });
-
-testHistories(t, { histories: 100, steps: 3, threads: 1 });
