@@ -1,21 +1,21 @@
 /**
  * One workload on a cluster of its own, as upstream has it: a store of one member, one API server, one scheduler, and nodes that exist as
- * objects. All pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding. A
- * plain loop that writes the same bindings in batches as the scheduler does, on the same cluster, says what the API server and the store allow.
+ * objects. All pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding.
+ * A plain loop of bindings runs on the same cluster afterwards.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Pod, pods } from '@flotilla/api';
-import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
-import { timeoutSignal } from '@flotilla/base';
+import { pods } from '@flotilla/api';
+import { type ApiClient, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { type Teardown, startCluster } from '#e2e/cluster.js';
 import { cpuSecondsOf, peakRssMiB } from '../proc.ts';
+import { bindingsOf, versionNow } from './bindings.ts';
 import type { Changes } from './changes.ts';
-import { type Clients, numbered, removeCopies, storeCopies } from './copies.ts';
 import { fill } from './fill.ts';
+import { plainRate } from './plain-loop.ts';
 import { type SchedulerProcess, startSchedulerProcess } from './scheduler-process.ts';
-import { initialNamespace, measuredNamespace, podOf } from './templates.ts';
+import { initialNamespace } from './templates.ts';
 import { directKubeconfig, pauseSupervisor } from './without-supervisor.ts';
 import { type Workload, ampleRate } from './workloads.ts';
 
@@ -36,39 +36,6 @@ export interface Measured {
 }
 
 const warmUpPods = 10_000;
-
-/** Moments of the wall clock, which the scheduler's log has too. */
-interface Bindings {
-  readonly firstMs: number;
-  readonly lastMs: number;
-}
-
-interface AwaitedPods {
-  /** The beginning of the pods' names. */
-  readonly prefix: string;
-  readonly count: number;
-  /** A version from before the first binding. */
-  readonly resourceVersion: string;
-}
-
-async function bindingsOf(
-  client: ApiClient,
-  { prefix, count, resourceVersion }: AwaitedPods,
-  signal: AbortSignal,
-): Promise<Bindings> {
-  const bound = new Set<string>();
-  let firstMs = 0;
-  for await (const { object } of client
-    .resource(pods)
-    .watch({ namespace: measuredNamespace, resourceVersion, signal })) {
-    const { metadata, spec } = object as Pod;
-    if (!metadata.name.startsWith(prefix) || (spec.nodeName ?? '') === '') continue;
-    firstMs ||= Date.now();
-    bound.add(metadata.name);
-    if (bound.size === count) return { firstMs, lastMs: Date.now() };
-  }
-  throw new Error(`the watch ended after ${bound.size} of ${count} bindings`);
-}
 
 /** Ends victims of preemption at once, as kubelets would after a while. */
 async function buryVictims(client: ApiClient, resourceVersion: string, signal: AbortSignal): Promise<void> {
@@ -114,28 +81,6 @@ const limitSeconds = ({ threshold, measured }: Workload): number =>
 /** Rejects when the work fails, and never resolves. */
 const failureOf = (work: Promise<unknown>): Promise<never> => work.then(() => new Promise<never>(() => undefined));
 
-/** The API server's cache shows all pods once this has answered. */
-const versionNow = async (client: ApiClient): Promise<string> =>
-  (await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 })).resourceVersion;
-
-/** Binds pods like the measured ones, watches them as it does those, and removes them again. @returns bindings a second */
-async function plainRate(clients: Clients, measured: Workload['measured'], nodes: readonly string[]): Promise<number> {
-  const { client } = clients;
-  const names = numbered('plain', measured.count);
-  await storeCopies(clients, pods, { names, model: (name) => podOf(name, measuredNamespace, measured.template) });
-  const awaited = { prefix: 'plain-', count: names.length, resourceVersion: await versionNow(client) };
-  const gathering = client.withGatheredCreations();
-  const bind = (name: string, i: number): Promise<void> =>
-    bindPod(gathering, {
-      pod: { metadata: { namespace: measuredNamespace, name } },
-      node: nodes[i % nodes.length] ?? '',
-    });
-  const startMs = Date.now();
-  const [{ lastMs }] = await Promise.all([bindingsOf(client, awaited, timeoutSignal(60_000)), ...names.map(bind)]);
-  await removeCopies(clients, pods, `${measuredNamespace}/${awaited.prefix}`);
-  return (names.length * 1000) / (lastMs - startMs);
-}
-
 /** @throws Error when the scheduler ends, or does not place all pods in time */
 export async function measure(scope: Teardown, workload: Workload): Promise<Measured> {
   const cluster = await startCluster(scope, {
@@ -148,10 +93,9 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
     runtime: 'process',
   });
   pauseSupervisor(scope, cluster);
-  const client = createApiClient({
-    ...(await loadKubeconfig(directKubeconfig(cluster, 'kubeconfig'))),
-    transport: 'grpc',
-  });
+  const clientOf = async (kubeconfig: string): Promise<ApiClient> =>
+    createApiClient({ ...(await loadKubeconfig(directKubeconfig(cluster, kubeconfig))), transport: 'grpc' });
+  const [client, asScheduler] = await Promise.all([clientOf('kubeconfig'), clientOf('kubeconfigs/scheduler')]);
   const clients = { client, store: createEtcdClient(cluster.store) };
   const over = new AbortController();
   const { signal } = over;
@@ -159,13 +103,14 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   scope.teardown(() => {
     over.abort();
     client.close();
+    asScheduler.close();
     clients.store.close();
   });
-  const nodes = await fill(clients, workload);
+  const loop = { ...clients, asScheduler, nodes: await fill(clients, workload) };
   const { measured, meanwhile } = workload;
   const { count } = measured;
   // An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now.
-  await plainRate(clients, { ...measured, count: warmUpPods }, nodes);
+  await plainRate(loop, { ...measured, count: warmUpPods });
   const resourceVersion = await versionNow(client);
 
   const scheduler = startSchedulerProcess(scope, cluster);
@@ -193,12 +138,12 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   const used = { cpuMicros: schedulerCpu(), serverCpuMicros: serverCpu(), peakMiB: peakRssMiB(scheduler.pid) };
   const decisionMicros = await scheduler.decisionMicros();
   // The plain loop has the cluster to itself.
-  await scheduler.kill();
+  await scheduler.stop();
   const scheduled = (count * 1000) / (lastMs - startMs);
   return {
     scheduled,
     steady: (count * 1000) / Math.max(1, lastMs - firstMs),
-    plain: scheduled < ampleRate(workload) ? await plainRate(clients, measured, nodes) : undefined,
+    plain: scheduled < ampleRate(workload) ? await plainRate(loop, measured) : undefined,
     decisionMicros,
     ...used,
   };

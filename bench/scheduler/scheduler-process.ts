@@ -11,7 +11,8 @@ export interface SchedulerProcess {
   /** Resolves with the last line of the log once the process has ended. */
   readonly ended: Promise<string>;
   unschedulablePods(): Promise<number>;
-  kill(): Promise<void>;
+  /** The scheduler resigns and ends. */
+  stop(): Promise<void>;
   /** The mean time of the decisions so far, microseconds. It includes the time in which other processes had the processor. */
   decisionMicros(): Promise<number>;
 }
@@ -29,11 +30,11 @@ export function startSchedulerProcess(scope: Teardown, cluster: Cluster): Schedu
     };
     for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', read);
   });
-  const kill = async (): Promise<void> => {
-    child.kill('SIGKILL');
+  const end = async (signal: NodeJS.Signals): Promise<void> => {
+    child.kill(signal);
     await ended;
   };
-  scope.teardown(kill);
+  scope.teardown(() => end('SIGKILL'));
   /** @returns a reader of one answer of `/metrics` */
   const metrics = async (): Promise<(name: string) => number> => {
     const text = await (await fetch(`http://127.0.0.1:${/"port":(\d+)/.exec(log)?.[1]}/metrics`)).text();
@@ -44,7 +45,7 @@ export function startSchedulerProcess(scope: Teardown, cluster: Cluster): Schedu
     pid: child.pid ?? 0,
     leads,
     ended,
-    kill,
+    stop: () => end('SIGTERM'),
     async unschedulablePods() {
       // The server of the metrics may begin to listen after the election.
       if (!log.includes('"port":')) return 0;

@@ -37,6 +37,8 @@ export interface Workload {
   readonly service?: boolean;
   /** Pods a second that upstream demands; undefined where it demands nothing. */
   readonly threshold: number | undefined;
+  /** The threshold is our own goal, not upstream's. Such a row has no other goal for its rate. */
+  readonly isOurs?: true;
   /** The mean decision must take less, microseconds. */
   readonly decisionGoalMicros?: number;
   /** The scheduler's resident memory must stay below. */
@@ -44,7 +46,7 @@ export interface Workload {
 }
 
 /** A row with this rate passes whatever a plain loop binds, pods a second. */
-export const ampleRate = ({ threshold = 0 }: Workload): number => 10 * threshold;
+export const ampleRate = ({ threshold = 0, isOurs }: Workload): number => (isOurs ? threshold : 10 * threshold);
 
 const zone1 = { zones: ['zone1'] };
 const moons = { zones: ['moon-1', 'moon-2', 'moon-3'] };
@@ -335,6 +337,7 @@ export const workloads: readonly Workload[] = [
     nodes: [{ count: 200 }],
     measured: { template: plain, count: 1_000 },
     threshold: 1_500,
+    isOurs: true,
   },
   {
     name: '150000PodsOn15000Nodes',
