@@ -123,8 +123,8 @@ bench-api: build $(NODE24) ## measure the API server beside Kubernetes' own code
 	$(NODE24) bench/dist/api/main.js
 
 # The workloads of Kubernetes' scheduler_perf, through the API server and the store. ROWS="SchedulingBasic …" chooses some; SCALE=0.02 tries them out.
-bench-scheduler: build ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
-	node bench/dist/scheduler/main.js $(ROWS)
+bench-scheduler: build $(NODE24) ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
+	$(NODE24) bench/dist/scheduler/main.js $(ROWS)
 
 # Draws the store's results as one SVG.
 bench-report: build ## draw the figures that make bench kept

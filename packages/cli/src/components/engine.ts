@@ -31,6 +31,7 @@ export const countsRuns = Number.parseInt(process.versions.v8, 10) >= 12;
  * processors from the first hundreds of writes.
  */
 const runsUntilOptimised = ['--invocation-count-for-maglev=200', '--invocation-count-for-turbofan=2000'];
+const runsOfLongBurst = '--invocation-count-for-turbofan=20000';
 /** Older versions of V8 count the bytes of bytecode that were run. V8's default is 67584. */
 const bytesUntilOptimised = ['--interrupt-budget=11264'];
 /** The number of runs for which a function's types must have stayed the same. V8's default is 500. */
@@ -47,6 +48,15 @@ export function runServerFast(): void {
   const optimising = countsRuns ? runsUntilOptimised : bytesUntilOptimised;
   for (const flag of [...optimising, runsOfSameTypes]) setFlagsFromString(flag);
   if (lowerCompilers()) setFlagsFromString(collectsAlone);
+}
+
+/**
+ * Like `runServerFast`, for a scheduler. Its work comes in bursts, and the second compiler would cost more than it gains in a burst of some
+ * thousand pods. So that compiler waits, from V8 13 on (Node 24): earlier releases of Node have no other optimising compiler switched on.
+ */
+export function runSchedulerFast(): void {
+  runServerFast();
+  if (Number.parseInt(process.versions.v8, 10) >= 13) setFlagsFromString(runsOfLongBurst);
 }
 
 /** Like `runServerFast`, for a process that holds a store. An API server gains nothing by rarer collections. */

@@ -4,7 +4,7 @@ import { type RunningScheduler, readConfiguration, schedulerOptionTable, startSc
 import type { SchedulerMetrics } from '@flotilla/scheduler/metrics';
 import { clientOptionTable, logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
-import { runServerFast } from './engine.ts';
+import { runSchedulerFast } from './engine.ts';
 import { defaultIdentity, startWithClient } from './with-client.ts';
 import { withHealth } from './with-health.ts';
 
@@ -35,7 +35,7 @@ export const schedulerComponent: Component = {
       return served ? withHealth(scheduler, () => served.serve(scheduler), log) : scheduler;
     });
   },
-  whenReady: runServerFast,
+  whenReady: runSchedulerFast,
 };
 
 interface Served {
