@@ -37,6 +37,11 @@ t.test('warnings never make an answer that its client can not read', async (t) =
   t.ok(warnings.length > 3_000 && warnings.length < 5_000, `${warnings.length} characters`);
 });
 
+t.test('a timeout that is nearly a duration is refused at once', async (t) => {
+  const { code } = await client.get(`${configMaps}?timeout=${'1111111111s'.repeat(100)}x`);
+  t.equal(code, 400);
+});
+
 t.test('no body and no path is answered with an internal error', async (t) => {
   const anything = fc.oneof(
     fc.json(),

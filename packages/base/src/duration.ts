@@ -11,7 +11,8 @@ const unitMs: Readonly<Record<string, number>> = {
   m: 60_000,
   h: 3_600_000,
 };
-const part = `(\\d+\\.?\\d*|\\.\\d+)(${Object.keys(unitMs).join('|')})`;
+/** Digits match in one way only. Otherwise each part of a text that is no duration would multiply the time of the search. */
+const part = `(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(unitMs).join('|')})`;
 const whole = new RegExp(`^\\+?(?:${part})+$`);
 const parts = new RegExp(part, 'g');
 
