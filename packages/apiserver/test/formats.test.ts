@@ -129,6 +129,8 @@ t.test('aliases of YAML stand for what they name, up to the size of a body', asy
   t.match({ code, json }, { code: 201, json: { data: { a: 'b', c: 'b' } } });
   const doubled = Array.from({ length: 40 }, (_, index) => `a${index + 1}: &a${index + 1} [*a${index}, *a${index}]\n`);
   t.match((await send(`a0: &a0 x\n${doubled.join('')}`)).json, { code: 400, message: /aliases stand for too much/u });
+  const listAsKey = `a: &a ${'x'.repeat(100_000)}\n? [${'*a,'.repeat(10_000)}]\n: 1\n`;
+  t.match((await send(listAsKey)).json, { code: 400, message: /aliases stand for too much/u }, 'a key of 1 GB');
   t.match((await send('a: &a [*a]\n')).json, { code: 400, message: /exceeded max depth/u });
   t.match((await send('a: .inf\n')).json, { code: 400, message: /Infinity is no value of JSON/u });
 });

@@ -15,12 +15,25 @@ export async function jsonOfYaml(text: string, maxLength: number): Promise<strin
   if (/^\s*(?:\{\s*["}]|$)/u.test(text)) return text;
   const library = await import('js-yaml');
   try {
-    const value = library.load(text, { schema: schemaOf(library) });
+    const value = library.load(text, { schema: schemaOf(library), listener: listCounter(maxLength) });
     checkWritten(value, { left: maxLength }, jsonMaxDepth);
     return JSON.stringify(value) ?? 'null';
   } catch (error) {
     throw badRequest(`error decoding YAML: ${messageOf(error)}`, error);
   }
+}
+
+const tooMuch = 'its aliases stand for too much';
+
+/** The reader joins a list that is used as a key into one text, before `checkWritten` can see it. So lists are counted while they are read. */
+function listCounter(maxLength: number): (event: Yaml.EventType, state: Yaml.State) => void {
+  // The reader reports some lists twice.
+  let left = 2 * maxLength;
+  return (event, { result }) => {
+    if (event !== 'close' || !Array.isArray(result)) return;
+    for (const item of result) left -= typeof item === 'string' ? item.length + 1 : 1;
+    if (left < 0) throw new RangeError(tooMuch);
+  };
 }
 
 const yes = /^(?:[yY]|[yY]es|YES|[oO]n|ON)$/u;
@@ -43,7 +56,7 @@ function schemaOf({ CORE_SCHEMA, FAILSAFE_SCHEMA, Type }: typeof Yaml): Yaml.Sch
 /** Counts the least number of characters that the JSON needs, and stops as soon as that exceeds the limit. */
 function checkWritten(value: unknown, room: { left: number }, depth: number): void {
   room.left -= typeof value === 'string' ? value.length : 1;
-  if (room.left < 0) throw new RangeError('its aliases stand for too much');
+  if (room.left < 0) throw new RangeError(tooMuch);
   if (depth === 0) throw new RangeError('exceeded max depth');
   if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} is no value of JSON`);
   if (typeof value !== 'object' || value === null) return;
