@@ -10,6 +10,7 @@ import {
 import t from 'tap';
 import type { Attributes } from '../dist/auth/attributes.js';
 import { rbacMode } from '../dist/auth/authorisation/rbac/index.js';
+import { ruleAllows } from '../dist/auth/authorisation/rules.js';
 import { type RoleBook, createRoleBook } from '../dist/auth/authorisation/rbac/role-book.js';
 import type { KindCaches } from '../dist/cache/kind-caches.js';
 import { type Version, versionOf } from '../dist/cache/version.js';
@@ -87,4 +88,11 @@ t.test('a decision looks at the grants of its user alone, also among 10,000 bind
   t.same([...new Set(verdicts)], ['allowed,unknown']);
   t.equal(looks, users, 'one look for each user where he has a right, none elsewhere');
   t.end();
+});
+
+t.test('a path with many stars inside takes no quadratic time', async (t) => {
+  const stem = `/${'*'.repeat(2_000_000)}a`;
+  const rule = { verbs: ['get'], nonResourceURLs: [`${stem}**`] };
+  t.ok(ruleAllows(rule, { type: 'path', verb: 'get', path: `${stem}/b` }));
+  t.notOk(ruleAllows(rule, { type: 'path', verb: 'get', path: '/healthz' }));
 });

@@ -36,7 +36,7 @@ function coversResource(list: readonly string[], resource: string): boolean {
 }
 
 function coversPath(rule: string, path: string): boolean {
-  return rule === path || (rule.endsWith('*') && path.startsWith(rule.replace(/\*+$/, '')));
+  return rule === path || (rule.endsWith('*') && path.startsWith(rule.replace(/(?<!\*)\*+$/, '')));
 }
 
 /**
