@@ -49,9 +49,8 @@ function parseWithLongIntegers(text: string): unknown {
 /** Finds where values end: an object at its last brace, anything else at white space or the end of the body. */
 class JsonSplitter {
   readonly #maxBytes: number;
+  /** The beginning of the next value. No character of it is read: that would copy the whole text for each chunk. */
   #text = '';
-  /** How far `#text` was looked at. */
-  #at = 0;
   #depth = 0;
   #inString = false;
   #escaped = false;
@@ -61,10 +60,14 @@ class JsonSplitter {
   }
 
   *add(chunk: string): Generator<string, void> {
-    this.#text += chunk;
-    for (; this.#at < this.#text.length; this.#at++) {
-      if (this.#endsAt(this.#text.charCodeAt(this.#at))) yield this.#take(this.#at + 1);
+    let start = 0;
+    for (let at = 0; at < chunk.length; at++) {
+      if (!this.#endsAt(chunk.charCodeAt(at))) continue;
+      yield this.#text + chunk.slice(start, at + 1);
+      this.#text = '';
+      start = at + 1;
     }
+    this.#text += chunk.slice(start);
     if (this.#text.length > this.#maxBytes) {
       const text = `grpc: received message larger than max (${this.#text.length} vs. ${this.#maxBytes})`;
       throw new RpcError(StatusCode.RESOURCE_EXHAUSTED, text);
@@ -73,13 +76,6 @@ class JsonSplitter {
 
   end(): string {
     return this.#text.trim();
-  }
-
-  #take(length: number): string {
-    const value = this.#text.slice(0, length);
-    this.#text = this.#text.slice(length);
-    this.#at = -1;
-    return value;
   }
 
   /** Whether an object ends with this character. */
