@@ -1,7 +1,17 @@
 /** `up` checks a state directory before trusting it, and leaves variables for `etcdctl` there. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  lchownSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
@@ -71,6 +81,18 @@ t.test('what somebody else has prepared is refused', { skip: needsRoot }, (t) =>
       message: `${path} belongs to user ${somebodyElse}, and whoever prepared it could get into the cluster: remove it, or choose another --state-dir`,
     });
     chownSync(path, 0, 0);
+  }
+  t.end();
+});
+
+t.test('a link to the base is refused if somebody else owns it, or its target', { skip: needsRoot }, (t) => {
+  const { base } = prepared(t);
+  const link = join(prepared(t).base, 'link');
+  symlinkSync(base, link);
+  for (const path of [link, base]) {
+    lchownSync(path, somebodyElse, somebodyElse);
+    t.throws(() => prepareStateDirectory(stateDirectory('mine', link)), { code: 'STATE_NOT_OURS' }, path);
+    lchownSync(path, 0, 0);
   }
   t.end();
 });

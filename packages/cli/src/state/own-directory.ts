@@ -2,7 +2,7 @@
  * Checks the owner of a state directory. `up` trusts the files there: a CA that another user has prepared would let that user in wherever
  * the cluster asks for a certificate, and keys that others can read give the cluster away.
  */
-import { lstatSync, readdirSync, statSync } from 'node:fs';
+import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 
@@ -20,8 +20,9 @@ export function checkOwnDirectory(root: string, trusted: readonly string[]): voi
   // Where there are no owners, there is nothing to check.
   if (!process.getuid) return;
   const base = dirname(root);
-  const { uid, mode } = statSync(base);
-  if (uid !== 0) checkOwner(base);
+  // If the base is a link, the owners of the link and of its target can both replace the cluster's directory.
+  for (const path of [base, realpathSync(base)]) if (lstatSync(path).uid !== 0) checkOwner(path);
+  const { mode } = statSync(base);
   if ((mode & othersWrite) !== 0 && (mode & sticky) === 0) throw tooOpen(base, 'o-w');
   for (const directory of [root, ...trusted]) {
     checkOwner(directory);
