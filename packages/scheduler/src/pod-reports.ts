@@ -68,7 +68,12 @@ export function createPodReports(options: PodReportsOptions): PodReports {
       waiting.delete(uid);
       const written = write(pod, report);
       writing.set(uid, written);
-      await written.finally(() => writing.delete(uid));
+      try {
+        await written;
+      } finally {
+        // The loop takes its next refusal in the same step. Other loops have skipped this pod, and rely on this loop.
+        writing.delete(uid);
+      }
     }
   };
   return {
