@@ -238,7 +238,7 @@ void t.test(
     place.write('deploy/greedy.yaml', refusedPod);
     t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pods/greedy created\n');
     await until('why names the refused field', async () =>
-      /not ready: .*FieldsRefused: .*limits\.cpu/.test((await place.run('why', 'greedy')).stdout),
+      /not ready: .*FieldsRefused: .*limits\.cpu/.test((await place.run('why', 'pods/greedy')).stdout),
     );
     t.match(await place.run('delete', 'pods'), { code: 1, stderr: /name the objects to delete/ });
     const status = await place.run('status');

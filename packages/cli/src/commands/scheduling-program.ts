@@ -11,7 +11,9 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
   withKube(program.command('why <pod>'))
     .description('show for each node why a pod does not fit there, or which score the node gets')
     .option('--scheduler-config <file>', 'the KubeSchedulerConfiguration of the cluster’s scheduler')
-    .action(async (pod: string, flags: KubeFlags & { schedulerConfig?: string }) => {
+    .action(async (named: string, flags: KubeFlags & { schedulerConfig?: string }) => {
+      // `apply` and kubectl print a pod with its kind in front.
+      const pod = named.replace(/^(?:pods?|po)\//u, '');
       const { whyPod } = await load();
       const kubeconfig = chooseKubeconfig({ ...flags, env });
       say(await whyPod({ kubeconfig, pod, namespace: flags.namespace, configFile: flags.schedulerConfig, signal }));
