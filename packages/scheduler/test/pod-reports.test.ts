@@ -1,6 +1,9 @@
 /** The writes of refusals, when they come faster than the API server takes them. */
+import { setImmediate as turn } from 'node:timers/promises';
 import { nodes, pods } from '@flotilla/api';
+import { silentLogger, systemClock } from '@flotilla/base';
 import t, { type Test } from 'tap';
+import { type PodReportsOptions, createPodReports } from '../dist/pod-reports.js';
 import { cluster } from './support/cluster.ts';
 import { node, pod } from './support/objects.ts';
 
@@ -71,4 +74,53 @@ t.test('a newer refusal keeps the promise of a node that the replaced refusal ha
   releaseOthers();
   await run(200);
   t.match((await get('urgent')).status, { nominatedNodeName: 'small', conditions: [{ message: /^0\/2 nodes/ }] });
+});
+
+/** Reports whose writes end only when the test says so. */
+function heldReports() {
+  const ends = new Map<string, () => void>();
+  const patched: string[] = [];
+  const patch = async ({ name }: { readonly name: string }): Promise<unknown> => {
+    patched.push(name);
+    await new Promise<void>((resolve) => ends.set(name, resolve));
+    return pod(name);
+  };
+  const reports = createPodReports({
+    client: { resource: () => ({ patch }) },
+    podCache: { get: (key: string) => pod(key.replace('default/', '')) },
+    recorder: { record: () => undefined },
+    clock: systemClock,
+    logger: silentLogger,
+    signal: new AbortController().signal,
+  } as unknown as PodReportsOptions);
+  const refuse = (name: string): void =>
+    void reports.unschedulable(pod(name), { message: 'no room', hint: undefined, promisedNode: undefined });
+  return { patched, refuse, ends };
+}
+
+async function afterMicrotasks(count: number, act: () => void): Promise<void> {
+  for (let i = 0; i < count; i++) await Promise.resolve();
+  act();
+}
+
+t.test('a refusal that others have skipped is written, whenever two writes end and a new refusal comes', async (t) => {
+  for (let endsAt = 0; endsAt < 4; endsAt++) {
+    for (let comesAt = 0; comesAt < 10; comesAt++) {
+      const { patched, refuse, ends } = heldReports();
+      for (let i = 0; i < 16; i++) refuse(`p${i}`);
+      refuse('p0');
+      for (let i = 1; i < 19; i++) refuse(`q${i}`);
+      // Each write but that of `p0` ends. Its successor skips `p0`, whose first write is still on its way.
+      for (let i = 1; i < 16; i++) ends.get(`p${i}`)?.();
+      await turn();
+      ends.get('q1')?.();
+      void afterMicrotasks(endsAt, () => ends.get('p0')?.());
+      void afterMicrotasks(comesAt, () => refuse('late'));
+      for (let round = 0; round < 5; round++) {
+        await turn();
+        for (const end of ends.values()) end();
+      }
+      t.equal(patched.filter((name) => name === 'p0').length, 2, `${endsAt}, ${comesAt}`);
+    }
+  }
 });
