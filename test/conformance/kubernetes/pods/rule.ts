@@ -67,6 +67,12 @@ export async function checkRule(
       return (last.code === code && printed.test(last.stdout)) || performance.now() > deadline;
     });
     t.match(last, { code, stdout: printed }, line, { stderr: last?.stderr });
+    // Later steps would only wait for the same thing.
+    if (!t.passing()) break;
+  }
+  if (!t.passing()) {
+    const { stdout, stderr } = await type('kubectl get namespace "$NS"; kubectl get pods,events -o wide');
+    t.comment(stdout + stderr);
   }
   await type('kubectl delete namespace "$NS" --wait=false');
 }
