@@ -84,7 +84,10 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     },
     set(pod, wanted) {
       const { uid } = identityOf(pod);
-      entries.set(uid, { pod, wanted, answer: entries.get(uid)?.answer, delivered: false });
+      const before = entries.get(uid);
+      // The first start time stays. A second one, drawn before the first was written, could take turns with it for ever.
+      const startTime = before?.wanted.startTime ?? wanted.startTime;
+      entries.set(uid, { pod, wanted: { ...wanted, startTime }, answer: before?.answer, delivered: false });
       queue.add(uid);
     },
     newest,
