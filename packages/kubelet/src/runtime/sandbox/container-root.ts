@@ -4,8 +4,8 @@
  * container sees `/image` in it as `/`.
  *
  * Without an image, that is a directory which the container may write to, with the machine's programs in it, read-only.
- * Of the machine's /etc it has only what programs need and everybody may know. Homes, /var and whatever else the
- * machine has are not there.
+ * Its /etc has only those files of the machine that programs need and that are no secret. Home directories, /var and
+ * the rest of the machine are not there.
  */
 import { formatResolverFile } from '@flotilla/base';
 import {
