@@ -1,0 +1,15 @@
+/** The size and the seed of this test run. Every test takes them from here. */
+
+/**
+ * Picks the size of a test: a number of rounds, kills or seeds, or a list of cases. `make test` and CI use the small one, which must
+ * still be able to fail. `make test-long` uses the full one, as does `SIZE=full`.
+ */
+export function sized<T>({ small, full }: { readonly small: T; readonly full: T }): T {
+  return process.env['SIZE'] === 'full' ? full : small;
+}
+
+/**
+ * The seed for all random inputs. Default: 1, so that a commit gets the same inputs in every run. `make test-long` draws a fresh
+ * one, and `SEED` replays it.
+ */
+export const seed = Number(process.env['SEED'] ?? 1);
