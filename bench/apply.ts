@@ -3,11 +3,11 @@
  * Running, until they are Ready, and until its service answers. Given by kubectl (the process's start included) and by the API.
  */
 import type { ApiClient } from '@flotilla/api-client';
-import { exampleManifest, startCluster } from '#e2e/cluster.js';
-import { missingTools } from '#e2e/tools.js';
+import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
+import { missingTools } from '#e2e/support/tools.js';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import { createWeb, deleteWeb, openApi, untilAnswered, watchWeb } from './web.ts';
 
 interface Moments {

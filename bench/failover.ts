@@ -8,15 +8,15 @@
  * there the rows have ratios.
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
-import { type Cluster, startCluster } from '#e2e/cluster.js';
-import { isAlive } from '#e2e/processes.js';
-import { missingTools } from '#e2e/tools.js';
-import { until } from '#e2e/until.js';
-import { startWriteStream } from '#e2e/write-stream.js';
+import { type Cluster, startCluster } from '#e2e/support/cluster.js';
+import { isAlive } from '#e2e/support/processes.js';
+import { missingTools } from '#e2e/support/tools.js';
+import { until } from '#e2e/support/until.js';
+import { startWriteStream } from '#e2e/support/write-stream.js';
 import type { Benchmark, BenchmarkContext, Row } from './benchmark.ts';
 import { type Store, etcd, flotillaBrain, startMembers, untilWhole } from './members.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 
 const blows = [
   { signal: 'SIGKILL', name: 'gap after kill -9 of the leader' },

@@ -1,7 +1,7 @@
 /** The cost of 110 pods to an idle kubelet: CPU time and memory of the kubelet's process, in a cluster with one node of the sandbox runtime. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Cluster, runCommand, startCluster } from '#e2e/cluster.js';
-import { withScope } from '#e2e/scope.js';
+import { type Cluster, runCommand, startCluster } from '#e2e/support/cluster.js';
+import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsOf, memoryOf } from './proc.ts';
 import { Samples } from './samples.ts';

@@ -3,9 +3,9 @@
  * minutes, because V8 still compiles rarely used code until then.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { startCluster } from '#e2e/cluster.js';
-import { activityOf } from '#e2e/processes.js';
-import { withScope } from '#e2e/scope.js';
+import { startCluster } from '#e2e/support/cluster.js';
+import { activityOf } from '#e2e/support/processes.js';
+import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
 

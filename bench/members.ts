@@ -8,8 +8,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
-import { type StoreAccess, type Teardown, flotillaCommand } from '#e2e/cluster.js';
-import { until } from '#e2e/until.js';
+import { type StoreAccess, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
+import { until } from '#e2e/support/until.js';
 
 /** The command that runs a member; etcd's flags follow. */
 export interface MemberCommand {

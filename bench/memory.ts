@@ -1,10 +1,10 @@
 /** The memory of each process of an idle cluster, by component, after it had time to settle; and of all together. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { startCluster } from '#e2e/cluster.js';
+import { startCluster } from '#e2e/support/cluster.js';
 import type { Benchmark } from './benchmark.ts';
 import { memoryOf } from './proc.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 
 /** Garbage of the start is collected when it pleases V8: what is read sooner says more about that than about us. */
 const settleMs = 15_000;

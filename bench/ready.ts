@@ -11,12 +11,12 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Teardown, flotillaCommand, runCommand, startCluster } from '#e2e/cluster.js';
-import { until } from '#e2e/until.js';
+import { type Teardown, flotillaCommand, runCommand, startCluster } from '#e2e/support/cluster.js';
+import { until } from '#e2e/support/until.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsBelow } from './proc.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 
 interface Start {
   readonly printedSeconds: number;

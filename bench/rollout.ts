@@ -1,10 +1,10 @@
 /** The losses of a client that opens 1,000 connections a second to a service, while its pods are rolled, deleted or killed; and `kubectl exec`. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { codeOf } from '@flotilla/base';
-import { exampleManifest, startCluster } from '#e2e/cluster.js';
-import { podsOf, untilReady } from '#e2e/objects.js';
-import { withScope } from '#e2e/scope.js';
-import { until } from '#e2e/until.js';
+import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
+import { podsOf, untilReady } from '#e2e/support/objects.js';
+import { withScope } from '#e2e/support/scope.js';
+import { until } from '#e2e/support/until.js';
 import type { Benchmark, Goal } from './benchmark.ts';
 import type { Counts } from './rollout-client.ts';
 import { Samples } from './samples.ts';

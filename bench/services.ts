@@ -4,8 +4,8 @@
  */
 import { tryWorld } from '@flotilla/kubelet';
 import { OperatingError } from '@flotilla/base';
-import type { Teardown } from '#e2e/cluster.js';
-import { withScope } from '#e2e/scope.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { withScope } from '#e2e/support/scope.js';
 import {
   type Actor,
   addPod,
@@ -14,7 +14,7 @@ import {
   nodeAddress,
   openServiceNetwork,
   podRanges,
-} from '#e2e/service-network.js';
+} from '#e2e/support/service-network.js';
 import type { Benchmark, Goal, Row } from './benchmark.ts';
 import { kubeProxy } from './kube-proxy.ts';
 import { Samples } from './samples.ts';

@@ -1,8 +1,8 @@
 /** How long Ctrl-C takes: from SIGINT until `flotilla up`, with the example's pods at work, has ended and everything with it. */
-import { startCluster } from '#e2e/cluster.js';
-import { isAlive } from '#e2e/processes.js';
+import { startCluster } from '#e2e/support/cluster.js';
+import { isAlive } from '#e2e/support/processes.js';
 import type { Benchmark } from './benchmark.ts';
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import { createWeb, openApi, untilWebReady } from './web.ts';
 
 export const benchmark: Benchmark = {

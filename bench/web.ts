@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { type Deployment, type Pod, type Service, deployments, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { parseAllDocuments } from 'yaml';
-import { type Cluster, type Teardown, exampleManifest } from '#e2e/cluster.js';
-import { fetchText, isReady } from '#e2e/objects.js';
-import { until } from '#e2e/until.js';
+import { type Cluster, type Teardown, exampleManifest } from '#e2e/support/cluster.js';
+import { fetchText, isReady } from '#e2e/support/objects.js';
+import { until } from '#e2e/support/until.js';
 
 export const webReplicas = 3;
 

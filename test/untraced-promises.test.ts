@@ -1,7 +1,7 @@
 /** Without tap's own hook, an error that nobody catches must still fail a test. */
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { runCommand } from './e2e/cluster.ts';
+import { runCommand } from './e2e/support/cluster.ts';
 
 const program = `
   import t from 'tap';

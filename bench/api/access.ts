@@ -2,8 +2,8 @@
  * The cost of RBAC, how soon changes of rights and definitions hold, and what a flood of lists does to others. All are measured on our
  * servers alone. `BINDINGS`, `DEFINITIONS` and `LISTS` choose other sizes.
  */
-import type { Teardown } from '#e2e/cluster.js';
-import { withScope } from '#e2e/scope.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { withScope } from '#e2e/support/scope.js';
 import { ratiosOf, summaryOf } from '../statistics.ts';
 import { measureDefinitionSpread, measureRightsSpread, measureStart } from './changes.ts';
 import type { Connection } from './connection.ts';

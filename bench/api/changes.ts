@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { codeOf } from '@flotilla/base';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import { flotillaCommand } from '#e2e/cluster.js';
-import { withScope } from '#e2e/scope.js';
+import { flotillaCommand } from '#e2e/support/cluster.js';
+import { withScope } from '#e2e/support/scope.js';
 import { summaryOf } from '../statistics.ts';
 import type { Connection } from './connection.ts';
 import { checked, fill } from './load.ts';
@@ -20,7 +20,7 @@ async function until(what: string, condition: () => Promise<boolean>): Promise<v
   const endMs = performance.now() + patienceMs;
   while (!(await condition())) {
     if (performance.now() > endMs) throw new Error(`waited in vain until ${what}`);
-    // The pause of `#e2e/until.js` is half of the smallest goal here.
+    // The pause of `#e2e/support/until.js` is half of the smallest goal here.
     await sleep(2);
   }
 }

@@ -4,8 +4,8 @@
  * Prints each row with its ratio; a row counts when both have managed fields, validation and authorisation on, which they have.
  */
 import { loadavg } from 'node:os';
-import type { Teardown } from '#e2e/cluster.js';
-import { endWithScopes, withScope } from '#e2e/scope.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { ratiosOf, summaryOf } from '../statistics.ts';
 import { measureAccess } from './access.ts';
 import type { Connection } from './connection.ts';

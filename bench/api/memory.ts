@@ -1,5 +1,5 @@
 /** The resident memory of API servers that hold many objects. Each figure is taken on new servers, right after the last write. */
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import { memoryOf } from '../proc.ts';
 import { checked, fill } from './load.ts';
 import { type ApiSide, startSides } from './sides.ts';

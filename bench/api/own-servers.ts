@@ -1,6 +1,6 @@
 /** A cluster of our API servers with no other clients, and the ways to reach each of them. */
 import type { Subject } from '@flotilla/base/certificate';
-import { type Cluster, type Teardown, startCluster } from '#e2e/cluster.js';
+import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { type Tls, tlsOf } from './client-tls.ts';
 import { Connection } from './connection.ts';
 

@@ -6,8 +6,8 @@
 import { join } from 'node:path';
 import { loadKubeconfig } from '@flotilla/api-client';
 import type { Subject } from '@flotilla/base/certificate';
-import { type Cluster, type Teardown, startCluster } from '#e2e/cluster.js';
-import { until } from '#e2e/until.js';
+import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
+import { until } from '#e2e/support/until.js';
 import { startExtensionServer } from '#tools/extension-server.js';
 import { programPath } from '#tools/programs.js';
 import { etcd, startMembers } from '../members.ts';

@@ -1,5 +1,5 @@
 /** 2,000 Deployments create their 30,000 pods on 500 simulated nodes. The goal is 500 pods a second. */
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from '../benchmark.ts';
 import { cpuSecondsOf } from '../proc.ts';
 import { Samples } from '../samples.ts';

@@ -1,8 +1,8 @@
 /** The cost of controllers that have nothing to do, with 100 nodes and 3,000 pods. The goals: under 2 % of a core, and heartbeats only. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
-import { activityOf } from '#e2e/processes.js';
-import { withScope } from '#e2e/scope.js';
+import { activityOf } from '#e2e/support/processes.js';
+import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import { podsPerDeployment, rollOut, startSimulatedCluster } from './simulated-cluster.ts';

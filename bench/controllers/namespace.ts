@@ -1,7 +1,7 @@
 /** The time from the deletion of a namespace with 10,000 ConfigMaps until the namespace is gone. The goal is 10 s. */
 import { configMaps, namespaces } from '@flotilla/api';
-import { withScope } from '#e2e/scope.js';
-import { until } from '#e2e/until.js';
+import { withScope } from '#e2e/support/scope.js';
+import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
 import { createMany, startSimulatedCluster } from './simulated-cluster.ts';
 

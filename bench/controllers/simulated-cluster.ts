@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type Deployment, deployments, nodes, replicaSets } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import { type Cluster, type Teardown, flotillaCommand, smallCluster, startCluster } from '#e2e/cluster.js';
-import { until } from '#e2e/until.js';
+import { type Cluster, type Teardown, flotillaCommand, smallCluster, startCluster } from '#e2e/support/cluster.js';
+import { until } from '#e2e/support/until.js';
 
 export const podsPerDeployment = 15;
 const writers = 32;

@@ -9,7 +9,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';
 import { messageOf } from '@flotilla/base';
-import { endWithScopes, withScope } from '#e2e/scope.js';
+import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type Measured, measure } from './run.ts';
 import { type Workload, ampleRate, workloads } from './workloads.ts';
 

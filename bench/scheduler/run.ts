@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pods } from '@flotilla/api';
 import { type ApiClient, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/etcd-client';
-import { type Teardown, startCluster } from '#e2e/cluster.js';
+import { type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { cpuSecondsOf, peakRssMiB } from '../proc.ts';
 import { bindingsOf, versionNow } from './bindings.ts';
 import type { Changes } from './changes.ts';

@@ -1,7 +1,7 @@
 /** A scheduler for a cluster that has none, with the scheduler's own credential, and its metrics. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type Cluster, type Teardown, flotillaCommand } from '#e2e/cluster.js';
+import { type Cluster, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { directKubeconfig } from './without-supervisor.ts';
 
 export interface SchedulerProcess {

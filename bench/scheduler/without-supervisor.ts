@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Cluster, Teardown } from '#e2e/cluster.js';
+import type { Cluster, Teardown } from '#e2e/support/cluster.js';
 
 export function pauseSupervisor(scope: Teardown, cluster: Cluster): void {
   const { pid } = cluster.running();

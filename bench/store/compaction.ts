@@ -8,7 +8,7 @@
  * the call was due.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Teardown } from '#e2e/cluster.js';
+import type { Teardown } from '#e2e/support/cluster.js';
 import { keyAt } from './key-rotation.ts';
 import { type LeanConnection, callLean, connectLean } from './lean-client.ts';
 import { paths, putFrame, rangeFrame } from './messages.ts';

@@ -2,7 +2,7 @@
  * The first puts after a start, one at a time: what a test, a script or a fresh deployment sees. Members of ours run code then that
  * V8 has not optimised yet.
  */
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import { keyAt } from './key-rotation.ts';
 import { callLean, connectLean } from './lean-client.ts';
 import { paths, putFrame } from './messages.ts';

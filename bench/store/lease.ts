@@ -3,7 +3,7 @@
  * stream for each lease, and, as clients do that renew now and then, on a stream for each renewal, also through a follower. Each answer
  * must give the lease a time to live, and belong to the lease that was asked for.
  */
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import { type LeanConnection, connectLean } from './lean-client.ts';
 import { FieldReader, keepAliveFrame, paths } from './messages.ts';
 import type { StoreBenchmark, StoreRow } from './row.ts';

@@ -2,7 +2,7 @@
  * Transactions under the lock service, one client: it takes a lock, reads a key, puts it if it is still there, and lets the lock go.
  * Four calls, each of which waits for the one before.
  */
-import { withScope } from '#e2e/scope.js';
+import { withScope } from '#e2e/support/scope.js';
 import { keyAt } from './key-rotation.ts';
 import { type LeanConnection, callLean, connectLean } from './lean-client.ts';
 import { FieldReader, lockFrame, paths, putExistingFrame, putFrame, rangeFrame, unlockFrame } from './messages.ts';

@@ -7,7 +7,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { createEtcdClient } from '@flotilla/etcd-client';
-import type { Teardown } from '#e2e/cluster.js';
+import type { Teardown } from '#e2e/support/cluster.js';
 import { memoryOf } from '../proc.ts';
 import { keyCount, loadMillion, prefix, prefixEnd } from './million-keys.ts';
 import type { SideName, StoreBenchmark } from './row.ts';

@@ -3,8 +3,8 @@
  * the lean client, because h2load cannot mix calls. Each answer is checked: its status, and that it holds a message; and the
  * revision must have risen by the number of puts.
  */
-import type { Teardown } from '#e2e/cluster.js';
-import { withScope } from '#e2e/scope.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { withScope } from '#e2e/support/scope.js';
 import { keyAt, keyPrefix, keySpace } from './key-rotation.ts';
 import { type LeanConnection, connectLean } from './lean-client.ts';
 import { offsetsOf, paths, putFrame, rangeFrame } from './messages.ts';

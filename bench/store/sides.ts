@@ -4,7 +4,7 @@
  * come back to an election.
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
-import type { Teardown } from '#e2e/cluster.js';
+import type { Teardown } from '#e2e/support/cluster.js';
 import { type MemberCommand, type Store, etcd, flotillaBrain, startMembers, untilWhole } from '../members.ts';
 import type { SideName } from './row.ts';
 

@@ -8,8 +8,8 @@
  * a gap, a repetition or a missing event rejects the turn.
  */
 import { messageOf } from '@flotilla/base';
-import type { Teardown } from '#e2e/cluster.js';
-import { withScope } from '#e2e/scope.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { withScope } from '#e2e/support/scope.js';
 import { keyAt, keyPrefix, keyPrefixEnd, keySpace } from './key-rotation.ts';
 import { type LeanConnection, callLean, connectLean, deferred } from './lean-client.ts';
 import { FieldReader, paths, putFrame, watchFrame } from './messages.ts';

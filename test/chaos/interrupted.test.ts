@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { childProcesses } from '../e2e/processes.ts';
-import { until } from '../e2e/until.ts';
+import { childProcesses } from '../e2e/support/processes.ts';
+import { until } from '../e2e/support/until.ts';
 import { namespacesMissing } from './namespaces.ts';
 
 const program = fileURLToPath(new URL('main.js', import.meta.url));

@@ -3,7 +3,7 @@
  * round's, `MEMBERS` how many each has in the beginning, `FAULTS` what happens (names with commas between them; then nothing is
  * rolled), `NAMESPACES` which rounds are in network namespaces: `all`, `none`, or, by default, every fourth where that can be.
  */
-import { endWithScopes, withScope } from '../e2e/scope.ts';
+import { endWithScopes, withScope } from '../e2e/support/scope.ts';
 import { happenings } from './counts.ts';
 import { namespacesMissing } from './namespaces.ts';
 import { runRolling } from './rolling.ts';

@@ -4,10 +4,10 @@
  */
 import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
-import { type Cluster, type Teardown, exampleManifest, startCluster } from '../e2e/cluster.ts';
-import { isReady, leaderOf, leadingBrain, podsOf, untilReady } from '../e2e/objects.ts';
-import { watchPods } from '../e2e/pod-history.ts';
-import { until } from '../e2e/until.ts';
+import { type Cluster, type Teardown, exampleManifest, startCluster } from '../e2e/support/cluster.ts';
+import { isReady, leaderOf, leadingBrain, podsOf, untilReady } from '../e2e/support/objects.ts';
+import { watchPods } from '../e2e/support/pod-history.ts';
+import { until } from '../e2e/support/until.ts';
 import { pause } from './pause.ts';
 
 export interface RollingOptions {

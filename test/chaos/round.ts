@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
 import { clampInteger } from '@flotilla/wire';
-import type { Teardown } from '../e2e/cluster.ts';
+import type { Teardown } from '../e2e/support/cluster.ts';
 import { openClient } from './callers.ts';
 import { type ChangeName, Counts, type Happening, changeNames, happenings } from './counts.ts';
 import { startCrowd } from './crowd.ts';

@@ -1,6 +1,6 @@
 /** Rounds of three and five members until the time is over. */
-import type { Teardown } from '../e2e/cluster.ts';
-import { withScope } from '../e2e/scope.ts';
+import type { Teardown } from '../e2e/support/cluster.ts';
+import { withScope } from '../e2e/support/scope.ts';
 import type { Happening } from './counts.ts';
 import { startNamespaceRound } from './namespaces.ts';
 import { ProxyNetwork } from './proxy-network.ts';

@@ -5,7 +5,7 @@ import { get } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { flowSchemas, nodes, priorityLevelConfigurations } from '@flotilla/api';
 import t from 'tap';
-import { until } from '../e2e/until.ts';
+import { until } from '../e2e/support/until.ts';
 import { startTestApiServer, tokens } from './api-server.ts';
 
 const server = await startTestApiServer();

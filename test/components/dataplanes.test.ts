@@ -17,8 +17,8 @@ import {
   nodeAddress6,
   openServiceNetwork,
   podRanges,
-} from '../e2e/service-network.ts';
-import { missingTools } from '../e2e/tools.ts';
+} from '../e2e/support/service-network.ts';
+import { missingTools } from '../e2e/support/tools.ts';
 
 const namespace = 'default';
 const nodeOf = (address: string): string => (address === near || address === near6 ? 'n0' : 'n1');

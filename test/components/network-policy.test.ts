@@ -8,8 +8,8 @@ import type { Pod } from '@flotilla/api';
 import { ipNumber } from '@flotilla/base';
 import { tryWorld } from '@flotilla/kubelet';
 import { type PodRules, podRules } from '@flotilla/proxy';
-import { type Actor, addPod, openServiceNetwork, podRanges } from '../e2e/service-network.ts';
-import { missingTools } from '../e2e/tools.ts';
+import { type Actor, addPod, openServiceNetwork, podRanges } from '../e2e/support/service-network.ts';
+import { missingTools } from '../e2e/support/tools.ts';
 import {
   type Packet,
   type Scene,

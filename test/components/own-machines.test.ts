@@ -14,7 +14,7 @@ import { type Pod, clusterRoleBindings, clusterRoles, nodes, pods } from '@floti
 import { kubeconfigOf } from '@flotilla/api-client';
 import { enterNetwork, nodeNetwork, openWorld, trySandbox } from '@flotilla/kubelet';
 import t, { type Test } from 'tap';
-import { flotillaCommand, runCommand } from '../e2e/cluster.ts';
+import { flotillaCommand, runCommand } from '../e2e/support/cluster.ts';
 import { selfSigned, startTestApiServer, tokens } from './api-server.ts';
 
 const addresses = { n1: '192.0.2.11', n2: '192.0.2.12', n3: '198.51.100.13' } as const;

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import t from 'tap';
-import { flotillaCommand } from '../e2e/cluster.ts';
+import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { root, spawnTests } from '../spawn-tests.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-own-store-'));

@@ -3,11 +3,11 @@ import { X509Certificate } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { CertificateSigningRequest, Node } from '@flotilla/api';
 import t from 'tap';
-import { exampleManifest, startCluster } from './cluster.ts';
-import { fetchText, serviceUrl, untilReady } from './objects.ts';
-import { isAlive } from './processes.ts';
-import { missingTools } from './tools.ts';
-import { until } from './until.ts';
+import { exampleManifest, startCluster } from './support/cluster.ts';
+import { fetchText, serviceUrl, untilReady } from './support/objects.ts';
+import { isAlive } from './support/processes.ts';
+import { missingTools } from './support/tools.ts';
+import { until } from './support/until.ts';
 
 t.test("the newcomer's walk", { skip: missingTools('kubectl', 'etcdctl') }, async (t) => {
   const cluster = await startCluster(t);

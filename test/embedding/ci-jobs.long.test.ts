@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { parse } from 'yaml';
-import { missingTools } from '../e2e/tools.ts';
+import { missingTools } from '../e2e/support/tools.ts';
 import { installPackage, repository } from './installed-package.ts';
 
 interface GitHubFile {

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import t from 'tap';
-import { missingTools, nodeOf } from '../e2e/tools.ts';
+import { missingTools, nodeOf } from '../e2e/support/tools.ts';
 import { doorsWork, moduleSystems, runDoors } from './doors.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 

@@ -9,7 +9,7 @@ import { configMaps, pods, serviceAccounts } from 'flotilla/client';
 import { startCluster } from 'flotilla/cluster';
 import t from 'tap';
 import { parse } from 'yaml';
-import { until } from '../e2e/until.ts';
+import { until } from '../e2e/support/until.ts';
 import { repository } from './installed-package.ts';
 
 t.test('the guides show files as they are, and their links lead somewhere', (t) => {

@@ -5,7 +5,7 @@ import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { missingTools } from '../e2e/tools.ts';
+import { missingTools } from '../e2e/support/tools.ts';
 import { doorsWork, moduleSystems, runDoors } from './doors.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 

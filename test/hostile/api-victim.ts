@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { selfSigned, startEtcd } from '../components/api-server.ts';
-import { flotillaCommand } from '../e2e/cluster.ts';
+import { flotillaCommand } from '../e2e/support/cluster.ts';
 import type { Teardown } from './victim.ts';
 
 export interface ApiVictim {

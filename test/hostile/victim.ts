@@ -11,7 +11,7 @@ import {
   spawnMember,
   stopProcess,
 } from '@flotilla/brain/test/support/cluster';
-import { flotillaCommand } from '../e2e/cluster.ts';
+import { flotillaCommand } from '../e2e/support/cluster.ts';
 import type { MemoryAnswer } from './memory-hook.ts';
 
 /** Small, so that what is too large is soon reached. */

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { smallCluster, startCluster } from '../e2e/cluster.ts';
-import { until } from '../e2e/until.ts';
+import { smallCluster, startCluster } from '../e2e/support/cluster.ts';
+import { until } from '../e2e/support/until.ts';
 import { startExtensionServer } from '../tools/extension-server.ts';
 import { skipWithout } from '../tools/programs.ts';
 

@@ -1,7 +1,7 @@
 /** Client libraries of other languages, as their users have them: each has a program in its own language that does the work. */
 import { join } from 'node:path';
 import t from 'tap';
-import { smallCluster, startCluster } from '../e2e/cluster.ts';
+import { smallCluster, startCluster } from '../e2e/support/cluster.ts';
 import { type Tool, programPath, skipWithout, toolSources } from '../tools/programs.ts';
 
 interface Client {

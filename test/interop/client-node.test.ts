@@ -18,8 +18,8 @@ import {
   setHeaderOptions,
 } from '@kubernetes/client-node';
 import t from 'tap';
-import { type Cluster, smallCluster, startCluster } from '../e2e/cluster.ts';
-import { until } from '../e2e/until.ts';
+import { type Cluster, smallCluster, startCluster } from '../e2e/support/cluster.ts';
+import { until } from '../e2e/support/until.ts';
 
 const namespace = 'default';
 const mapsPath = `/api/v1/namespaces/${namespace}/configmaps`;

@@ -1,7 +1,7 @@
 /** The JSON gateway as people try it: real curl, with the flags of etcd's own documentation, against every kind of server. */
 import t from 'tap';
-import { runCommand } from '../e2e/cluster.ts';
-import { missingTools } from '../e2e/tools.ts';
+import { runCommand } from '../e2e/support/cluster.ts';
+import { missingTools } from '../e2e/support/tools.ts';
 import { type Setting, conformance } from '../conformance/etcd/rules.ts';
 
 const base64 = (value: string | Uint8Array): string => Buffer.from(value).toString('base64');

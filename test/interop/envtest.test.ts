@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { flotillaCommand } from '../e2e/cluster.ts';
+import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { programPath, skipWithout, toolSources } from '../tools/programs.ts';
 
 const suites = [

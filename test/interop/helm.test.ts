@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import { type Cluster, type Output, startCluster } from '../e2e/cluster.ts';
+import { type Cluster, type Output, startCluster } from '../e2e/support/cluster.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 
 const chart = fileURLToPath(new URL('../../test/fixtures/chart/', import.meta.url));

@@ -5,8 +5,15 @@
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import t, { type Test } from 'tap';
-import { type Cluster, type Output, exampleManifest, runCommand, smallCluster, startCluster } from '../e2e/cluster.ts';
-import { kubectlBinaries, missingTools } from '../e2e/tools.ts';
+import {
+  type Cluster,
+  type Output,
+  exampleManifest,
+  runCommand,
+  smallCluster,
+  startCluster,
+} from '../e2e/support/cluster.ts';
+import { kubectlBinaries, missingTools } from '../e2e/support/tools.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 
 /** A line that a user types in a shell that has `web.yaml` at hand, and the output of that line. */

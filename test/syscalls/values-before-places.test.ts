@@ -7,7 +7,7 @@ import os from 'node:os';
 import path from 'node:path';
 import t, { type Test } from 'tap';
 import { connectService, kvService, openChannel } from '@flotilla/wire';
-import { missingTools } from '../e2e/tools.ts';
+import { missingTools } from '../e2e/support/tools.ts';
 import { type Call, readTrace } from './trace.ts';
 import { startTraced, withoutSync } from './traced-members.ts';
 

@@ -3,8 +3,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { startContainerd } from '@flotilla/kubelet/test/support/containerd-bench';
-import { type Cluster, type Teardown, flotillaCommand, smallCluster, startCluster } from '../../../e2e/cluster.ts';
-import { until } from '../../../e2e/until.ts';
+import {
+  type Cluster,
+  type Teardown,
+  flotillaCommand,
+  smallCluster,
+  startCluster,
+} from '../../../e2e/support/cluster.ts';
+import { until } from '../../../e2e/support/until.ts';
 
 const nodeName = 'containerd';
 

@@ -2,8 +2,8 @@
 import t from 'tap';
 import { trySandbox } from '@flotilla/kubelet';
 import { testImage, withContainerd } from '@flotilla/kubelet/test/support/containerd-bench';
-import { smallCluster, startCluster } from '../../../e2e/cluster.ts';
-import { missingTools } from '../../../e2e/tools.ts';
+import { smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
+import { missingTools } from '../../../e2e/support/tools.ts';
 import { startContainerdCluster } from './containerd-cluster.ts';
 import { checkRule, type Rule, type RuntimeName } from './rule.ts';
 import { streamRules } from './streams.ts';

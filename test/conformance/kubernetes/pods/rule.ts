@@ -1,7 +1,7 @@
 /** A rule of what a pod gets when it asks: a manifest, and lines that a user types, with the output of each. */
 import type { Test } from 'tap';
-import { type Cluster, type Output, runCommand } from '../../../e2e/cluster.ts';
-import { until } from '../../../e2e/until.ts';
+import { type Cluster, type Output, runCommand } from '../../../e2e/support/cluster.ts';
+import { until } from '../../../e2e/support/until.ts';
 
 export type RuntimeName = 'process' | 'sandbox' | 'containerd';
 

@@ -8,7 +8,7 @@ import { createAuthority } from '@flotilla/apiserver/test/support/certificates';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { configMap, configMaps, pod, pods } from '@flotilla/apiserver/test/support/objects';
 import t from 'tap';
-import { until } from '../../../../e2e/until.ts';
+import { until } from '../../../../e2e/support/until.ts';
 
 const kubelets = await createAuthority();
 const cluster = await startCluster({

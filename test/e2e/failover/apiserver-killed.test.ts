@@ -1,0 +1,40 @@
+/** kill -9 of the API server that everybody uses: nobody notices. */
+import t from 'tap';
+import { exampleManifest, startCluster } from '../support/cluster.ts';
+import { leaderOf, untilReady } from '../support/objects.ts';
+import { until } from '../support/until.ts';
+
+const elections = ['kube-scheduler', 'kube-controller-manager'];
+
+t.test("the kubeconfig's one address goes on answering, no leader changes, no pod restarts", async (t) => {
+  const ttlSeconds = 15;
+  const cluster = await startCluster(t, { kubelets: 2, electionTtlSeconds: ttlSeconds });
+  await cluster.kubectl('apply', '-f', exampleManifest);
+  const before = await untilReady(cluster, 3);
+  await until('both elections are led', async () => {
+    const leaders = await Promise.all(elections.map((election) => leaderOf(cluster, election)));
+    return leaders.every((leader) => leader !== '');
+  });
+  const leaders = await Promise.all(elections.map((election) => leaderOf(cluster, election)));
+
+  // One after the other: whichever the components and kubectl use now, it is among them.
+  let killedMs = 0;
+  for (const name of ['apiserver-1', 'apiserver-2']) {
+    const oldPid = cluster.pidOf(name);
+    cluster.kill(name);
+    killedMs = performance.now();
+    const { code, stderr } = await cluster.kubectl('get', 'nodes');
+    t.equal(code, 0, `kubectl is answered right after ${name} was killed: ${stderr}`);
+    await cluster.untilBack(name, oldPid);
+  }
+
+  await cluster.kubectl('scale', 'deploy/web', '--replicas=4');
+  const after = await untilReady(cluster, 4);
+  // A leader that has not found the other server loses its lease only now.
+  await until('a TTL is over', () => performance.now() - killedMs > (ttlSeconds + 1) * 1000);
+  t.same(await Promise.all(elections.map((election) => leaderOf(cluster, election))), leaders, 'no leader changed');
+  for (const { metadata } of before) {
+    const now = after.find((pod) => pod.metadata.uid === metadata.uid);
+    t.equal(now?.status?.containerStatuses?.[0]?.restartCount, 0, `${metadata.name} was not restarted`);
+  }
+});

@@ -1,0 +1,138 @@
+/**
+ * Starts `flotilla up` again and again on one state, and kills it at random moments, on a machine of its own: `kill-often.js TIMES ARCHIVE`.
+ * Lives with one process and lives with a process for each component take turns.
+ * Prints what there was before, what was there in the end, and how often pods ran when the cluster was killed.
+ */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { stringify } from 'yaml';
+import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { type Traces, tracesOnMachine } from './own-machine.ts';
+import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { until } from '../support/until.ts';
+
+export interface KillReport {
+  readonly before: Traces;
+  readonly after: Traces;
+  readonly killsWithPods: number;
+  /** Files of images and containers that were there when image and pods had been removed. */
+  readonly files: readonly string[];
+  /** Names in the temporary directory and in shared memory that were there after a kill. */
+  readonly temporaryFiles: readonly string[];
+}
+
+/** A start takes about a second on an idle machine: some kills come before its end, some after it. */
+const longestLifeMs = 2_000;
+/** One life of so many lasts until pods run. */
+const livesAFullOne = 4;
+/** Words that only processes of the pods have. */
+const sleeper = 'sleep 86399';
+
+const [times = '1', archive = ''] = process.argv.slice(2);
+spawnSync('ip', ['link', 'set', 'lo', 'up']);
+spawnSync('mount', ['-t', 'tmpfs', 'shm', '/dev/shm']);
+const directory = mkdtempSync(join(tmpdir(), 'flotilla-kills-'));
+const user = unprivilegedUser(flotillaCommand);
+const config = join(directory, 'kills.yaml');
+const [images, kubeconfig] = [
+  join(directory, '.local/share/flotilla/images'),
+  join(directory, '.flotilla/kills/kubeconfig'),
+];
+const shape = { name: 'kills', ports: 'auto', brain: { members: [{ name: 'brain-1' }] } };
+const rest = { apiServers: [{ name: 'apiserver-1' }], schedulers: 1, controllers: 1, kubelets: [{ name: 'node-1' }] };
+const network = { podRange: '127.20.0.0/16', serviceRange: '127.21.0.0/16', loadBalancerRange: '127.22.0.0/16' };
+copyFileSync(archive, join(directory, 'box.tar'));
+give(directory, user);
+const temporary = join(directory, 'tmp');
+mkdirSync(temporary);
+give(temporary, user);
+const env = { ...process.env, HOME: directory, KUBECONFIG: kubeconfig, TMPDIR: temporary };
+const settings = { ...user, cwd: directory, env };
+const container = {
+  name: 'box',
+  image: 'box:1',
+  command: sleeper.split(' '),
+  volumeMounts: [{ name: 'fast', mountPath: '/fast' }],
+};
+const pod = { containers: [container], volumes: [{ name: 'fast', emptyDir: { medium: 'Memory' } }] };
+const labels = { app: 'box' };
+const spec = { replicas: 2, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } };
+writeFileSync(
+  join(directory, 'box.yaml'),
+  stringify({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'box' }, spec }),
+  { mode: 0o644 },
+);
+
+async function run(command: string, ...args: string[]): Promise<void> {
+  const { code, stderr } = await runCommand(command, args, settings);
+  if (code !== 0) throw new Error(`${command} ${args.join(' ')}: ${stderr}`);
+}
+const flotilla = (...args: string[]): Promise<void> => run(process.execPath, flotillaCommand, ...args);
+
+function up(processes: 'one' | 'separate' = 'one'): ChildProcess {
+  writeFileSync(config, stringify({ ...shape, ...rest, processes, network, runtime: 'sandbox' }), { mode: 0o644 });
+  return spawn(process.execPath, [flotillaCommand, 'up', '--config', config], {
+    ...settings,
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+}
+
+/** Waits until pods run, and ends the cluster in good order after `use`. */
+async function withCluster(use: () => Promise<void>): Promise<void> {
+  const cluster = up();
+  const ended = once(cluster, 'exit');
+  await until('the cluster answers', async () => {
+    if (cluster.exitCode !== null) throw new Error('flotilla up ended at once');
+    return (await runCommand('kubectl', ['get', 'nodes'], settings)).code === 0;
+  });
+  await use();
+  cluster.kill('SIGINT');
+  await ended;
+}
+
+const podsRun = (): boolean => tracesOnMachine(0).processes.some((words) => words.includes(sleeper));
+const before = tracesOnMachine(user.uid ?? 0);
+let killsWithPods = 0;
+const namesAfterKills = new Set<string>();
+try {
+  await flotilla('image', 'load', 'box.tar');
+  await withCluster(async () => {
+    await run('kubectl', 'create', '-f', 'box.yaml');
+    await until('pods run', podsRun);
+  });
+  for (let i = 0; i < Number(times); i++) {
+    // The lives that last until pods run take turns too.
+    const cluster = up((i + Math.floor(i / livesAFullOne)) % 2 === 0 ? 'one' : 'separate');
+    const ended = once(cluster, 'exit');
+    if (i % livesAFullOne === 0) await until('pods run', podsRun);
+    else await new Promise((resolve) => setTimeout(resolve, Math.random() * longestLifeMs));
+    if (podsRun()) killsWithPods++;
+    cluster.kill('SIGKILL');
+    await ended;
+    await until('all processes have ended', () => tracesOnMachine(0).processes.length === before.processes.length);
+    for (const name of [temporary, '/dev/shm'].flatMap((place) => readdirSync(place))) namesAfterKills.add(name);
+  }
+  await withCluster(async () => {
+    await until('pods run', podsRun);
+    await run('kubectl', 'delete', 'deployment', 'box');
+    await until('no pod is left', async () => {
+      const { stdout } = await runCommand('kubectl', ['get', 'pods', '-o', 'name'], settings);
+      return stdout === '' && !podsRun();
+    });
+  });
+  await flotilla('image', 'rm', 'box:1');
+  const layers = join(images, 'layers');
+  // Each set of users that containers can have unpacks for itself.
+  const places = [...readdirSync(layers).map((users) => join(layers, users)), join(images, 'blobs/sha256')];
+  const files = places.flatMap((place) => readdirSync(place));
+  // Compiled code is kept on purpose.
+  const temporaryFiles = [...namesAfterKills].filter((name) => !name.startsWith('flotilla-code-'));
+  const after = tracesOnMachine(user.uid ?? 0);
+  const report: KillReport = { before, after, killsWithPods, files, temporaryFiles };
+  process.stdout.write(JSON.stringify(report));
+} finally {
+  rmSync(directory, { recursive: true, force: true });
+}

@@ -1,0 +1,23 @@
+/** `flotilla up` where the trial pod does not start. */
+import t from 'tap';
+import { flotillaCommand, runCommand, startCluster } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
+
+t.test(
+  'up, status and the nodes say which runtime there is, and what would help',
+  { skip: missingTools('kubectl') },
+  async (t) => {
+    // The trial pod needs a temporary directory.
+    const env = { TMPDIR: '/nonexistent' };
+    const cluster = await startCluster(t, { processes: 'one', brains: 1, apiServers: 1, kubelets: 1, env });
+
+    const sentence = /pods are plain processes .* a sandbox did not start .* To have one, (.+)/;
+    const { stdout } = await runCommand(process.execPath, [flotillaCommand, 'status'], { cwd: cluster.directory });
+    const [said = 'no sentence', remedy] = sentence.exec(stdout) ?? [];
+    t.ok(remedy, stdout);
+    await until('up has said the same', () => cluster.printed().includes(said));
+    const nodes = await cluster.kubectl('get', 'nodes', '-o', 'wide');
+    t.match(nodes.stdout, `process://0.1.0 (for a sandbox, ${remedy})\n`);
+  },
+);

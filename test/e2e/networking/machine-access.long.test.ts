@@ -1,0 +1,122 @@
+/** The machine's terminal reaches into a cluster in namespaces: the same steps for an ordinary user and for root. */
+import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { parseAllDocuments } from 'yaml';
+import { trySandbox } from '@flotilla/kubelet';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { exampleManifest, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
+import { fetchText, outputOf, untilReady } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
+
+/** Pods see the programs of the machine, but not those in a user's home. */
+const python = '/usr/bin/python3';
+
+const trial = await trySandbox();
+const skip = trial.works ? missingTools('kubectl', 'curl', 'dig', python) : `${trial.reason}; ${trial.remedy}`;
+
+const service = (name: string, spec: object): object => ({
+  apiVersion: 'v1',
+  kind: 'Service',
+  metadata: { name },
+  spec: { selector: { app: 'web' }, ports: [{ port: 80, targetPort: 8080 }], ...spec },
+});
+
+/** The example's pods, a load balancer at port 80 for them, and one at UDP port 53 for the cluster's DNS. */
+function writeManifest(t: Test): string {
+  const [deployment] = parseAllDocuments(readFileSync(exampleManifest, 'utf8').replace('replicas: 3', 'replicas: 2'));
+  const names = service('names', { type: 'LoadBalancer', selector: undefined, ports: [{ port: 53, protocol: 'UDP' }] });
+  const slice = {
+    apiVersion: 'discovery.k8s.io/v1',
+    kind: 'EndpointSlice',
+    metadata: { name: 'names', labels: { 'kubernetes.io/service-name': 'names' } },
+    addressType: 'IPv4',
+    ports: [{ name: '', port: 53, protocol: 'UDP' }],
+    endpoints: [{ addresses: ['10.243.0.2'] }],
+  };
+  const items = [deployment?.toJS() as unknown, service('web', { type: 'LoadBalancer' }), names, slice];
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-manifest-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  // The cluster's user must be able to read it.
+  chmodSync(directory, 0o755);
+  const file = join(directory, 'web.json');
+  writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
+  return file;
+}
+
+async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: boolean }): Promise<void> {
+  const apply = writeManifest(t);
+  const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', kubelets: 2, keepsRoot, apply });
+  const firstOpenPort = Number(readFileSync('/proc/sys/net/ipv4/ip_unprivileged_port_start', 'utf8'));
+  const isMoved = (port: number): boolean => statSync(cluster.directory).uid !== 0 && port < firstOpenPort;
+  const served = (port: number): number => (isMoved(port) ? port + 8000 : port);
+  const printedFor = async (name: string): Promise<URL> => {
+    const find = (): string | undefined => new RegExp(`^Service ${name}: (\\S+)\n`, 'm').exec(cluster.printed())?.[1];
+    await until(`up prints the address of ${name}`, () => find() !== undefined);
+    return new URL(find() ?? '');
+  };
+  const answerAt = (url: string): Promise<string> => fetchText(url).catch(() => '');
+  const url = await printedFor('web');
+  await untilReady(cluster, 2);
+
+  await t.test('`up`, `url` and an event name the address at which port 80 of a load balancer answers', async (t) => {
+    t.equal(Number(url.port || 80), served(80));
+    await until('curl is answered', async () => (await runCommand('curl', ['-s', url.href])).stdout !== '');
+    t.match(await answerAt(url.href), /^hello from web-/);
+    t.equal((await cluster.flotilla('url', 'web')).stdout, `http://${url.hostname}:${served(80)}/\n`);
+    const events = async (): Promise<string> =>
+      (await cluster.kubectl('get', 'events', '--field-selector=reason=ServedAtOtherPort')).stdout;
+    if (!isMoved(80)) t.equal(await events(), '');
+    else await until('an event says so', async () => (await events()).includes(`TCP ${url.hostname}:8080`));
+  });
+
+  await t.test('a low port of UDP is served in the same way', async (t) => {
+    const { hostname, port } = await printedFor('names');
+    t.equal(Number(port), served(53));
+    const words = ['+short', `@${hostname}`, '-p', port, 'kubernetes.default.svc.cluster.local'];
+    await until('dig is answered', async () => (await runCommand('dig', words)).stdout === '10.96.0.1\n');
+  });
+
+  await t.test('Python in a pod finds a service by name, also one in a further range', async (t) => {
+    const range = { apiVersion: 'networking.k8s.io/v1', kind: 'ServiceCIDR', metadata: { name: 'further' } };
+    const file = join(cluster.directory, 'further.json');
+    const items = [{ ...range, spec: { cidrs: ['10.200.0.0/24'] } }, service('further', { clusterIP: '10.200.0.7' })];
+    writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
+    await until('the service is taken', async () => (await cluster.kubectl('apply', '-f', file)).code === 0);
+    // Only a node that keeps the range to itself refuses an address without a service.
+    const program = `
+import socket, time, urllib.request
+probe = socket.socket(type=socket.SOCK_DGRAM); probe.connect(("10.200.0.8", 80))
+try:
+    while True: probe.send(b"?"); time.sleep(0.1)
+except ConnectionRefusedError: pass
+for name in ["web", "further"]:
+    while True:
+        try: print(urllib.request.urlopen(f"http://{name}/", timeout=5).read().decode(), end=""); break
+        except OSError: time.sleep(0.1)`;
+    t.match(await outputOf(cluster, 'python', `${python} -c '${program}'`), /^(hello from web-[\w-]+\n){2}$/);
+  });
+
+  await t.test('a host port answers on 127.0.0.1 by each pod that holds it, one on each node', async (t) => {
+    const hostPort = await reservePort();
+    const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/ports/0/hostPort', value: hostPort }];
+    await cluster.kubectl('patch', 'deployment', 'web', '--type=json', '-p', JSON.stringify(patch));
+    await cluster.kubectl('rollout', 'status', 'deployment/web');
+    const pods = await untilReady(cluster, 2);
+    t.same(new Set(pods.map(({ spec }) => spec.nodeName)), new Set(['node-1', 'node-2']));
+    for (const { metadata } of pods) {
+      const isHeard = async (): Promise<boolean> =>
+        (await answerAt(`http://127.0.0.1:${hostPort}/`)) === `hello from ${metadata.name}\n`;
+      await until(`${metadata.name} answers`, isHeard);
+    }
+  });
+}
+
+t.test('the machine reaches the cluster of an ordinary user', { skip }, (t) =>
+  testMachineAccess(t, { keepsRoot: false }),
+);
+
+const skipRoot = process.getuid?.() === 0 ? skip : 'only root can run it';
+t.test('the machine reaches the cluster of root', { skip: skipRoot }, (t) => testMachineAccess(t, { keepsRoot: true }));

@@ -1,0 +1,145 @@
+/** Pods as users of a laptop have them: ports of their own, services, the API server and what the machine reaches, without root. */
+import { execFile } from 'node:child_process';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t from 'tap';
+import { trySandbox } from '@flotilla/kubelet';
+import { exampleManifest, startCluster } from '../support/cluster.ts';
+import { fetchText, outputOf, serviceUrl, untilReady } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
+
+const trial = await trySandbox();
+const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.reason}; ${trial.remedy}`;
+
+/** An address of this machine that is none of its loopback. */
+function machineAddress(): string | undefined {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
+}
+
+t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
+  const cluster = await startCluster(t, { runtime: 'sandbox', kubelets: 2, schedulers: 1, controllers: 1 });
+  await cluster.kubectl('apply', '-f', exampleManifest);
+  const pods = await untilReady(cluster, 3);
+  const host = machineAddress();
+
+  await t.test('each pod has the same port, an address of its node, and all reach each other', async (t) => {
+    const places = pods.map(({ spec, status }) => `${spec.nodeName} ${status?.podIP?.replace(/\.\d+$/, '')}`);
+    t.same(new Set(places), new Set(['node-1 10.244.0', 'node-2 10.244.1']));
+    const asked = pods.map(({ status }) => `curl -s http://${status?.podIP}:8080/`).join('; ');
+    const answers = await outputOf(cluster, 'visitor', asked);
+    t.same(
+      answers.trim().split('\n'),
+      pods.map(({ metadata }) => `hello from ${metadata.name}`),
+    );
+  });
+
+  await t.test('a pod reaches services, the API server, and what this machine reaches', async (t) => {
+    const { stdout: address } = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
+    const server = createServer((_, response) => response.end('from outside\n')).listen(0, '0.0.0.0');
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const { port } = server.address() as AddressInfo;
+    const outside = host === undefined ? 'echo from outside' : `curl -s http://${host}:${port}/`;
+    const output = await outputOf(
+      cluster,
+      'traveller',
+      `curl -s http://${address}:8080/; curl -sk https://10.96.0.1/healthz; echo; ${outside}`,
+    );
+    t.match(output, /^hello from web-[\w-]+\nok\nfrom outside\n$/);
+  });
+
+  await t.test('a pod reaches this machine by UDP', { skip: host === undefined && 'no address' }, async (t) => {
+    const server = createSocket('udp4').bind(0);
+    server.on('message', (message, from) => server.send(`heard ${message.toString()}`, from.port, from.address));
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const ask = `exec 3<>/dev/udp/${host}/${server.address().port}; echo pod >&3; head -c 10 <&3`;
+    t.equal(await outputOf(cluster, 'caller', `bash -c '${ask}'`), 'heard pod\n');
+  });
+
+  await t.test('a pod finds services by name, and a node port answers on this machine', async (t) => {
+    const { stdout: address } = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
+    const names = ['web', 'web.default', 'web.default.svc.cluster.local'];
+    const output = await outputOf(
+      cluster,
+      'asker',
+      `for name in ${names.join(' ')}; do getent hosts $name; done; curl -s http://web:8080/; getent hosts nobody || echo nobody`,
+    );
+    const lines = output.trim().split('\n');
+    t.same(
+      lines.slice(0, 3).map((line) => line.split(/\s+/)[0]),
+      names.map(() => address),
+    );
+    t.match(lines.slice(3).join('\n'), /^hello from web-[\w-]+\nnobody$/);
+    await cluster.kubectl('expose', 'deployment', 'web', '--name=np', '--type=NodePort', '--port=8080');
+    const { stdout: port } = await cluster.kubectl('get', 'service', 'np', '-o', 'jsonpath={.spec.ports[0].nodePort}');
+    await until('the node port answers', async () => {
+      const answer = await fetchText(`http://127.0.0.1:${port}/`).catch(() => '');
+      return answer.startsWith('hello from web-');
+    });
+  });
+
+  await t.test('dig finds the port of a service, over UDP and TCP', { skip: missingTools('dig') }, async (t) => {
+    const ask = 'dig +short +tries=30 $way SRV _http._tcp.web.default.svc.cluster.local';
+    const output = await outputOf(cluster, 'digger', `for way in +notcp +tcp; do ${ask}; done`);
+    t.equal(output.match(/ 8080 web\.default\.svc\.cluster\.local\.$/gm)?.length, 2, output);
+  });
+
+  await t.test('an Ingress leads from this machine to the pods', async (t) => {
+    await cluster.kubectl('create', 'ingress', 'shop', '--rule=shop.example/*=web:8080');
+    const place = async (): Promise<string> => {
+      const path = '{.status.loadBalancer.ingress[0].ip}:{.status.loadBalancer.ingress[0].ports[0].port}';
+      return (await cluster.kubectl('get', 'ingress', 'shop', '-o', `jsonpath=${path}`)).stdout;
+    };
+    await until('the Ingress says where it is', async () => /^127.*:\d+$/.test(await place()));
+    const ask = async (host: string): Promise<string> =>
+      (await promisify(execFile)('curl', ['-s', '-H', `host: ${host}`, `http://${await place()}/`])).stdout;
+    t.match(await ask('shop.example'), /^hello from web-/);
+    t.match(await ask('other.example'), 'default backend - 404');
+  });
+
+  await t.test('a network policy keeps strangers out, and lets in whom it names', async (t) => {
+    const policy = {
+      apiVersion: 'networking.k8s.io/v1',
+      kind: 'NetworkPolicy',
+      metadata: { name: 'friends' },
+      spec: {
+        podSelector: { matchLabels: { app: 'web' } },
+        ingress: [{ from: [{ podSelector: { matchLabels: { run: 'friend' } } }], ports: [{ port: 8080 }] }],
+      },
+    };
+    const file = join(cluster.directory, 'policy.json');
+    writeFileSync(file, JSON.stringify(policy));
+    await cluster.kubectl('apply', '-f', file);
+    // Each waits for what is to come: for rules that are not there yet, and for its own address to be let in.
+    const refused = 'while curl -s -m 1 http://web:8080/ >/dev/null; do sleep 0.1; done; echo refused';
+    t.equal(await outputOf(cluster, 'stranger', refused), 'refused\n');
+    t.match(await outputOf(cluster, 'friend', 'until curl -s -m 1 http://web:8080/; do :; done'), /^hello from web-/);
+    await cluster.kubectl('delete', '-f', file);
+    await untilReady(cluster, 3);
+  });
+
+  await t.test('a killed kubelet takes no pod with it', async (t) => {
+    const before = cluster.pidOf('node-1');
+    cluster.kill('node-1');
+    await cluster.untilBack('node-1', before);
+    const after = await untilReady(cluster, 3);
+    t.same(
+      after.map(({ metadata, status }) => [metadata.uid, status?.containerStatuses?.[0]?.restartCount]),
+      pods.map(({ metadata }) => [metadata.uid, 0]),
+    );
+  });
+
+  await t.test('a load balancer answers on this machine, and `up` says what pods have', async (t) => {
+    t.match(await fetchText(await serviceUrl(cluster)), /^hello from web-/);
+    t.match(cluster.printed(), /pods have a network, files and processes of their own\n/);
+  });
+});

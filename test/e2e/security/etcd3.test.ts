@@ -1,0 +1,38 @@
+/** The store of a cluster serves others too: npm `etcd3` with the credential that `flotilla up` leaves. */
+import { Etcd3 } from 'etcd3';
+import t from 'tap';
+import { startCluster } from '../support/cluster.ts';
+import { until } from '../support/until.ts';
+
+t.test('a cluster of separate processes', async (t) => {
+  const cluster = await startCluster(t, { kubelets: 1, schedulers: 1, controllers: 1 });
+
+  await t.test('npm etcd3: put, get, transaction, lease, watch, lock and election', async (t) => {
+    const { endpoints, tls } = cluster.store;
+    const client = new Etcd3({
+      hosts: [...endpoints],
+      credentials: { rootCertificate: tls.ca, certChain: tls.cert, privateKey: tls.key },
+    });
+    t.teardown(() => client.close());
+    const watcher = await client.watch().prefix('jobs/').create();
+    const seen: string[] = [];
+    watcher.on('put', ({ key, value }) => void seen.push(`${key.toString()}=${value.toString()}`));
+    await client.put('jobs/1').value('queued');
+    t.equal(await client.get('jobs/1').string(), 'queued');
+    const swapped = await client
+      .if('jobs/1', 'Value', '==', 'queued')
+      .then(client.put('jobs/1').value('running'))
+      .else(client.put('jobs/1').value('lost'))
+      .commit();
+    t.equal(swapped.succeeded, true);
+    const lease = client.lease(10);
+    await lease.put('jobs/worker').value('me');
+    await until('the watcher has seen the three puts', () => seen.length === 3);
+    t.same(seen, ['jobs/1=queued', 'jobs/1=running', 'jobs/worker=me']);
+    await lease.revoke();
+    t.equal(await client.get('jobs/worker').string(), null, 'the key went with its lease');
+    const held = await client.lock('jobs/lock').do(() => client.getAll().prefix('jobs/lock').keys());
+    t.equal(held.length, 1);
+    await watcher.cancel();
+  });
+});

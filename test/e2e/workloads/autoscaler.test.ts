@@ -1,0 +1,43 @@
+/** `kubectl autoscale` on a fresh cluster: the load is measured and followed with nothing else installed. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { smallCluster, startCluster } from '../support/cluster.ts';
+import { untilReady } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+
+/** Works a little and rests a little: more than a hundredth of a processor on any machine. */
+const work = 'while :; do i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; sleep 0.2; done';
+
+const labels = { app: 'web' };
+const deployment = {
+  apiVersion: 'apps/v1',
+  kind: 'Deployment',
+  metadata: { name: 'web' },
+  spec: {
+    selector: { matchLabels: labels },
+    template: {
+      metadata: { labels },
+      spec: {
+        terminationGracePeriodSeconds: 0,
+        containers: [
+          { name: 'web', image: 'none', command: ['sh', '-c', work], resources: { requests: { cpu: '10m' } } },
+        ],
+      },
+    },
+  },
+};
+
+t.test('pods that have much to do get company', { skip: missingTools('kubectl') }, async (t) => {
+  const cluster = await startCluster(t, smallCluster);
+  const file = join(cluster.directory, 'web.json');
+  writeFileSync(file, JSON.stringify(deployment));
+  await cluster.kubectl('apply', '-f', file);
+  await cluster.kubectl('autoscale', 'deployment', 'web', '--cpu-percent=50', '--min=1', '--max=3');
+  await untilReady(cluster, 3);
+  const { stdout } = await cluster.kubectl('describe', 'hpa', 'web');
+  t.match(
+    stdout,
+    /SuccessfulRescale .*New size: 3; reason: cpu resource utilization \(percentage of request\) above target/,
+  );
+});

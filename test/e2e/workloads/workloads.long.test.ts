@@ -1,0 +1,220 @@
+/**
+ * The controllers of workloads, with real processes and kubectl. The StatefulSet runs a store of three members, each a `flotilla brain`:
+ * a member that lost its name or its volume could not join again, and what was written would be lost.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Pod } from '@flotilla/api';
+import t from 'tap';
+import { flotillaCommand, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
+import { isReady, podsOf, untilReady } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
+
+const members = ['brain-0', 'brain-1', 'brain-2'];
+const [clientPort, peerPort] = [12_379, 12_380];
+const selector = { matchLabels: { app: 'brain' } };
+const patience = '--timeout=300s';
+
+/** Pods that are processes have no cluster DNS. So each member has a service, whose address outlives the pod. */
+const serviceOf = (name: string): object => ({
+  apiVersion: 'v1',
+  kind: 'Service',
+  metadata: { name },
+  spec: {
+    selector: { 'statefulset.kubernetes.io/pod-name': name },
+    publishNotReadyAddresses: true,
+    ports: [
+      { name: 'client', port: clientPort },
+      { name: 'peer', port: peerPort },
+    ],
+  },
+});
+
+/** In the command of a container, `$$` stands for one `$`. */
+const scriptOf = (addresses: readonly string[]): string => `
+  echo $$$$ > "$CONTAINER_ROOT/data/pid"
+  case $HOSTNAME in ${members.map((name, i) => `${name}) own=${addresses[i]};;`).join(' ')} esac
+  exec '${process.execPath}' '${flotillaCommand}' brain --name $HOSTNAME --data-dir "$CONTAINER_ROOT/data/member" \\
+    --listen-client-urls http://$POD_IP:${clientPort} --advertise-client-urls http://$own:${clientPort} \\
+    --listen-peer-urls http://$POD_IP:${peerPort} --initial-advertise-peer-urls http://$own:${peerPort} \\
+    --initial-cluster ${members.map((name, i) => `${name}=http://${addresses[i]}:${peerPort}`).join(',')}`;
+
+const storeAt = (addresses: readonly string[]): object => ({
+  apiVersion: 'apps/v1',
+  kind: 'StatefulSet',
+  metadata: { name: 'brain' },
+  spec: {
+    replicas: members.length,
+    // No member is ready before there is a majority.
+    podManagementPolicy: 'Parallel',
+    selector,
+    template: {
+      metadata: { labels: selector.matchLabels },
+      spec: {
+        affinity: {
+          podAntiAffinity: {
+            requiredDuringSchedulingIgnoredDuringExecution: [
+              { labelSelector: selector, topologyKey: 'kubernetes.io/hostname' },
+            ],
+          },
+        },
+        containers: [
+          {
+            name: 'brain',
+            image: 'none',
+            command: ['sh', '-c', scriptOf(addresses)],
+            env: [{ name: 'POD_IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }],
+            readinessProbe: {
+              httpGet: { path: '/readyz', port: clientPort },
+              periodSeconds: 1,
+              timeoutSeconds: 10,
+              failureThreshold: 30,
+            },
+            volumeMounts: [{ name: 'data', mountPath: '/data' }],
+          },
+        ],
+      },
+    },
+    volumeClaimTemplates: [
+      {
+        metadata: { name: 'data' },
+        spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+      },
+    ],
+  },
+});
+
+const agent = {
+  apiVersion: 'apps/v1',
+  kind: 'DaemonSet',
+  metadata: { name: 'agent' },
+  spec: {
+    selector: { matchLabels: { app: 'agent' } },
+    template: {
+      metadata: { labels: { app: 'agent' } },
+      spec: {
+        terminationGracePeriodSeconds: 0,
+        containers: [{ name: 'agent', image: 'none', command: ['sleep', '1d'] }],
+      },
+    },
+  },
+};
+
+const printing = { name: 'count', image: 'none', command: ['sh', '-c', 'echo index $JOB_COMPLETION_INDEX'] };
+const counting = {
+  completionMode: 'Indexed',
+  completions: 3,
+  parallelism: 2,
+  template: { spec: { restartPolicy: 'Never', containers: [printing] } },
+};
+const cronJobOf = (name: string, schedule: string): object => ({
+  apiVersion: 'batch/v1',
+  kind: 'CronJob',
+  metadata: { name },
+  spec: { schedule, concurrencyPolicy: 'Forbid', jobTemplate: { spec: counting } },
+});
+
+const uidsOf = (pods: readonly Pod[]): readonly unknown[] => pods.map(({ metadata }) => metadata.uid);
+
+t.test('workloads run as processes', { skip: missingTools('kubectl', 'etcdctl') }, async (t) => {
+  // A busy machine must not make a node look dead, or end a leader's term.
+  const times = { monitorGraceSeconds: 300, electionTtlSeconds: 120 };
+  const cluster = await startCluster(t, { ...smallCluster, ...times, kubelets: 3 });
+  const kubectl = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await cluster.kubectl(...args);
+    if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
+    return stdout;
+  };
+  const apply = async (...items: readonly object[]): Promise<void> => {
+    const file = join(cluster.directory, 'objects.json');
+    writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+    await kubectl('apply', '-f', file);
+  };
+  await apply(...members.map(serviceOf));
+  const addresses = (await kubectl('get', 'svc', ...members, '-o', 'jsonpath={.items[*].spec.clusterIP}')).split(' ');
+  const etcdctl = (member: number, ...args: string[]) =>
+    runCommand('etcdctl', [`--endpoints=${addresses[member]}:${clientPort}`, ...args]);
+  const written: string[] = [];
+  const write = async (key: string): Promise<void> => {
+    await until(`"${key}" is written`, async () => (await etcdctl(0, 'put', key, '')).code === 0);
+    written.push(key);
+  };
+  const untilWhole = async (): Promise<readonly Pod[]> => {
+    await kubectl('rollout', 'status', 'statefulset/brain', patience);
+    const pods = await untilReady(cluster, members.length, 'app=brain');
+    for (const [member, name] of members.entries()) {
+      await until(`${name} has all that was written`, async () => {
+        const { code, stdout } = await etcdctl(member, 'get', '--prefix', '', '--keys-only');
+        return code === 0 && written.every((key) => stdout.split('\n').includes(key));
+      });
+    }
+    return pods;
+  };
+
+  await t.test('a DaemonSet is on each node, and is rolled', async (t) => {
+    await apply(agent);
+    await kubectl('rollout', 'status', 'daemonset/agent', patience);
+    const before = await untilReady(cluster, 3, 'app=agent');
+    await kubectl('rollout', 'restart', 'daemonset/agent');
+    await kubectl('rollout', 'status', 'daemonset/agent', patience);
+    const after = await untilReady(cluster, 3, 'app=agent');
+    t.equal(new Set(after.map(({ spec }) => spec.nodeName)).size, 3);
+    t.equal(new Set(uidsOf([...before, ...after])).size, 6);
+  });
+
+  await t.test('a CronJob makes jobs by the clock, and one is made from it by hand', async (t) => {
+    await apply(cronJobOf('often', '@every 1s'), cronJobOf('never', '0 0 30 2 *'));
+    await kubectl('create', 'job', 'by-hand', '--from=cronjob/never');
+    await kubectl('wait', 'job/by-hand', '--for=condition=Complete', patience);
+    const lines = (await kubectl('logs', '-l', 'job-name=by-hand')).trim().split('\n');
+    t.same(lines.sort(), ['index 0', 'index 1', 'index 2']);
+    await kubectl('wait', 'cronjob/often', '--for=jsonpath={.status.lastSuccessfulTime}', patience);
+    await kubectl('delete', 'cronjob', 'often', 'never', '--cascade=foreground', patience);
+    t.equal(await kubectl('get', 'jobs,pods', '-l', 'job-name', '-o', 'name'), '');
+  });
+
+  await t.test('a store of three members is rolled', async (t) => {
+    await apply(storeAt(addresses));
+    const before = await untilWhole();
+    await write('first');
+    await kubectl('rollout', 'restart', 'statefulset/brain');
+    t.equal(new Set(uidsOf([...before, ...(await untilWhole())])).size, 6);
+  });
+
+  await t.test('a member that is scaled away comes back and catches up', async (t) => {
+    await kubectl('scale', 'statefulset/brain', '--replicas=2');
+    const left = await untilReady(cluster, 2, 'app=brain');
+    t.same(
+      left.map(({ metadata }) => metadata.name),
+      ['brain-0', 'brain-1'],
+    );
+    await write('without brain-2');
+    await kubectl('scale', 'statefulset/brain', '--replicas=3');
+    await untilWhole();
+  });
+
+  await t.test('a member that is killed comes back and catches up', async () => {
+    // The answer may be lost, since this ends the container.
+    await cluster.kubectl('exec', 'brain-1', '--', 'sh', '-c', 'kill -9 $(cat "$CONTAINER_ROOT/data/pid")');
+    await write('after the kill');
+    await kubectl('wait', 'pod/brain-1', '--for=jsonpath={.status.containerStatuses[0].restartCount}=1', patience);
+    await untilWhole();
+  });
+
+  await t.test('a budget lets one node be drained, and keeps the majority from a second', async (t) => {
+    await kubectl('create', 'pdb', 'brain', '--selector=app=brain', '--min-available=2');
+    const [, second, third] = (await untilWhole()).map(({ spec }) => spec.nodeName ?? '');
+    await kubectl('wait', 'pdb/brain', '--for=jsonpath={.status.disruptionsAllowed}=1', patience);
+    t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', patience), /pod\/brain-2 evicted/u);
+    await until('a drain is refused', async () => {
+      const { code, stderr } = await cluster.kubectl('drain', second ?? '', '--ignore-daemonsets', '--timeout=1s');
+      if (code === 0) throw new Error('a second member was evicted');
+      return stderr.includes("would violate the pod's disruption budget");
+    });
+    t.equal((await podsOf(cluster, 'app=brain')).filter(isReady).length, 2);
+    await write('while drained');
+    await kubectl('uncordon', second ?? '', third ?? '');
+    await untilWhole();
+  });
+});
