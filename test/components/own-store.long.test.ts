@@ -17,7 +17,9 @@ writeFileSync(store, `#!/bin/sh\nexec '${process.execPath}' '${flotillaCommand}'
 chmodSync(store, 0o755);
 
 const sources = ['packages/apiserver/test', 'test/components', 'test/conformance/kubernetes/access/attacks']
-  .flatMap((folder) => readdirSync(join(root, folder)).map((name) => join(folder, name)))
+  .flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+  )
   .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.long.test.ts'))
   .filter((file) => /start(?:Cluster|TestApiServer)\(/u.test(readFileSync(join(root, file), 'utf8')));
 

@@ -1,0 +1,199 @@
+/** The Pod Security Standards: what each level says of a pod, by version, in Kubernetes' words. */
+import t from 'tap';
+import { readPluginSettings } from '../../dist/admission/configuration.js';
+import { startCluster } from '../support/cluster.ts';
+import { deployment, pod } from '../support/objects.ts';
+
+const cluster = await startCluster();
+t.teardown(() => cluster.stop());
+const client = cluster.client();
+const label = (key: string): string => `pod-security.kubernetes.io/${key}`;
+
+/** A namespace of its own for each standard. */
+async function namespaceOf(standard: string): Promise<string> {
+  const [level = '', version = 'latest'] = standard.split(':');
+  const name = standard.replaceAll(/[:.]/gu, '-');
+  const labels = { [label('enforce')]: level, [label('enforce-version')]: version };
+  await client.create('/api/v1/namespaces', { metadata: { name, labels } });
+  return `/api/v1/namespaces/${name}/pods?dryRun=All`;
+}
+
+const careful = {
+  allowPrivilegeEscalation: false,
+  capabilities: { drop: ['ALL'] },
+  runAsNonRoot: true,
+  seccompProfile: { type: 'RuntimeDefault' },
+};
+const container = (securityContext: object, more: object = {}) => ({
+  containers: [{ name: 'a', image: 'none', securityContext, ...more }],
+});
+
+/** The standard, a pod's spec, and what it has against it; nothing: it is accepted. */
+const rows: readonly (readonly [standard: string, spec: Readonly<Record<string, unknown>>, details?: string])[] = [
+  ['privileged', { hostNetwork: true, ...container({ privileged: true }) }],
+  ['baseline', container({})],
+  [
+    'baseline',
+    { hostNetwork: true, hostPID: true, ...container({ privileged: true }) },
+    'host namespaces (hostNetwork=true, hostPID=true), privileged (container "a" must not set securityContext.privileged=true)',
+  ],
+  [
+    'baseline',
+    {
+      volumes: [{ name: 'v', hostPath: { path: '/' } }],
+      ...container({}, { ports: [{ containerPort: 80, hostPort: 80 }] }),
+    },
+    'hostPath volumes (volume "v"), hostPort (container "a" uses hostPort 80)',
+  ],
+  [
+    'baseline',
+    container({ capabilities: { add: ['NET_RAW', 'CHOWN'] } }),
+    'non-default capabilities (container "a" must not include "NET_RAW" in securityContext.capabilities.add)',
+  ],
+  [
+    'baseline',
+    {
+      securityContext: { seccompProfile: { type: 'Unconfined' }, sysctls: [{ name: 'kernel.msgmax', value: '1' }] },
+      ...container({}),
+    },
+    'seccompProfile (pod must not set securityContext.seccompProfile.type to "Unconfined"), forbidden sysctls (kernel.msgmax)',
+  ],
+  ['baseline', { securityContext: { sysctls: [{ name: 'net.ipv4.tcp_rmem', value: '1' }] }, ...container({}) }],
+  [
+    'baseline:v1.31',
+    { securityContext: { sysctls: [{ name: 'net.ipv4.tcp_rmem', value: '1' }] }, ...container({}) },
+    'forbidden sysctls (net.ipv4.tcp_rmem)',
+  ],
+  [
+    'baseline',
+    container({ seLinuxOptions: { type: 'spc_t', user: 'u' } }),
+    'seLinuxOptions (container "a" set forbidden securityContext.seLinuxOptions: type "spc_t"; user may not be set)',
+  ],
+  [
+    'baseline',
+    container({ appArmorProfile: { type: 'Unconfined' } }),
+    'forbidden AppArmor profile (container "a" must not set AppArmor profile type to "Unconfined")',
+  ],
+  [
+    'baseline',
+    container({}, { livenessProbe: { tcpSocket: { port: 1, host: '10.0.0.1' } } }),
+    'probe or lifecycle host (container "a" uses probe or lifecycle host "10.0.0.1")',
+  ],
+  ['baseline:v1.33', container({}, { livenessProbe: { tcpSocket: { port: 1, host: '10.0.0.1' } } })],
+  ['restricted', container(careful)],
+  [
+    'restricted',
+    { hostUsers: false, ...container({ ...careful, runAsUser: 0 }) },
+    'runAsUser=0 (container "a" must not set runAsUser=0)',
+  ],
+  [
+    'baseline',
+    { hostUsers: false, ...container({ procMount: 'Unmasked' }) },
+    'procMount (container "a" must not set securityContext.procMount to "Unmasked")',
+  ],
+  [
+    'restricted',
+    container({}),
+    'allowPrivilegeEscalation != false (container "a" must set securityContext.allowPrivilegeEscalation=false), ' +
+      'unrestricted capabilities (container "a" must set securityContext.capabilities.drop=["ALL"]), ' +
+      'runAsNonRoot != true (pod or container "a" must set securityContext.runAsNonRoot=true), ' +
+      'seccompProfile (pod or container "a" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")',
+  ],
+  [
+    'restricted',
+    {
+      volumes: [
+        { name: 'h', hostPath: { path: '/' } },
+        { name: 'n', nfs: { server: 's', path: '/' } },
+      ],
+      ...container({ ...careful, runAsUser: 0 }),
+    },
+    'restricted volume types (volumes "h", "n" use restricted volume types "hostPath", "nfs"), runAsUser=0 (container "a" must not set runAsUser=0)',
+  ],
+  ['restricted:v1.20', container({ ...careful, capabilities: {}, runAsUser: 0 })],
+];
+
+t.test('each level and version refuses what it is there for', async (t) => {
+  const paths = new Map<string, string>();
+  for (const [standard, spec, details] of rows) {
+    const path = paths.get(standard) ?? (await namespaceOf(standard));
+    paths.set(standard, path);
+    const { code, json } = await client.create(path, pod('p', spec));
+    const full = standard.includes(':') ? standard : `${standard}:latest`;
+    const refusal = `pods "p" is forbidden: violates PodSecurity "${full}": ${details}`;
+    t.strictSame([code, json.message], details === undefined ? [201, undefined] : [403, refusal], JSON.stringify(spec));
+  }
+});
+
+t.test('what makes pods is warned about, and whoever makes a namespace stricter too', async (t) => {
+  const namespace = '/api/v1/namespaces/warned';
+  await client.create('/api/v1/namespaces', { metadata: { name: 'warned', labels: { [label('warn')]: 'baseline' } } });
+  const made = deployment('web');
+  const { spec } = made as { spec: { template: { spec: object } } };
+  spec.template.spec = { hostPID: true, ...spec.template.spec };
+  const { code, headers } = await client.create('/apis/apps/v1/namespaces/warned/deployments', made);
+  t.equal(code, 201);
+  t.match(headers['warning'], /would violate PodSecurity \\"baseline:latest\\": host namespaces \(hostPID=true\)/u);
+  for (const name of ['x', 'y']) await client.create(`${namespace}/pods`, pod(name, { hostIPC: true }));
+  const stricter = await client.patch(namespace, { metadata: { labels: { [label('enforce')]: 'baseline' } } });
+  t.match(stricter.headers['warning'], /x \(and 1 other pod\): host namespaces/u);
+  await client.patch(namespace, { metadata: { labels: { [label('warn')]: null } } });
+  const again = await client.create('/apis/apps/v1/namespaces/warned/deployments?dryRun=All', {
+    ...made,
+    metadata: { name: 'again' },
+  });
+  t.match(
+    again.headers['warning'],
+    /would violate PodSecurity/u,
+    'what is enforced is warned about, unless told otherwise',
+  );
+  const wrong = await client.patch(namespace, { metadata: { labels: { [label('enforce')]: 'strict' } } });
+  t.match([wrong.code, wrong.json.message], [422, /must be one of privileged, baseline, restricted/u]);
+});
+
+t.test('a file sets the policy of namespaces without labels, and whom no policy concerns', async (t) => {
+  const directory = t.testdir({
+    'admission.yaml': `
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins: [{ name: PodSecurity, path: pods.yaml }]`,
+    'pods.yaml': `
+apiVersion: pod-security.admission.config.k8s.io/v1
+kind: PodSecurityConfiguration
+defaults: { enforce: baseline, enforce-version: v1.30 }
+exemptions: { usernames: [trusted], namespaces: [free], runtimeClasses: [sealed] }`,
+    'wrong.yaml': `
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins:
+  - name: PodSecurity
+    configuration:
+      apiVersion: pod-security.admission.config.k8s.io/v1
+      kind: PodSecurityConfiguration
+      defaults: { enforce: strict }`,
+  });
+  await t.rejects(readPluginSettings(`${directory}/wrong.yaml`), {
+    message: /wrong.yaml: defaults.enforce must be privileged, baseline or restricted/u,
+  });
+  const pluginSettings = await readPluginSettings(`${directory}/admission.yaml`);
+  const server = await cluster.another({ pluginSettings });
+  const [strict, trusted] = [cluster.admin, await cluster.authority.client('trusted', ['system:masters'])].map((who) =>
+    cluster.client(who, server),
+  );
+  const spec = { hostPID: true };
+  const made = async (by: typeof strict, namespace: string, more = {}): Promise<unknown> => {
+    const path = `/api/v1/namespaces/${namespace}/pods?dryRun=All`;
+    const { code, json } = (await by?.create(path, pod('p', { ...spec, ...more }))) ?? {};
+    return code === 201 ? 'made' : json?.message;
+  };
+  await client.create('/api/v1/namespaces', { metadata: { name: 'free' } });
+  await client.create('/apis/node.k8s.io/v1/runtimeclasses', { metadata: { name: 'sealed' }, handler: 'sealed' });
+  t.match(await made(strict, 'default'), /violates PodSecurity "baseline:v1.30": host namespaces/u);
+  t.equal(await made(trusted, 'default'), 'made');
+  t.equal(await made(strict, 'free'), 'made');
+  t.equal(await made(strict, 'default', { runtimeClassName: 'sealed' }), 'made');
+  const labelled = await strict?.patch('/api/v1/namespaces/free', {
+    metadata: { labels: { [label('enforce')]: 'restricted' } },
+  });
+  t.match(labelled?.headers['warning'], /is exempt from Pod Security, and the policy \(enforce=restricted:v1.30\)/u);
+});

@@ -1,0 +1,152 @@
+/** Quotas are exact, whoever writes where. The test says what the quota's controller would: what is limited, and that nothing is used yet. */
+import { setTimeout } from 'node:timers/promises';
+import t from 'tap';
+import { type Response, startCluster } from '../support/cluster.ts';
+import { configMap, pod, service } from '../support/objects.ts';
+
+const cluster = await startCluster();
+t.teardown(() => cluster.stop());
+const client = cluster.client();
+const other = cluster.client(cluster.admin, await cluster.another());
+const refusal = ({ code, json }: Response): string => (code < 300 ? 'accepted' : json.message);
+
+type Hard = Readonly<Record<string, string>>;
+
+/** A namespace with one quota. */
+async function limited(namespace: string, hard: Hard, spec: object = {}) {
+  const path = `/api/v1/namespaces/${namespace}`;
+  await client.create('/api/v1/namespaces', { metadata: { name: namespace } });
+  await client.create(`${path}/resourcequotas`, { metadata: { name: 'q' }, spec: { hard, ...spec } });
+  const unknown = refusal(await client.create(`${path}/pods`, container({ cpu: '1' })));
+  const used = Object.fromEntries(Object.keys(hard).map((name) => [name, '0']));
+  await client.patch(`${path}/resourcequotas/q/status`, { status: { hard, used } });
+  const usage = async () => (await client.get(`${path}/resourcequotas/q`)).json.status as unknown as { used: Hard };
+  return { path, unknown, used: async () => (await usage()).used };
+}
+
+const container = (requests: object, name = 'p') =>
+  pod(name, { containers: [{ name: 'main', image: 'none', resources: { requests } }] });
+
+t.test('of 50 pods that are made at a time on two servers, as many come in as there is room for', async (t) => {
+  const { path, unknown, used } = await limited('crowd', { pods: '20', 'requests.cpu': '3' });
+  t.match(unknown, /status unknown for quota: q, resources: pods,requests.cpu/u);
+  const answers = await Promise.all(
+    Array.from({ length: 50 }, (_, index) =>
+      (index % 2 === 0 ? client : other).create(`${path}/pods`, container({ cpu: '200m' }, `p${index}`)),
+    ),
+  );
+  const accepted = answers.filter((answer) => answer.code === 201);
+  t.equal(accepted.length, 15);
+  t.match(
+    answers.find((answer) => answer.code === 403)?.json.message,
+    /exceeded quota: q, requested: requests.cpu=200m, used: requests.cpu=3, limited: requests.cpu=3$/u,
+  );
+  t.strictSame(await used(), { pods: '15', 'requests.cpu': '3' });
+
+  const { items } = (await client.get(`${path}/pods`)).json;
+  const removed = await Promise.all(
+    items
+      .slice(0, 10)
+      .map(({ metadata }, index) =>
+        (index % 2 === 0 ? client : other).remove(`${path}/pods/${metadata.name}`, { gracePeriodSeconds: 0 }),
+      ),
+  );
+  t.ok(removed.every((answer) => answer.code === 200));
+  t.strictSame(await used(), { pods: '5', 'requests.cpu': '1' });
+  // One that has run to its end takes nothing any more.
+  await client.patch(`${path}/pods/${items[14]?.metadata.name}/status`, { status: { phase: 'Succeeded' } });
+  t.strictSame(await used(), { pods: '4', 'requests.cpu': '800m' });
+});
+
+t.test('a pod that shrinks counts with what it has until its kubelet reports less', async (t) => {
+  const { path, used } = await limited('shrunk', { 'requests.cpu': '1' });
+  const withCpu = (cpu: string) => [{ name: 'main', image: 'none', resources: { requests: { cpu } } }];
+  const report = (cpu: string) =>
+    client.patch(`${path}/pods/p/status`, { status: { containerStatuses: withCpu(cpu) } });
+  await client.create(`${path}/pods`, container({ cpu: '900m' }));
+  await report('900m');
+  t.equal(refusal(await client.patch(`${path}/pods/p/resize`, { spec: { containers: withCpu('1m') } })), 'accepted');
+  t.strictSame(await used(), { 'requests.cpu': '900m' });
+  await report('1m');
+  t.strictSame(await used(), { 'requests.cpu': '1m' });
+});
+
+t.test('a second delete never puts the end of a pod off: it would count again, and be released twice', async (t) => {
+  const { path } = await limited('twice', { pods: '1' });
+  await client.create(`${path}/pods`, pod('p', { nodeName: 'lost' }));
+  const endMs = async (gracePeriodSeconds: number): Promise<number> => {
+    const { metadata } = (await client.remove(`${path}/pods/p`, { gracePeriodSeconds })).json;
+    return Date.parse((metadata as { deletionTimestamp?: string }).deletionTimestamp ?? '');
+  };
+  const first = await endMs(30);
+  await setTimeout(1_100);
+  t.equal(await endMs(29), first - 1_000);
+});
+
+t.test('objects are counted, ports and sizes too; a dry run counts nothing', async (t) => {
+  const hard = {
+    'count/configmaps': '1',
+    'services.nodeports': '1',
+    'requests.storage': '2Gi',
+    'count/deployments.apps': '0',
+  };
+  const { path, used } = await limited('counted', hard);
+  t.equal((await client.create(`${path}/configmaps?dryRun=All`, configMap('dry'))).code, 201);
+  t.equal((await client.create(`${path}/configmaps`, configMap('a'))).code, 201);
+  t.match(
+    refusal(await client.create(`${path}/configmaps`, configMap('b'))),
+    /exceeded quota: q, requested: count\/configmaps=1/u,
+  );
+  t.equal((await client.create(`${path}/services`, service('s'))).code, 201);
+  t.equal((await client.patch(`${path}/services/s`, { spec: { type: 'NodePort' } })).code, 200);
+  t.match(
+    refusal(await client.create(`${path}/services`, service('n', { type: 'NodePort' }))),
+    /services.nodeports=1/u,
+  );
+  const claim = (storage: string) => ({
+    metadata: { name: `c${storage.toLowerCase()}` },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage } } },
+  });
+  t.equal((await client.create(`${path}/persistentvolumeclaims`, claim('1Gi'))).code, 201);
+  t.match(
+    refusal(await client.create(`${path}/persistentvolumeclaims`, claim('1500Mi'))),
+    /requests.storage=1500Mi, used: requests.storage=1Gi/u,
+  );
+  t.strictSame(await used(), {
+    'count/configmaps': '1',
+    'services.nodeports': '1',
+    'requests.storage': '1Gi',
+    'count/deployments.apps': '0',
+  });
+});
+
+t.test('a quota with scopes is about some pods alone, and wants to know what they take', async (t) => {
+  const scopeSelector = {
+    matchExpressions: [{ scopeName: 'PriorityClass', operator: 'In', values: ['system-node-critical'] }],
+  };
+  const { path, unknown, used } = await limited('scoped', { pods: '1', 'limits.memory': '1Gi' }, { scopeSelector });
+  t.equal(unknown, 'accepted');
+  const critical = (name: string, memory?: string) =>
+    pod(name, {
+      priorityClassName: 'system-node-critical',
+      containers: [{ name: 'main', image: 'none', ...(memory !== undefined && { resources: { limits: { memory } } }) }],
+    });
+  t.match(
+    refusal(await client.create(`${path}/pods`, critical('a'))),
+    /failed quota: q: must specify limits.memory for: main/u,
+  );
+  t.equal(refusal(await client.create(`${path}/pods`, critical('a', '1Gi'))), 'accepted');
+  t.match(
+    refusal(await client.create(`${path}/pods`, critical('b', '1Gi'))),
+    /exceeded quota: q, requested: limits.memory=1Gi,pods=1/u,
+  );
+  t.equal(refusal(await client.create(`${path}/pods`, pod('usual'))), 'accepted');
+  t.strictSame(await used(), { pods: '1', 'limits.memory': '1Gi' });
+});
+
+t.test('a quota that goes holds nobody up', async (t) => {
+  const { path } = await limited('freed', { pods: '0' });
+  t.match(refusal(await client.create(`${path}/pods`, container({}))), /exceeded quota/u);
+  await other.remove(`${path}/resourcequotas/q`);
+  t.equal(refusal(await client.create(`${path}/pods`, container({}))), 'accepted');
+});

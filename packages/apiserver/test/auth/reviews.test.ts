@@ -1,0 +1,64 @@
+import t from 'tap';
+import { startCluster } from '../support/cluster.ts';
+import { createKubectl, hasKubectl } from '../support/kubectl.ts';
+
+const cluster = await startCluster({ tokenFile: { path: 'tokens', text: 'secret,jane,1,"team"' } });
+t.teardown(() => cluster.stop());
+const client = cluster.client();
+const node = await cluster.authority.client('system:node:a', ['system:nodes']);
+
+t.test('kubectl learns who it is and what it may do', { skip: !hasKubectl }, async (t) => {
+  const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, node);
+  t.teardown(() => kubectl.remove());
+  const run = async (command: string): Promise<string> => (await kubectl.run(command.split(' '))).stdout;
+  t.match(await run('auth whoami'), /Username +system:node:a\nGroups +\[system:nodes system:authenticated\]/);
+  t.equal(await run('auth can-i list services'), 'yes\n');
+  t.equal(await run('auth can-i delete namespaces'), 'no\n');
+  t.match(await run('auth can-i --list'), /selfsubjectreviews.authentication.k8s.io +\[\] +\[\] +\[create\]/);
+});
+
+t.test('who may ask learns about others', async (t) => {
+  const reviews = '/apis/authorization.k8s.io/v1/subjectaccessreviews';
+  const resourceAttributes = { verb: 'delete', resource: 'nodes' };
+  const ask = async (spec: unknown): Promise<unknown> => (await client.create(reviews, { spec })).json.status;
+  t.match(await ask({ user: 'jane', groups: ['system:masters'], resourceAttributes }), { allowed: true });
+  t.match(await ask({ user: 'jane', resourceAttributes }), { allowed: false });
+  t.equal((await client.create(reviews, { spec: { user: 'jane' } })).code, 400);
+  const proxy = cluster.client(await cluster.authority.client('system:kube-proxy'));
+  t.equal((await proxy.create(reviews, { spec: { user: 'jane', resourceAttributes } })).code, 403);
+});
+
+t.test('a token tells whose it is', async (t) => {
+  const ask = async (token: string): Promise<unknown> =>
+    (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', { spec: { token } })).json.status;
+  t.match(await ask('secret'), { authenticated: true, user: { username: 'jane' } });
+  t.notMatch(await ask('wrong'), { authenticated: true });
+});
+
+t.test('who may ask within a namespace learns about that namespace alone', async (t) => {
+  const apiGroup = 'rbac.authorization.k8s.io';
+  const rules = [
+    { apiGroups: ['authorization.k8s.io'], resources: ['localsubjectaccessreviews'], verbs: ['create'] },
+    { apiGroups: [''], resources: ['pods'], verbs: ['get'] },
+  ];
+  const metadata = { name: 'asker' };
+  await client.create(`/apis/${apiGroup}/v1/namespaces/default/roles`, { metadata, rules });
+  await client.create(`/apis/${apiGroup}/v1/namespaces/default/rolebindings`, {
+    metadata,
+    roleRef: { apiGroup, kind: 'Role', name: 'asker' },
+    subjects: ['ann', 'jane'].map((name) => ({ apiGroup, kind: 'User', name })),
+  });
+  const ann = cluster.client(await cluster.authority.client('ann'));
+  const ask = async (at: string, spec: object): Promise<unknown> => {
+    const path = `/apis/authorization.k8s.io/v1/namespaces/${at}/localsubjectaccessreviews`;
+    const { code, json } = await ann.create(path, { spec: { user: 'jane', ...spec } });
+    return code === 201 ? json.status : code;
+  };
+  const about = (verb: string, namespace: string) => ({ resourceAttributes: { verb, resource: 'pods', namespace } });
+  t.has(await ask('default', about('get', 'default')), { allowed: true });
+  t.has(await ask('default', about('delete', 'default')), { allowed: false });
+  t.equal(await ask('kube-system', about('get', 'kube-system')), 403);
+  t.equal(await ask('default', about('get', 'kube-system')), 400);
+  t.equal(await ask('default', about('get', '')), 400);
+  t.equal(await ask('default', { nonResourceAttributes: { verb: 'get', path: '/metrics' } }), 400);
+});

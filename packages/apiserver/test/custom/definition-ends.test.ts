@@ -1,0 +1,93 @@
+/** The end of a definition, while others write between any two of its steps. The registry is a stand-in, so that the test sets the order. */
+import { type CustomResourceDefinition, cleanupFinalizer, conflict, plainConversion } from '@flotilla/api';
+import { createTaskGroup, systemClock } from '@flotilla/base';
+import t from 'tap';
+import { type StatusOptions, keepStatuses } from '../../dist/custom/definition-status.js';
+
+const name = 'widgets.example.com';
+const names = { plural: 'widgets', kind: 'Widget' };
+const overtaken = conflict({ group: 'example.com', resource: 'widgets' }, name);
+
+const definitionWith = (metadata: object): CustomResourceDefinition => ({
+  apiVersion: 'apiextensions.k8s.io/v1',
+  kind: 'CustomResourceDefinition',
+  metadata: { name, ...metadata },
+  spec: { group: 'example.com', scope: 'Cluster', names, versions: [{ name: 'v1', served: true, storage: true }] },
+  status: { acceptedNames: names, storedVersions: ['v1'], conditions: [{ type: 'Established', status: 'True' }] },
+});
+const ending = { uid: 'old', deletionTimestamp: '2026-01-01T00:00:00Z', finalizers: [cleanupFinalizer] };
+
+interface Store {
+  definition: CustomResourceDefinition;
+  /** The uid of the only object; undefined when it is deleted. */
+  object: string | undefined;
+}
+
+interface Patch {
+  readonly metadata: { readonly resourceVersion: string; readonly finalizers?: readonly string[] };
+}
+
+/** Ends a definition. `meddle` changes the store before the call of the registry that has the number `step`. */
+async function endWith(step: number, meddle: (store: Store) => void): Promise<Store> {
+  const definition = definitionWith({ ...ending, resourceVersion: '1' });
+  const store: Store = { definition, object: 'old' };
+  let calls = 0;
+  const call =
+    <A extends unknown[]>(act: (...values: A) => unknown) =>
+    async (...values: A): Promise<unknown> => {
+      await Promise.resolve();
+      if (calls++ === step) meddle(store);
+      return act(...values);
+    };
+  const versionOf = (uid: string) => ({ bytes: Buffer.from(JSON.stringify({ metadata: { name: 'a', uid } })) });
+  const registry = {
+    kinds: { current: { kinds: [] } },
+    get: call(() => store.definition),
+    list: call(() => ({ versions: store.object === undefined ? [] : [versionOf(store.object)] })),
+    watch: call(() => [[{ type: 'BOOKMARK', initialEventsEnd: true }]]),
+    delete: call((_: unknown, { preconditions }: { readonly preconditions?: { readonly uid: string } }) => {
+      if (preconditions && preconditions.uid !== store.object) throw overtaken;
+      store.object = undefined;
+    }),
+    write: call(({ body }: { readonly body: string }) => {
+      const { metadata } = JSON.parse(body) as Patch;
+      if (metadata.resourceVersion !== store.definition.metadata.resourceVersion) throw overtaken;
+      store.definition = definitionWith({ ...store.definition.metadata, ...metadata });
+      return { object: store.definition };
+    }),
+  };
+  const known = new Map([[name, { definition }]]);
+  const learn = (newest: CustomResourceDefinition): unknown => known.set(name, { definition: newest });
+  const tasks = createTaskGroup();
+  const options = {
+    registry,
+    definitions: { known, learn },
+    conversionOf: () => plainConversion([]),
+    clock: systemClock,
+    tasks,
+    context: { signal: new AbortController().signal },
+  };
+  keepStatuses(options as unknown as StatusOptions).look([name]);
+  await tasks.close();
+  if (calls <= step) meddle(store);
+  return store;
+}
+
+const steps = [0, 1, 2, 3, 4, 5, 6, 7];
+
+t.test('the objects of a new definition of the same name stay', async (t) => {
+  const successor = definitionWith({ uid: 'new', resourceVersion: '9' });
+  for (const step of steps) {
+    const store = await endWith(step, (now) => Object.assign(now, { definition: successor, object: 'new' }));
+    t.strictSame(store, { definition: successor, object: 'new' }, `made before step ${step}`);
+  }
+});
+
+t.test('a definition that is changed while it ends still ends', async (t) => {
+  for (const step of steps) {
+    const { definition, object } = await endWith(step, (now) => {
+      now.definition = definitionWith({ ...now.definition.metadata, resourceVersion: '2' });
+    });
+    t.strictSame([definition.metadata.finalizers, object], [[], undefined], `changed before step ${step}`);
+  }
+});

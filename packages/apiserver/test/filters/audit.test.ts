@@ -1,0 +1,279 @@
+/** The audit log: what the policy wants written down of requests over REST and gRPC, and its rotation. */
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t from 'tap';
+import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
+import { createManualClock, parseOptions, silentLogger, systemClock } from '@flotilla/base';
+import { openAuditLog } from '../../dist/audit/log-file.js';
+import { readAuditPolicy } from '../../dist/audit/policy.js';
+import { createAuthority } from '../support/certificates.ts';
+import { type RestClient, restClient, startCluster } from '../support/cluster.ts';
+import { grpcClient } from '../support/grpc.ts';
+import { configMap, configMaps, deployment, pod } from '../support/objects.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'flotilla-audit-'));
+t.teardown(() => rmSync(directory, { recursive: true }));
+const policy = `apiVersion: audit.k8s.io/v1
+kind: Policy
+omitStages: [RequestReceived]
+omitManagedFields: true
+rules:
+- level: None
+  users: [system:apiserver]
+- level: RequestResponse
+  verbs: [create]
+  resources: [{ group: "", resources: [configmaps] }]
+- level: Request
+  verbs: [patch]
+  resources: [{ group: "", resources: ["configmaps/*"] }]
+- level: Metadata
+  resources: [{ group: apps, resources: ["*"] }]
+- level: None
+`;
+
+interface Event {
+  readonly stage: string;
+  readonly level: string;
+  readonly verb: string;
+  readonly requestURI: string;
+  readonly requestObject?: unknown;
+  readonly responseObject?: { readonly metadata: object };
+  readonly annotations?: Readonly<Record<string, string>>;
+}
+
+t.test('requests are written down as the policy says', async (t) => {
+  const authority = await createAuthority();
+  const serving = await authority.server([{ type: 'ip', value: '127.0.0.1' }]);
+  const [cert, key, file, log] = ['cert', 'key', 'policy.yaml', 'audit.log'].map((name) => join(directory, name)) as [
+    string,
+    string,
+    string,
+    string,
+  ];
+  writeFileSync(cert, serving.cert);
+  writeFileSync(key, serving.key);
+  writeFileSync(file, policy);
+  const flags = {
+    'tls-cert-file': cert,
+    'tls-private-key-file': key,
+    'audit-policy-file': file,
+    'audit-log-path': log,
+  };
+  const argv = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+  const { audit } = await apiServerOptions(parseOptions(apiServerOptionTable, { argv, env: {} }));
+  await t.rejects(apiServerOptions(parseOptions(apiServerOptionTable, { argv: argv.slice(0, 3), env: {} })), {
+    message: /--audit-policy-file needs --audit-log-path/u,
+  });
+
+  const cluster = await startCluster({ audit });
+  const client = cluster.client();
+  await client.create(configMaps, configMap('a', { secret: 'x' }));
+  await client.patch(`${configMaps}/a`, { data: { more: 'y' } });
+  await client.create('/apis/apps/v1/namespaces/default/deployments', deployment('web'));
+  await client.get(configMaps);
+  const stranger = cluster.client(await cluster.authority.client('jane'));
+  await stranger.get('/apis/apps/v1/namespaces/default/deployments/web');
+  const grpc = grpcClient(cluster, cluster.admin);
+  const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default' };
+  await grpc.resources.Create({ ref, object: Buffer.from(JSON.stringify(configMap('b'))) });
+  grpc.close();
+  await cluster.stop();
+
+  const events = readFileSync(log, 'utf8')
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as Event);
+  t.match(events, [
+    {
+      level: 'RequestResponse',
+      stage: 'ResponseComplete',
+      verb: 'create',
+      requestURI: configMaps,
+      user: { username: 'admin', groups: ['system:masters', 'system:authenticated'] },
+      objectRef: { resource: 'configmaps', namespace: 'default', apiVersion: 'v1' },
+      requestObject: { data: { secret: 'x' } },
+      responseObject: { metadata: { name: 'a' } },
+      responseStatus: { code: 201 },
+    },
+    { level: 'Request', stage: 'ResponseComplete', verb: 'patch', requestObject: { data: { more: 'y' } } },
+    { level: 'Metadata', verb: 'create', objectRef: { apiGroup: 'apps', resource: 'deployments', name: 'web' } },
+    {
+      level: 'Metadata',
+      verb: 'get',
+      responseStatus: { code: 403, reason: 'Forbidden' },
+      annotations: { 'authorization.k8s.io/decision': 'forbid' },
+    },
+    { level: 'RequestResponse', verb: 'create', requestURI: configMaps, responseObject: { metadata: { name: 'b' } } },
+  ]);
+  t.equal(events.length, 5);
+  t.notOk('managedFields' in (events[0]?.responseObject?.metadata ?? {}));
+  t.notOk(events[2]?.requestObject);
+});
+
+t.test('nobody hides from the log: not by a wrong credential, by impersonation, or in a watch over gRPC', async (t) => {
+  const [file, path] = [join(directory, 'all.yaml'), join(directory, 'all.log')];
+  writeFileSync(file, '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata}]}');
+  const log = { path, maxSizeBytes: 1_000_000, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const cluster = await startCluster({ audit: { policy: await readAuditPolicy(file), log } });
+  const jane = await cluster.authority.client('jane');
+  const guesser = restClient(cluster.server.address, cluster.authority.ca, undefined);
+  await guesser.send(`${configMaps}/guessed`, { headers: { authorization: 'Bearer sesame' } });
+  await cluster.client().send(`${configMaps}/as-jane`, { headers: { 'impersonate-user': 'jane' } });
+  await cluster.client(jane).send(`${configMaps}/as-admin`, { headers: { 'impersonate-user': 'admin' } });
+  const { headers } = await cluster.client(jane).get('/version');
+  await cluster.client().send(`${configMaps}/odd-method`, { method: 'OPTIONS' });
+  const watch = cluster.client().watch('/api/v1/namespaces?watch=1');
+  await watch.next();
+  watch.stop();
+  const [nameless, named] = [grpcClient(cluster, undefined), grpcClient(cluster, jane)];
+  const ref = { group: '', version: 'v1', resource: 'secrets' };
+  await t.rejects(nameless.resources.List({ ref }));
+  await t.rejects(named.resources.Watch({ ref })[Symbol.asyncIterator]().next());
+  await t.rejects(named.resources.List({ ref: { ...ref, resource: 'unknowns' } }));
+  for (const client of [guesser, nameless, named]) client.close();
+  await cluster.stop();
+
+  const text = readFileSync(path, 'utf8');
+  const events = text
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as Event);
+  const last = (end: string): Event | undefined => events.findLast(({ requestURI }) => requestURI.endsWith(end));
+  const refusedJane = { user: { username: 'jane' }, responseStatus: { code: 403 } };
+  t.has(last('/guessed'), { stage: 'ResponseStarted', objectRef: { name: 'guessed' }, responseStatus: { code: 401 } });
+  t.notMatch(text, 'sesame');
+  t.has(last('Resources/List'), { responseStatus: { code: 401 } });
+  t.has(last('/as-jane'), { user: { username: 'admin' }, impersonatedUser: { username: 'jane' } });
+  t.has(last('/as-admin'), refusedJane);
+  t.has(last('/secrets'), { verb: 'watch', ...refusedJane });
+  t.has(last('/unknowns'), { user: { username: 'jane' }, responseStatus: { code: 404 } });
+  t.has(last('/odd-method'), { user: { username: 'admin' }, responseStatus: { code: 405 } });
+  t.match(last('/version'), {
+    auditID: String(headers['audit-id']),
+    annotations: { 'authorization.k8s.io/reason': /^RBAC: allowed by ClusterRoleBinding/u },
+  });
+  t.strictSame(
+    events.filter(({ requestURI }) => requestURI.endsWith('?watch=1')).map(({ stage }) => stage),
+    ['RequestReceived', 'ResponseStarted', 'ResponseComplete'],
+  );
+});
+
+/** The events of all requests that `act` makes, with their bodies. */
+async function eventsOf(name: string, act: (client: RestClient) => Promise<void>): Promise<readonly Event[]> {
+  const [file, path] = [join(directory, `${name}.yaml`), join(directory, `${name}.log`)];
+  const rules = [{ level: 'RequestResponse', users: ['admin'] }];
+  const kept = { omitStages: ['RequestReceived'], omitManagedFields: true, rules };
+  writeFileSync(file, JSON.stringify({ apiVersion: 'audit.k8s.io/v1', kind: 'Policy', ...kept }));
+  const log = { path, maxSizeBytes: 1_000_000, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const cluster = await startCluster({ audit: { policy: await readAuditPolicy(file), log } });
+  try {
+    await act(cluster.client());
+  } finally {
+    await cluster.stop();
+  }
+  return readFileSync(path, 'utf8')
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as Event);
+}
+
+t.test('a body of any shape is served and written down as it was sent', async (t) => {
+  const odd = { ...configMap('odd'), items: 'no list' };
+  const patch = [{ op: 'add', path: '/data', value: { a: 'b' } }];
+  const deep = `${'{"items":['.repeat(20_000)}${']}'.repeat(20_000)}`;
+  const events = await eventsOf('shapes', async (client) => {
+    t.equal((await client.create(configMaps, odd)).code, 201);
+    t.equal((await client.patch(`${configMaps}/odd`, patch, 'application/json-patch+json')).code, 200);
+    t.equal((await client.create(configMaps, deep)).code, 400);
+  });
+  t.strictSame(
+    events.slice(0, 2).map(({ requestObject }) => requestObject),
+    [odd, patch],
+  );
+  t.has(events[2], { verb: 'create', responseStatus: { code: 400 } });
+});
+
+t.test('pod security and policies that only audit let an object in, and leave a note', async (t) => {
+  const events = await eventsOf('notes', async (client) => {
+    const labels = { 'pod-security.kubernetes.io/audit': 'baseline' };
+    await client.create('/api/v1/namespaces', { metadata: { name: 'watched', labels } });
+    const [group, metadata] = ['/apis/admissionregistration.k8s.io/v1', { name: 'noted' }];
+    const resourceRules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }];
+    const validations = [{ expression: 'true' }, { expression: '!has(object.spec.hostPID)', message: 'no host' }];
+    await client.create(`${group}/validatingadmissionpolicies`, {
+      metadata,
+      spec: {
+        matchConstraints: { resourceRules },
+        validations,
+        auditAnnotations: [{ key: 'pod', valueExpression: 'string(object.metadata.name)' }],
+      },
+    });
+    await client.create(`${group}/validatingadmissionpolicybindings`, {
+      metadata,
+      spec: { policyName: 'noted', validationActions: ['Audit'] },
+    });
+    for (const object of [pod('wide', { hostPID: true }), pod('plain')]) {
+      const { code, headers } = await client.create('/api/v1/namespaces/watched/pods', object);
+      t.same([code, headers['warning']], [201, undefined]);
+    }
+  });
+  const [wide = {}, plain = {}] = events.slice(-2).map(({ annotations }) => annotations);
+  const [violations, failure] = [
+    'pod-security.kubernetes.io/audit-violations',
+    'validation.policy.admission.k8s.io/validation_failure',
+  ];
+  t.match(wide[violations], /would violate PodSecurity "baseline:latest": host namespaces \(hostPID=true\)/u);
+  t.same(JSON.parse(wide[failure] ?? 'null'), [
+    { message: 'no host', policy: 'noted', binding: 'noted', expressionIndex: 1, validationActions: ['Audit'] },
+  ]);
+  t.same([plain[violations], plain[failure]], [undefined, undefined]);
+  t.equal(plain['noted/pod'], 'plain');
+});
+
+t.test('a log that has become too large is set aside, and old ones go', async (t) => {
+  const clock = createManualClock();
+  const path = join(directory, 'rotated', 'audit.log');
+  const options = { path, maxSizeBytes: 100, maxAgeMs: 0, maxBackups: 2, compress: true };
+  const log = openAuditLog(options, { clock, logger: silentLogger });
+  for (let index = 0; index < 5; index++) {
+    log.write(`${String(index).repeat(80)}\n`);
+    // The names of old files are times.
+    await clock.advance(1_000);
+    await log.close();
+  }
+  const names = readdirSync(join(directory, 'rotated')).toSorted();
+  t.equal(names.length, 3);
+  t.match(names, [/^audit-.*\.log\.gz$/u, /^audit-.*\.log\.gz$/u, 'audit.log']);
+  t.equal(readFileSync(path, 'utf8'), `${'4'.repeat(80)}\n`);
+});
+
+t.test('logs that are too old go, and no other file does', async (t) => {
+  const place = join(directory, 'aged');
+  mkdirSync(place);
+  for (const name of ['audit-2001-01-01T00-00-00.000.log', 'audit-policy.yaml', 'audit-other.log']) {
+    writeFileSync(join(place, name), '');
+    utimesSync(join(place, name), 0, 0);
+  }
+  const options = {
+    path: join(place, 'audit.log'),
+    maxSizeBytes: 1,
+    maxAgeMs: 86_400_000,
+    maxBackups: 0,
+    compress: false,
+  };
+  const log = openAuditLog(options, { clock: systemClock, logger: silentLogger });
+  for (const line of ['one\n', 'two\n']) {
+    log.write(line);
+    await log.close();
+  }
+  t.match(readdirSync(place).toSorted().join(' '), /^audit-20[^0]\S+ audit-other.log audit-policy.yaml audit.log$/u);
+});
+
+t.test('a server does not start without its log', async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.stop());
+  const log = { path: directory, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const audit = { policy: await readAuditPolicy(join(directory, 'all.yaml')), log };
+  await t.rejects(cluster.another({ audit }), { code: 'INVALID_OPTIONS', message: /the audit log can't be written/u });
+});

@@ -1,0 +1,139 @@
+/** One client's requests and unread answers do not hold up other clients, and nodes least of all. */
+import { once } from 'node:events';
+import { type TLSSocket, connect } from 'node:tls';
+import t from 'tap';
+import type { Identity } from '../support/certificates.ts';
+import { startCluster } from '../support/cluster.ts';
+import { grpcClient } from '../support/grpc.ts';
+import { configMap, configMaps } from '../support/objects.ts';
+
+/** The seats of all priority levels together. */
+const seats = 8;
+const cluster = await startCluster({ maxMutatingRequestsInFlight: 5, maxRequestsInFlight: 3 });
+t.teardown(() => cluster.stop());
+const { authority, server } = cluster;
+const admin = cluster.client();
+const monitoring = cluster.client(await authority.client('prometheus', ['system:monitoring']));
+const node = await authority.client('system:node:n1', ['system:nodes']);
+const otherNode = await authority.client('system:node:n2', ['system:nodes']);
+
+async function socketOf(identity: Identity | undefined): Promise<TLSSocket> {
+  const [host = '', port] = server.address.split(':');
+  const socket = connect({ host, port: Number(port), ca: authority.ca, servername: 'localhost', ...identity });
+  t.teardown(() => socket.destroy());
+  await once(socket, 'secureConnect');
+  return socket;
+}
+
+function head(method: string, path: string, ...fields: readonly string[]): string {
+  return [`${method} ${path} HTTP/1.1`, 'Host: localhost', ...fields, '', ''].join('\r\n');
+}
+
+async function inFlight(kind: string): Promise<number> {
+  const { text } = await monitoring.get('/metrics');
+  return Number(
+    new RegExp(`^apiserver_current_inflight_requests{request_kind="${kind}"} (\\d+)$`, 'm').exec(text)?.[1],
+  );
+}
+
+async function until(condition: () => Promise<boolean>): Promise<void> {
+  while (!(await condition()));
+}
+
+async function halfSend(identity: Identity, count: number): Promise<readonly TLSSocket[]> {
+  const sockets = await Promise.all(Array.from({ length: count }, () => socketOf(identity)));
+  // Every user may create events.
+  const path = identity === cluster.admin ? configMaps : '/api/v1/namespaces/default/events';
+  for (const socket of sockets) socket.write(`${head('POST', path, 'Content-Length: 1000')}{`);
+  return sockets;
+}
+
+const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
+const lease = (name: string) => ({ metadata: { name }, spec: { holderIdentity: name, leaseDurationSeconds: 40 } });
+
+t.test('half-sent writes of one client keep no lease from being renewed', async (t) => {
+  const sockets = await halfSend(cluster.admin, seats);
+  await until(async () => (await inFlight('mutating')) === seats);
+  t.equal((await admin.create(configMaps, configMap('late'))).code, 429);
+  t.equal((await cluster.client(node).create(leases, lease('n1'))).code, 201);
+  const { resources, close } = grpcClient(cluster, node);
+  const ref = {
+    group: 'coordination.k8s.io',
+    version: 'v1',
+    resource: 'leases',
+    namespace: 'kube-node-lease',
+    name: 'n1',
+  };
+  const patch = Buffer.from('{"spec":{"leaseDurationSeconds":41}}');
+  await t.resolves(resources.Patch({ ref, content_type: 'application/merge-patch+json', patch }));
+  close();
+  for (const socket of sockets) socket.destroy();
+  await until(async () => (await inFlight('mutating')) === 0);
+});
+
+t.test('nor do those of another node', async (t) => {
+  const sockets = await halfSend(otherNode, seats);
+  await until(async () => (await inFlight('mutating')) > 0);
+  t.equal((await cluster.client(node).patch(`${leases}/n1`, { spec: { leaseDurationSeconds: 42 } })).code, 200);
+  for (const socket of sockets) socket.destroy();
+});
+
+t.test('an answer that nobody reads counts as in flight', async (t) => {
+  const text = 'x'.repeat(900_000);
+  for (const name of ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j']) {
+    t.equal((await admin.create(configMaps, configMap(name, { text }))).code, 201);
+  }
+  const socket = await socketOf(cluster.admin);
+  socket.pause();
+  socket.write(head('GET', configMaps));
+  // One is the request for the metrics itself.
+  await until(async () => (await inFlight('readOnly')) === 2);
+  t.equal((await admin.get('/healthz')).code, 200);
+  t.equal(await inFlight('readOnly'), 2);
+  // Once it is read, it counts no more.
+  socket.resume();
+  await until(async () => (await inFlight('readOnly')) === 1);
+});
+
+t.test('stored priority levels and flow schemas count at once, and those of the system are there', async (t) => {
+  const flows = '/apis/flowcontrol.apiserver.k8s.io/v1';
+  const isDangling = async (name: string) =>
+    ((await admin.get(`${flows}/flowschemas/${name}`)).json.status?.conditions as readonly { status: string }[])?.[0]
+      ?.status;
+  await until(async () => (await isDangling('system-node-high')) === 'False');
+  const limited = { nominalConcurrencyShares: 0, borrowingLimitPercent: 0, limitResponse: { type: 'Reject' } };
+  const level = { metadata: { name: 'jail' }, spec: { type: 'Limited', limited } };
+  t.equal((await admin.create(`${flows}/prioritylevelconfigurations`, level)).code, 201);
+  const everything = { verbs: ['*'], apiGroups: ['*'], resources: ['*'], namespaces: ['*'], clusterScope: true };
+  const subjects = [{ kind: 'User', user: { name: 'jane' } }];
+  const spec = {
+    priorityLevelConfiguration: { name: 'jail' },
+    matchingPrecedence: 50,
+    rules: [{ subjects, resourceRules: [everything] }],
+  };
+  const schema = await admin.create(`${flows}/flowschemas`, { metadata: { name: 'jane' }, spec });
+  const jane = cluster.client(await authority.client('jane'));
+  await until(async () => (await jane.get('/api/v1/nodes')).code === 429);
+  t.match((await jane.get('/api/v1/nodes')).headers, { 'retry-after': '1' });
+  await admin.remove(`${flows}/flowschemas/jane`);
+  await until(async () => (await jane.get('/api/v1/nodes')).code === 403);
+  const { headers } = await jane.get('/api/v1/nodes');
+  const { json } = await admin.get(`${flows}/flowschemas/global-default`);
+  t.equal(headers['x-kubernetes-pf-flowschema-uid'], json.metadata.uid);
+  t.not(json.metadata.uid, schema.json.metadata.uid);
+  // The server restores a flow schema that every cluster has.
+  await admin.remove(`${flows}/flowschemas/catch-all`);
+  await until(async () => (await admin.get(`${flows}/flowschemas/catch-all`)).code === 200);
+});
+
+t.test('a request without a credential is refused before its body is asked for', async (t) => {
+  const [stranger, known] = await Promise.all([socketOf(undefined), socketOf(cluster.admin)]);
+  const expecting = head('POST', configMaps, 'Content-Length: 1000000', 'Expect: 100-continue');
+  stranger.write(expecting);
+  known.write(expecting);
+  const answers = await Promise.all([once(stranger, 'data'), once(known, 'data')]);
+  t.match(
+    answers.map(([bytes]) => String(bytes)),
+    [/^HTTP\/1.1 403 /u, /^HTTP\/1.1 100 /u],
+  );
+});

@@ -1,0 +1,183 @@
+/** Four times the request, at most about four times the work, whatever the request holds. Each kind: `kind-growth.long.test.ts`. */
+// First, so that it counts all that is loaded after it.
+import '../support/work.ts';
+import { decodeBody, kinds } from '@flotilla/api';
+import t from 'tap';
+import { readObject } from '../../dist/http/body.js';
+import { growth } from '../support/growth.ts';
+import { patch, testGrowth } from '../support/kind-growth.ts';
+
+testGrowth(kinds.filter(({ kind }) => kind === 'ConfigMap' || kind === 'Pod'));
+
+/** The parts of a strategic merge patch, of a merge patch and of a JSON patch that change lists and maps one by one. */
+const patches = {
+  'an order for a long list': {
+    form: 'strategic-merge',
+    bodyOf: (size: number) => {
+      const names = Array.from({ length: size }, (_, index) => ({ name: `v${index}` }));
+      return {
+        spec: {
+          containers: names.map((name) => ({ ...name, $patch: 'delete' })),
+          '$setElementOrder/containers': names,
+        },
+      };
+    },
+  },
+  'texts that go from a list': {
+    form: 'strategic-merge',
+    bodyOf: (size: number) => {
+      const texts = Array.from({ length: size }, (_, index) => `v${index}`);
+      return { metadata: { '$deleteFromPrimitiveList/finalizers': texts, '$setElementOrder/finalizers': texts } };
+    },
+  },
+  'unknown fields': {
+    form: 'merge',
+    bodyOf: (size: number) => Object.fromEntries(Array.from({ length: size }, (_, index) => [`k${index}`, index])),
+  },
+  'copies, moves and tests': {
+    form: 'json',
+    bodyOf: (size: number) =>
+      Array.from({ length: size / 4 }, (_, index) => [
+        { op: 'copy', from: '/spec/containers/0', path: `/spec/c${index}` },
+        { op: 'move', from: `/spec/c${index}`, path: `/spec/d${index}` },
+        { op: 'test', path: '/metadata/name', value: 'v0' },
+        { op: 'remove', path: `/spec/d${index}` },
+      ]).flat(),
+  },
+};
+
+const pods = kinds.find(({ kind }) => kind === 'Pod');
+
+for (const [name, { form, bodyOf }] of Object.entries(patches)) {
+  t.test(`a patch with ${name}`, async (t) => {
+    if (!pods) return t.fail('no pods');
+    const inputOf = (size: number) => ({
+      current: {
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name: 'v0', finalizers: Array.from({ length: size }, (_, index) => `v${index}`) },
+        spec: { containers: Array.from({ length: size }, (_, index) => ({ name: `v${index}` })) },
+      },
+      body: JSON.stringify(bodyOf(size)),
+    });
+    const small = inputOf(4);
+    t.ok(patch(pods, small.current, { form, body: small.body }));
+    t.same(await growth(400, inputOf, ({ current, body }) => patch(pods, current, { form, body })), []);
+  });
+}
+
+t.test('duplicate fields below a long key', async (t) => {
+  const textOf = (size: number): string =>
+    `{"${'k'.repeat(10 * size)}":{${Array.from({ length: size }, (_, index) => `"a${index}":1,"a${index}":1`).join(',')}}}`;
+  const [kind] = kinds;
+  if (!kind) return t.fail('no kinds');
+  t.ok(decodeBody(kind, textOf(10), 'Warn').strictProblems.length >= 10);
+  t.same(await growth(2_000, textOf, (text) => JSON.stringify(decodeBody(kind, text, 'Warn').strictProblems)), []);
+});
+
+t.test('quadratic work would be seen', async (t) => {
+  const spread = (size: number): void => {
+    let list: unknown[] = [];
+    for (let index = 0; index < size; index++) list = [...list, {}];
+  };
+  const searched = (size: number): void => {
+    const list = Array.from({ length: size }, (_, index) => index);
+    for (const item of list) list.includes(item);
+  };
+  t.match(await growth(400, (size) => size, spread), [/^items Symbol/u]);
+  t.match(await growth(400, (size) => size, searched), [/^items includes/u]);
+});
+
+/** Wire format: a field with a length. */
+function field(number: number, bytes: Uint8Array | string): Buffer {
+  const content = Buffer.from(bytes);
+  return Buffer.concat([varint(number * 8 + 2), varint(content.length), content]);
+}
+
+function varint(value: number): Buffer {
+  const bytes: number[] = [];
+  let rest = value;
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) + 0x80);
+  return Buffer.from([...bytes, rest]);
+}
+
+function times(count: number, piece: (index: number) => Uint8Array): Buffer {
+  return Buffer.concat(Array.from({ length: count }, (_, index) => piece(index)));
+}
+
+function protobufBody(kind: string, message: Uint8Array): Buffer {
+  const typeMeta = Buffer.concat([field(1, 'v1'), field(2, kind)]);
+  return Buffer.concat([Buffer.from('k8s\0'), field(1, typeMeta), field(2, message)]);
+}
+
+/** As docs/divergence.md has it. */
+const protobufMaxFields = 250_000;
+
+const readProtobuf = (body: Buffer): Promise<string> =>
+  readObject('application/vnd.kubernetes.protobuf', () => Promise.resolve(body));
+
+/** A pod has its metadata in field 1 and its spec in field 2; a spec has its containers in field 2. */
+const protobufBodies = {
+  'empty items of a list': (size) =>
+    protobufBody(
+      'Pod',
+      field(
+        2,
+        times(size, () => field(2, '')),
+      ),
+    ),
+  'texts in a list': (size) =>
+    protobufBody(
+      'Pod',
+      field(
+        1,
+        times(size, (index) => field(14, `f${index}`)),
+      ),
+    ),
+  'entries of a map': (size) =>
+    protobufBody(
+      'ConfigMap',
+      times(size, (index) => field(2, Buffer.concat([field(1, `k${index}`), field(2, 'v')]))),
+    ),
+  'the same field again': (size) =>
+    protobufBody(
+      'Pod',
+      times(size, () => field(2, field(2, field(1, 'a')))),
+    ),
+  'fields that nobody knows': (size) =>
+    protobufBody(
+      'Pod',
+      times(size, (index) => field(1_000 + index, '')),
+    ),
+  'heads of the envelope': (size) =>
+    Buffer.concat([protobufBody('Pod', Buffer.alloc(0)), times(size, () => field(1, field(2, 'Pod')))]),
+} satisfies Record<string, (size: number) => Buffer>;
+
+for (const [name, bodyOf] of Object.entries(protobufBodies)) {
+  t.test(`protobuf: ${name}`, async (t) => {
+    t.same(await growth(2_000, bodyOf, readProtobuf), []);
+  });
+}
+
+/** Text that a reader of YAML could go over again and again. */
+const yamlBodies = {
+  'entries of a map': (size) => `data:\n${Array.from({ length: size }, (_, index) => `  k${index}: v\n`).join('')}`,
+  'items of a list': (size) => `a: [${'{}, '.repeat(size)}]`,
+  'lines of a text': (size) => `a: "${'x\n'.repeat(size)}"`,
+  anchors: (size) => `a:\n${Array.from({ length: size }, (_, index) => `  - &a${index} {}\n`).join('')}`,
+} satisfies Record<string, (size: number) => string>;
+
+const readYaml = (text: string): Promise<string> =>
+  readObject('application/yaml', () => Promise.resolve(Buffer.from(text)));
+
+for (const [name, bodyOf] of Object.entries(yamlBodies)) {
+  t.test(`YAML: ${name}`, async (t) => {
+    t.same(await growth(2_000, bodyOf, readYaml), []);
+  });
+}
+
+t.test('a protobuf body has a bounded number of fields', async (t) => {
+  const bodyOf = protobufBodies['empty items of a list'];
+  await t.resolves(readProtobuf(bodyOf(protobufMaxFields - 10)));
+  await t.rejects(readProtobuf(bodyOf(protobufMaxFields + 1)), { code: 400, reason: 'BadRequest' });
+});

@@ -1,0 +1,163 @@
+/** Objects in the encodings that clients ask for, and answers that are sent compressed. */
+import { request } from 'node:https';
+import { gunzipSync } from 'node:zlib';
+import { decodeProtobuf, encodeProtobuf } from '@flotilla/api';
+import t from 'tap';
+import { startCluster } from '../support/cluster.ts';
+import { configMap, configMaps, deployment, deployments, pod, pods } from '../support/objects.ts';
+
+const cluster = await startCluster();
+t.teardown(() => cluster.stop());
+const client = cluster.client();
+const protobufType = 'application/vnd.kubernetes.protobuf';
+const accept = (type: string) => ({ headers: { accept: type } });
+
+t.test('a client that takes nothing but protobuf is served', async (t) => {
+  await client.create(pods, pod('plain'));
+  const read = await client.send(`${pods}/plain`, accept(protobufType));
+  t.equal(read.headers['content-type'], protobufType);
+  const { json } = await client.get(`${pods}/plain`);
+  t.same(decodeProtobuf(read.bytes), json, 'the same object');
+  const listed = await client.send(pods, accept(`${protobufType},application/json`));
+  t.match(decodeProtobuf(listed.bytes), {
+    kind: 'PodList',
+    apiVersion: 'v1',
+    items: [{ metadata: { name: 'plain' } }],
+  });
+});
+
+t.test('a client that takes nothing but protobuf gets its failures in protobuf', async (t) => {
+  const { code, bytes } = await client.send(`${pods}/absent`, accept(protobufType));
+  t.match([code, decodeProtobuf(bytes)], [404, { kind: 'Status', reason: 'NotFound' }]);
+});
+
+t.test('a write whose answer the client would not take is not done', async (t) => {
+  const { code } = await client.send(configMaps, { method: 'POST', body: configMap('unseen'), ...accept('text/html') });
+  t.equal(code, 406);
+  t.equal((await client.get(`${configMaps}/unseen`)).code, 404);
+});
+
+t.test('weights decide among the types that a client takes', async (t) => {
+  const typeFor = async (header: string) => (await client.send(pods, accept(header))).headers['content-type'];
+  t.equal(await typeFor(`${protobufType};q=0.5,application/json`), 'application/json');
+  t.equal(await typeFor('*/*;q=0.1,application/yaml'), 'application/yaml');
+  t.equal(await typeFor(''), 'application/json');
+});
+
+t.test('a deleted collection is answered in the shape that was asked for', async (t) => {
+  await client.create(configMaps, configMap('swept', {}, { swept: 'yes' }));
+  const headers = accept('application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1');
+  const { json } = await client.send(`${configMaps}?labelSelector=swept`, { method: 'DELETE', ...headers });
+  t.match(json, { kind: 'PartialObjectMetadataList', items: [{ metadata: { name: 'swept' } }] });
+});
+
+t.test('objects may come and go as protobuf', async (t) => {
+  const body = encodeProtobuf({ apiVersion: 'apps/v1', kind: 'Deployment', ...deployment('binary') });
+  const created = await sendBytes('POST', deployments, protobufType, body);
+  t.equal(created.code, 201);
+  t.match(decodeProtobuf(created.bytes), { kind: 'Deployment', metadata: { name: 'binary' }, spec: { replicas: 1 } });
+  const removed = await client.send(`${deployments}/binary`, { method: 'DELETE', ...accept(protobufType) });
+  t.match(decodeProtobuf(removed.bytes), { kind: 'Status', status: 'Success' });
+});
+
+t.test('a watch in protobuf sends a frame a change', async (t) => {
+  const path = `${configMaps}?watch=1&timeoutSeconds=1&fieldSelector=metadata.name%3Dframed`;
+  await client.create(configMaps, configMap('framed', { a: '1' }));
+  const { headers, bytes } = await client.send(path, accept(`${protobufType};stream=watch`));
+  t.equal(headers['content-type'], `${protobufType};stream=watch`);
+  const length = bytes.readUInt32BE(0);
+  t.equal(bytes.length, 4 + length);
+  const start = bytes.indexOf('k8s\0');
+  t.match(decodeProtobuf(bytes.subarray(start)), { kind: 'ConfigMap', metadata: { name: 'framed' }, data: { a: '1' } });
+});
+
+t.test('watchers of one change get it each in its own form', async (t) => {
+  await client.create(configMaps, configMap('shared', { a: '1' }));
+  const path = `${configMaps}?watch=1&timeoutSeconds=1&fieldSelector=metadata.name%3Dshared`;
+  const metadataOnly = ';as=PartialObjectMetadata;g=meta.k8s.io;v=v1';
+  const watch = async (type: string, query = ''): Promise<Buffer> =>
+    (await client.send(`${path}${query}`, accept(type))).bytes;
+  const [whole, again, partial, partialJson, marked] = await Promise.all([
+    watch(protobufType),
+    watch(protobufType),
+    watch(`${protobufType}${metadataOnly}`),
+    watch(`application/json${metadataOnly}`),
+    watch(`${protobufType}${metadataOnly}`, '&allowWatchBookmarks=true'),
+  ]);
+  const objectOf = (frame: Buffer): unknown => decodeProtobuf(frame.subarray(frame.indexOf('k8s\0')));
+  t.match(objectOf(whole), { kind: 'ConfigMap', data: { a: '1' } });
+  t.same(again, whole);
+  const described = { kind: 'PartialObjectMetadata', metadata: { name: 'shared' }, data: undefined };
+  t.match(objectOf(partial), described);
+  t.match(JSON.parse(partialJson.toString()), { type: 'ADDED', object: described });
+  const bookmark = marked.subarray(4 + marked.readUInt32BE(0));
+  t.ok(bookmark.includes('BOOKMARK'));
+  t.match(objectOf(bookmark), { kind: 'PartialObjectMetadata', metadata: { resourceVersion: /^\d+$/u } });
+});
+
+t.test('metadata alone comes in protobuf, a table does not', async (t) => {
+  const as = (kind: string): string => `${protobufType};as=${kind};g=meta.k8s.io;v=v1`;
+  const partial = await client.send(configMaps, accept(as('PartialObjectMetadataList')));
+  t.match(decodeProtobuf(partial.bytes), { kind: 'PartialObjectMetadataList' });
+  t.equal((await client.send(configMaps, accept(as('Table')))).code, 406);
+  const table = await client.send(configMaps, accept(`${as('Table')},application/json`));
+  t.equal(table.headers['content-type'], 'application/json');
+});
+
+t.test('an object may be written as YAML', async (t) => {
+  const body = 'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: from-yaml\ndata:\n  a: b\n';
+  const { code, json } = await client.send(configMaps, { method: 'POST', type: 'application/yaml', body });
+  t.match({ code, json }, { code: 201, json: { data: { a: 'b' } } });
+  const bad = await client.send(configMaps, { method: 'POST', type: 'application/yaml', body: 'a: [' });
+  t.match({ code: bad.code, json: bad.json }, { code: 400, json: { reason: 'BadRequest' } });
+});
+
+t.test('YAML is read as Kubernetes reads it', async (t) => {
+  const volumes = '[{name: v, secret: {secretName: s, defaultMode: 0644, optional: yes}}]';
+  const containers = '[&first {name: a, image: none}, {<<: *first, name: b}]';
+  const body = `{metadata: {name: old-yaml}, spec: {volumes: ${volumes}, containers: ${containers}}}`;
+  const { json } = await client.send(`${pods}?dryRun=All`, { method: 'POST', type: 'application/yaml', body });
+  t.match(json.spec, {
+    volumes: [{ secret: { defaultMode: 420, optional: true } }],
+    containers: [{ name: 'a' }, { name: 'b', image: 'none' }],
+  });
+});
+
+t.test('aliases of YAML stand for what they name, up to the size of a body', async (t) => {
+  const send = (body: string) => client.send(configMaps, { method: 'POST', type: 'application/yaml', body });
+  const { code, json } = await send('metadata: {name: aliased}\ndata: {a: &text b, c: *text}\n');
+  t.match({ code, json }, { code: 201, json: { data: { a: 'b', c: 'b' } } });
+  const doubled = Array.from({ length: 40 }, (_, index) => `a${index + 1}: &a${index + 1} [*a${index}, *a${index}]\n`);
+  t.match((await send(`a0: &a0 x\n${doubled.join('')}`)).json, { code: 400, message: /aliases stand for too much/u });
+  const listAsKey = `a: &a ${'x'.repeat(100_000)}\n? [${'*a,'.repeat(10_000)}]\n: 1\n`;
+  t.match((await send(listAsKey)).json, { code: 400, message: /aliases stand for too much/u }, 'a key of 1 GB');
+  t.match((await send('a: &a [*a]\n')).json, { code: 400, message: /exceeded max depth/u });
+  t.match((await send('a: .inf\n')).json, { code: 400, message: /Infinity is no value of JSON/u });
+});
+
+t.test('large answers are compressed for those who take that', async (t) => {
+  await client.create(configMaps, configMap('large', { text: 'x'.repeat(200_000) }));
+  const plain = await client.get(`${configMaps}/large`);
+  t.equal(plain.headers['content-encoding'], undefined);
+  const small = await client.send(`${configMaps}/large`, { headers: { 'accept-encoding': 'gzip' } });
+  t.equal(small.headers['content-encoding'], 'gzip');
+  t.ok(small.bytes.length < plain.bytes.length / 50);
+  t.equal(gunzipSync(small.bytes).toString(), plain.text);
+  const other = await client.send(`${configMaps}/from-yaml`, { headers: { 'accept-encoding': 'gzip' } });
+  t.equal(other.headers['content-encoding'], undefined, 'not worth it');
+});
+
+function sendBytes(method: string, path: string, type: string, body: Buffer): Promise<{ code: number; bytes: Buffer }> {
+  const [host, port] = cluster.server.address.split(':');
+  const headers = { 'content-type': type, accept: type, 'content-length': body.length };
+  const tls = { ca: cluster.authority.ca, ...cluster.admin, servername: 'localhost' };
+  return new Promise((resolve, reject) => {
+    const call = request({ host, port, method, path, headers, ...tls }, (response) => {
+      const chunks: Buffer[] = [];
+      response.on('data', (chunk: Buffer) => chunks.push(chunk));
+      response.on('end', () => resolve({ code: response.statusCode ?? 0, bytes: Buffer.concat(chunks) }));
+    });
+    call.on('error', reject);
+    call.end(body);
+  });
+}

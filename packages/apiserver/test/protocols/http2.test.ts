@@ -1,0 +1,122 @@
+import { once } from 'node:events';
+import { type ClientHttp2Session, type IncomingHttpHeaders, connect } from 'node:http2';
+import t from 'tap';
+import { type Identity, createAuthority } from '../support/certificates.ts';
+import { type Json, parseJson, startCluster } from '../support/cluster.ts';
+import { configMap, configMaps } from '../support/objects.ts';
+
+const cluster = await startCluster();
+t.teardown(() => cluster.stop());
+
+function session(identity: Identity | undefined = cluster.admin): ClientHttp2Session {
+  const opened = connect(`https://${cluster.server.address}`, { ca: cluster.authority.ca, ...identity });
+  t.teardown(() => opened.destroy());
+  return opened;
+}
+
+interface Answered {
+  readonly headers: IncomingHttpHeaders;
+  readonly code: number;
+  readonly text: string;
+}
+
+async function send(client: ClientHttp2Session, path: string, method = 'GET', body?: unknown): Promise<Answered> {
+  const text = body === undefined ? undefined : JSON.stringify(body);
+  const type = text === undefined ? {} : { 'content-type': 'application/json' };
+  const call = client.request({ ':path': path, ':method': method, ...type }, { endStream: text === undefined });
+  if (text !== undefined) call.end(text);
+  const [headers] = (await once(call, 'response')) as [IncomingHttpHeaders & { ':status': number }];
+  const chunks: Buffer[] = [];
+  for await (const chunk of call as AsyncIterable<Buffer>) chunks.push(chunk);
+  return { headers, code: headers[':status'], text: Buffer.concat(chunks).toString() };
+}
+
+t.test('a header that comes several times has several values', async (t) => {
+  const call = session().request({
+    ':path': '/apis/authentication.k8s.io/v1/selfsubjectreviews',
+    ':method': 'POST',
+    'content-type': 'application/json',
+    'impersonate-user': 'jane',
+    'impersonate-group': ['cn=dev,dc=example', 'ops'],
+  });
+  call.end('{}');
+  const chunks: Buffer[] = [];
+  for await (const chunk of call as AsyncIterable<Buffer>) chunks.push(chunk);
+  const { status } = parseJson(Buffer.concat(chunks));
+  t.match(status, { userInfo: { groups: ['cn=dev,dc=example', 'ops', 'system:authenticated'] } });
+});
+
+t.test('one connection carries all that a client asks at a time', async (t) => {
+  const client = session();
+  const names = Array.from({ length: 50 }, (_, i) => `at-once-${i}`);
+  const created = await Promise.all(names.map((name) => send(client, configMaps, 'POST', configMap(name))));
+  t.strictSame([...new Set(created.map(({ code }) => code))], [201]);
+  const read = await Promise.all(names.map((name) => send(client, `${configMaps}/${name}`)));
+  t.strictSame(
+    read.map(({ text }) => parseJson(text).metadata.name),
+    names,
+  );
+});
+
+t.test('bodies and answers that are larger than any window arrive whole', async (t) => {
+  const client = session();
+  const value = 'x'.repeat(900_000);
+  const names = Array.from({ length: 12 }, (_, i) => `large-${i}`);
+  for (const name of names) t.equal((await send(client, configMaps, 'POST', configMap(name, { value }))).code, 201);
+  const { code, headers, text } = await send(client, configMaps);
+  t.equal(code, 200);
+  t.equal(headers['content-length'], String(Buffer.byteLength(text)));
+  const items = parseJson(text)['items'] as Json[];
+  t.equal(items.filter(({ data }) => (data as Record<string, string> | undefined)?.['value'] === value).length, 12);
+  const head = await send(client, configMaps, 'HEAD');
+  t.match(head, { code: 200, headers: { 'content-length': headers['content-length'] }, text: '' });
+});
+
+t.test('the answer to HEAD has no body, also for a watch', async (t) => {
+  const client = session();
+  const call = client.request({ ':path': '/api/v1/namespaces?watch=1&timeoutSeconds=1', ':method': 'HEAD' });
+  await t.resolves(once(call.resume(), 'close'));
+  t.equal(call.rstCode, 0);
+  t.equal((await send(client, '/version')).code, 200);
+});
+
+t.test('a watch sends each change at once, and ends with its client', async (t) => {
+  const client = session();
+  const call = client.request({ ':path': `${configMaps}?watch=1&fieldSelector=metadata.name%3Dwatched` });
+  await once(call, 'response');
+  t.equal((await send(client, configMaps, 'POST', configMap('watched'))).code, 201);
+  const [line] = (await once(call, 'data')) as [Buffer];
+  t.match(parseJson(line), { type: 'ADDED', object: { metadata: { name: 'watched' } } });
+  call.close();
+  await once(call, 'close');
+  t.equal((await send(client, '/version')).code, 200, 'the connection goes on');
+});
+
+t.test('a body beyond 3 MiB is refused, and the connection goes on', async (t) => {
+  const client = session();
+  const { code, text } = await send(client, configMaps, 'POST', configMap('big', { a: 'x'.repeat(3 * 1024 * 1024) }));
+  t.match({ code, text }, { code: 413, text: /"reason":"RequestEntityTooLarge"/ });
+  t.equal((await send(client, '/version')).code, 200);
+});
+
+t.test('a client that goes away in the middle of a large answer gives up its seat', async (t) => {
+  const busy = async (): Promise<string> => {
+    const { text } = await send(session(), '/metrics');
+    return /^apiserver_current_inflight_requests\{request_kind="readOnly"\} (\d+)/m.exec(text)?.[1] ?? '';
+  };
+  const before = await busy();
+  for (let round = 0; round < 10; round++) {
+    const client = session();
+    const call = client.request({ ':path': configMaps });
+    await once(call, 'data');
+    client.destroy();
+  }
+  while ((await busy()) !== before) await new Promise((resolve) => setTimeout(resolve, 20));
+  t.match(before, /^\d+$/);
+});
+
+t.test('a certificate that no trusted authority signed is told so', async (t) => {
+  const stranger = await (await createAuthority()).client('admin', ['system:masters']);
+  const { code, text } = await send(session(stranger), configMaps);
+  t.match({ code, text }, { code: 401, text: /"reason":"Unauthorized"/ });
+});

@@ -1,0 +1,126 @@
+/** Server-side apply through the server; what each step makes of the managers is compared with apimachinery in test/conformance. */
+import t from 'tap';
+import { startCluster } from '../support/cluster.ts';
+import { configMaps, deployment, deployments } from '../support/objects.ts';
+
+const cluster = await startCluster();
+t.teardown(() => cluster.stop());
+const client = cluster.client();
+const applyType = 'application/apply-patch+yaml';
+
+function apply(name: string, manager: string, data: Record<string, string>, query = '') {
+  const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data };
+  return client.patch(`${configMaps}/${name}?fieldManager=${manager}${query}`, body, applyType);
+}
+
+t.test('an apply creates, changes, and gives up what it no longer names', async (t) => {
+  t.equal((await apply('applied', 'a', { one: '1', two: '2' })).code, 201);
+  const again = await apply('applied', 'a', { one: '1', two: '2' });
+  t.equal(again.code, 200);
+  const { json } = await apply('applied', 'a', { one: '1' });
+  t.strictSame(json.data, { one: '1' });
+  t.match(json.metadata.managedFields, [{ manager: 'a', operation: 'Apply', fieldsV1: { 'f:data': { 'f:one': {} } } }]);
+  t.same(
+    (await apply('applied', 'a', { one: '1' })).json.metadata.resourceVersion,
+    json.metadata.resourceVersion,
+    'the same configuration changes nothing',
+  );
+});
+
+t.test('what another manager has set otherwise is a conflict, unless it is forced', async (t) => {
+  await apply('shared', 'a', { one: '1' });
+  const { code, json } = await apply('shared', 'b', { one: '2' });
+  t.equal(code, 409);
+  t.match(json, {
+    reason: 'Conflict',
+    message: 'Apply failed with 1 conflict: conflict with "a": .data.one',
+    details: { causes: [{ reason: 'FieldManagerConflict', message: 'conflict with "a"', field: '.data.one' }] },
+  });
+  const forced = await apply('shared', 'b', { one: '2' }, '&force=true');
+  t.strictSame(forced.json.data, { one: '2' });
+  t.strictSame(
+    forced.json.metadata.managedFields.map(({ manager }) => manager),
+    ['b'],
+  );
+});
+
+t.test('an apply to the scale contends for the replicas, and leaves all other fields to their managers', async (t) => {
+  const url = `${deployments}/scaled`;
+  await client.create(`${deployments}?fieldManager=maker`, deployment('scaled'));
+  const scale = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'scaled' }, spec: { replicas: 7 } };
+  const refused = await client.patch(`${url}/scale?fieldManager=scaler`, scale, applyType);
+  t.match(refused.json, { code: 409, message: /conflict with "maker".*: \.spec\.replicas/ });
+  t.match((await client.patch(`${url}/scale?fieldManager=scaler&force=true`, scale, applyType)).json, scale);
+  t.match((await client.get(url)).json.metadata.managedFields, [
+    { manager: 'scaler', operation: 'Apply', subresource: 'scale', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
+    { manager: 'maker', fieldsV1: { 'f:spec': { 'f:template': {} } } },
+  ]);
+});
+
+t.test('the scale of a ReplicationController names its pods', async (t) => {
+  const url = '/api/v1/namespaces/default/replicationcontrollers';
+  const template = { metadata: { labels: { app: 'old' } }, spec: { containers: [{ name: 'old', image: 'old' }] } };
+  await client.create(url, {
+    apiVersion: 'v1',
+    kind: 'ReplicationController',
+    metadata: { name: 'old' },
+    spec: { template },
+  });
+  t.match((await client.get(`${url}/old/scale`)).json, { status: { selector: 'app=old' } });
+});
+
+t.test('other writes are recorded under the name of their client, status apart', async (t) => {
+  const url = `${deployments}/tracked`;
+  await client.create(deployments, deployment('tracked'));
+  await client.patch(`${url}?fieldManager=scaler`, { spec: { replicas: 5 } });
+  const { json } = await client.patch(`${url}/status?fieldManager=reporter`, { status: { replicas: 5 } });
+  const entries = json.metadata.managedFields;
+  t.match(
+    entries.filter(({ manager }) => ['scaler', 'reporter'].includes(manager)),
+    [
+      { manager: 'reporter', subresource: 'status', fieldsV1: { 'f:status': { 'f:replicas': {} } } },
+      { manager: 'scaler', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
+    ],
+  );
+});
+
+t.test('a configuration may be YAML; one that can not be meant is refused', async (t) => {
+  const text = 'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: yaml}\ndata:\n  a: "1"\n';
+  const url = `${configMaps}/yaml?fieldManager=a`;
+  t.equal((await client.send(url, { method: 'PATCH', body: text, type: applyType })).code, 201);
+  const refused = async (body: unknown, query = '?fieldManager=a'): Promise<unknown> => {
+    const { code, json } = await client.patch(`${configMaps}/yaml${query}`, body, applyType);
+    return `${code} ${json.message}`;
+  };
+  const good = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'yaml' } };
+  t.match(await refused(good, ''), /^422 .*fieldManager: Required value: is required for apply patch/);
+  t.match(await refused({ ...good, kind: 'Secret' }), /^400 /);
+  t.match(
+    await refused({ ...good, foo: 1 }),
+    /^400 failed to create typed patch object \(\/yaml; v1, Kind=ConfigMap\): \.foo: field not declared in schema/,
+  );
+  t.match(await refused({ ...good, metadata: { name: 'other' } }), /^400 /);
+  t.match(await refused('a: &a [1]\nb: [*a, *a]'), /^400 /);
+  const forced = await client.patch(`${configMaps}/yaml?force=true`, { data: {} });
+  t.match(forced.json.message, /force: Forbidden: may not be specified for non-apply patch/);
+});
+
+t.test('an applier may move to another version, and what a manager of another version owns stays', async (t) => {
+  const apply = async (version: string, manager: string, more: object, labels: object = {}) => {
+    const apiVersion = `autoscaling/${version}`;
+    const spec = {
+      scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
+      maxReplicas: 5,
+      ...more,
+    };
+    const body = { apiVersion, kind: 'HorizontalPodAutoscaler', metadata: { name: 'web', ...labels }, spec };
+    const url = `/apis/${apiVersion}/namespaces/default/horizontalpodautoscalers/web?fieldManager=${manager}`;
+    return (await client.patch(url, body, applyType)).json;
+  };
+  await apply('v1', 'chart', { minReplicas: 2, targetCPUUtilizationPercentage: 50 }, { labels: { a: 'b' } });
+  const moved = await apply('v2', 'chart', { minReplicas: 3 });
+  t.match(moved.spec, { minReplicas: 3, metrics: [{ resource: { target: { averageUtilization: 80 } } }] });
+  t.match(moved.metadata, { labels: undefined, managedFields: { length: 1, 0: { apiVersion: 'autoscaling/v2' } } });
+  await apply('v1', 'other', { minReplicas: 3 });
+  t.match((await apply('v2', 'chart', {})).spec, { minReplicas: 3 });
+});

@@ -1,0 +1,54 @@
+import t from 'tap';
+import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
+import { service, services } from '../support/objects.ts';
+
+async function until<T>(read: () => Promise<T | undefined | false>): Promise<T> {
+  for (;;) {
+    const found = await read();
+    if (found !== undefined && found !== false) return found;
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+}
+
+async function read(client: RestClient, path: string): Promise<Json | undefined> {
+  const { code, json } = await client.get(path);
+  return code === 200 ? json : undefined;
+}
+
+const slice = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes';
+
+t.test('pods find the servers that live behind the first address of the services', async (t) => {
+  const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
+  t.teardown(() => cluster.stop());
+  const client = cluster.client();
+  const kubernetes = await until(() => read(client, `${services}/kubernetes`));
+  t.match(kubernetes.spec, { clusterIP: '127.96.0.1', ports: [{ name: 'https', port: 443, targetPort: 6443 }] });
+  const addresses = async (): Promise<string> => {
+    const found = (await read(client, slice)) as unknown as { endpoints: { addresses: string[] }[] } | undefined;
+    return (found?.endpoints ?? []).flatMap((endpoint) => endpoint.addresses).join();
+  };
+  await until(async () => (await addresses()) === '10.243.0.1');
+
+  const other = await cluster.another({ advertised: { address: '10.243.0.2', port: 6443 } });
+  await until(async () => (await addresses()) === '10.243.0.1,10.243.0.2');
+  await other.close();
+  await until(async () => (await addresses()) === '10.243.0.1');
+  const endpoints = await client.get('/api/v1/namespaces/default/endpoints/kubernetes');
+  t.match(endpoints.json, { subsets: [{ addresses: [{ ip: '10.243.0.1' }], ports: [{ port: 6443 }] }] });
+});
+
+t.test('a service kept from a server with another range gets an address of the range in use', async (t) => {
+  const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
+  t.teardown(() => cluster.stop());
+  const client = cluster.client();
+  await client.create(services, service('web'));
+  await client.create(services, service('headless', { clusterIP: 'None' }));
+  await until(() => read(client, slice));
+  await cluster.server.close();
+
+  const range = { serviceClusterIpRange: '10.96.0.0/12' };
+  const after = cluster.client(cluster.admin, await cluster.another(range));
+  t.match((await after.get(`${services}/web`)).json.spec.clusterIP, /^10\./);
+  t.equal((await after.get(`${services}/headless`)).json.spec.clusterIP, 'None');
+  await until(async () => (await read(after, `${services}/kubernetes`))?.spec.clusterIP === '10.96.0.1');
+});

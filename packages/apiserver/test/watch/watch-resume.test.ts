@@ -1,0 +1,95 @@
+/** Watches that begin in the past: on a server that has just started, and beyond what a server keeps. */
+import { systemClock } from '@flotilla/base';
+import { createEtcdClient } from '@flotilla/etcd-client';
+import t from 'tap';
+import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
+import { configMap, configMaps } from '../support/objects.ts';
+
+const cluster = await startCluster();
+t.teardown(() => cluster.stop());
+const steady = cluster.client();
+
+const versionNow = async (): Promise<string> => (await steady.get(configMaps)).json.metadata.resourceVersion;
+
+/** All that a watch tells, up to the creation of the config map `name`. */
+async function eventsUntil(client: RestClient, query: string, name: string): Promise<Json[]> {
+  const stream = client.watch(`${configMaps}?watch=1&${query}`);
+  const events: Json[] = [];
+  while (events.at(-1)?.object.metadata.name !== name) events.push(await stream.next());
+  stream.stop();
+  return events;
+}
+
+t.test('a restarted server takes up a watch where its client was: nothing is lost, nothing comes twice', async (t) => {
+  const first = await cluster.another();
+  const before = cluster
+    .client(cluster.admin, first)
+    .watch(`${configMaps}?watch=1&resourceVersion=${await versionNow()}`);
+  await steady.create(configMaps, configMap('goes', { last: 'state' }, { app: 'a' }));
+  await steady.create(configMaps, configMap('moves', {}, { app: 'a' }));
+  t.equal((await before.next()).object.metadata.name, 'goes');
+  const { object } = await before.next();
+  const seen = object.metadata.resourceVersion;
+  await first.close();
+
+  await steady.remove(`${configMaps}/goes`);
+  await steady.patch(`${configMaps}/moves`, { metadata: { labels: { app: 'b' } } });
+  await steady.create(configMaps, configMap('comes', {}, { app: 'a' }));
+  let isWriting = true;
+  const writing = (async (): Promise<void> => {
+    for (let turn = 0; isWriting; turn++) await steady.patch(`${configMaps}/comes`, { data: { turn: String(turn) } });
+    await steady.create(configMaps, configMap('end', {}, { app: 'a' }));
+  })();
+
+  const second = cluster.client(cluster.admin, await cluster.another());
+  for (const query of ['', 'labelSelector=app%3Da&']) {
+    const from = `${query}resourceVersion=${seen}`;
+    const resumed = eventsUntil(second, from, 'end');
+    const unbroken = eventsUntil(steady, from, 'end');
+    // Once the watches stand, some more changes reach them on the usual way.
+    if (isWriting) await second.get(configMaps);
+    isWriting = false;
+    const told = await resumed;
+    t.strictSame(told, await unbroken, 'it tells what a server tells that was there all the time');
+    t.match(told.slice(0, 2), [
+      { type: 'DELETED', object: { metadata: { name: 'goes' }, data: { last: 'state' } } },
+      { type: query === '' ? 'MODIFIED' : 'DELETED', object: { metadata: { name: 'moves' } } },
+    ]);
+  }
+  await writing;
+});
+
+t.test('what a window keeps is bounded in bytes', async (t) => {
+  const narrow = cluster.client(cluster.admin, await cluster.another({ windowMaxBytes: 100_000 }));
+  await steady.create(configMaps, configMap('large'));
+  const start = (await narrow.get(configMaps)).json.metadata.resourceVersion;
+  const grow = (turn: number) => steady.patch(`${configMaps}/large`, { data: { a: `${turn}`.padEnd(10_000) } });
+  for (let turn = 0; turn < 15; turn++) await grow(turn);
+  const recent = await versionNow();
+  await grow(15);
+  await steady.create(configMaps, configMap('after-large'));
+  t.equal((await eventsUntil(narrow, `resourceVersion=${recent}`, 'after-large')).length, 2);
+  t.equal((await narrow.get(`${configMaps}?watch=1&resourceVersion=${start}`)).json.object.code, 410);
+});
+
+t.test('what a window keeps is bounded in age', async (t) => {
+  let laterMs = 0;
+  const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + laterMs };
+  const client = cluster.client(cluster.admin, await cluster.another({ clock }));
+  const start = await versionNow();
+  await steady.create(configMaps, configMap('old'));
+  t.equal((await eventsUntil(client, `resourceVersion=${start}`, 'old')).length, 1);
+  const { json } = await steady.create(configMaps, configMap('young'));
+  const version = json.metadata.resourceVersion;
+  await client.get(`${configMaps}?resourceVersion=${version}`);
+  // Only the window still holds the changes that the store has forgotten.
+  const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
+  await store.kv.compact({ revision: Number(version) });
+  store.close();
+  t.equal((await eventsUntil(client, `resourceVersion=${start}`, 'young')).length, 2);
+
+  laterMs = 3_600_000;
+  const next = await steady.create(configMaps, configMap('new'));
+  await client.get(`${configMaps}?resourceVersion=${next.json.metadata.resourceVersion}`);
+  t.equal((await client.get(`${configMaps}?watch=1&resourceVersion=${start}`)).json.object.code, 410);
+});
