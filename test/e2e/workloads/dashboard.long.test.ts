@@ -70,7 +70,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     page.getByRole('link', { name, exact: true }).first().press('Enter');
 
   await t.test('nothing passes without the secret of the link', async (t) => {
-    for (const path of ['../api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
+    for (const path of ['/api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
       t.equal((await fetch(new URL(path, link))).status, 403);
       await t.rejects(once(new WebSocket(new URL(`${path}?watch=true`, link)), 'open'));
     }
