@@ -1,4 +1,5 @@
 # .github/workflows/test.yml: starts a cluster, applies your manifests, and waits until they are ready.
+# Flotilla is not published on npm: run `npm pack` in a clone and commit the tarball to vendor/.
 name: test
 on: [push, pull_request]
 
@@ -9,13 +10,14 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with: { node-version: 24 }
-      # Ubuntu forbids namespaces to users without root; without them pods are plain processes that share the machine's ports.
+      # Ubuntu restricts unprivileged user namespaces. Without them, pods are plain processes that share the host's ports.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: npx --yes flotilla up --detach
+      - run: npm install --global ./vendor/flotilla-0.1.0.tgz
+      - run: flotilla up --detach
       - run: echo "KUBECONFIG=$PWD/.flotilla/single/kubeconfig" >> "$GITHUB_ENV"
       - run: kubectl apply -f deploy/
       - run: kubectl wait --for=condition=Available deployment --all --timeout=60s
       - if: failure()
         run: kubectl get pods,events -A; tail -n 50 .flotilla/single/logs/*
       - if: always()
-        run: npx flotilla down
+        run: flotilla down

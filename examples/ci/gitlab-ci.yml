@@ -1,17 +1,19 @@
-# .gitlab-ci.yml: starts a cluster, applies your manifests, and waits until they are ready. The job needs no privileged runner: where it may not
-# make namespaces, pods are plain processes that share the job's ports.
+# .gitlab-ci.yml: starts a cluster, applies your manifests, and waits until they are ready. No privileged runner is needed: without user
+# namespaces, pods are plain processes that share the job's ports.
+# Flotilla is not published on npm: run `npm pack` in a clone and commit the tarball to vendor/.
 cluster:
   image: node:24
   before_script:
-    - npx --yes flotilla up --detach
+    - npm install --global ./vendor/flotilla-0.1.0.tgz
+    - flotilla up --detach
   script:
-    - npx flotilla apply -f deploy/
-    # `url` fails until the service has an address that answers.
-    - timeout 60 sh -c 'until npx flotilla url web; do sleep 1; done'
-    - npx flotilla get pods
-    - curl --fail --retry 20 --retry-all-errors "$(npx flotilla url web)"
+    - flotilla apply -f deploy/
+    # `url` fails until the Service is reachable.
+    - timeout 60 sh -c 'until flotilla url web; do sleep 1; done'
+    - flotilla get pods
+    - curl --fail --retry 20 --retry-all-errors "$(flotilla url web)"
   after_script:
-    - npx flotilla down
+    - flotilla down
   artifacts:
     when: on_failure
     paths: [.flotilla/single/logs]

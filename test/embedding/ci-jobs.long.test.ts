@@ -1,7 +1,7 @@
 /** The commands of the job files in `examples/ci`, run in a project that has the packed package and a directory `deploy`. */
 import { execFile } from 'node:child_process';
 import { cp, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { parse } from 'yaml';
@@ -23,7 +23,7 @@ interface Job {
   readonly cleanUp: readonly string[];
 }
 
-const { directory, remove } = await installPackage([]);
+const { directory, tarball, remove } = await installPackage([]);
 t.teardown(remove);
 
 async function readJobFile(name: string): Promise<unknown> {
@@ -34,7 +34,16 @@ async function readJobFile(name: string): Promise<unknown> {
 async function runJob(name: string, { commands, cleanUp }: Job): Promise<string> {
   const cwd = join(directory, name);
   await cp(join(repository, 'examples/web.yaml'), join(cwd, 'deploy/web.yaml'));
-  const script = ['ip link set lo up', `clean_up() { ${cleanUp.join('; ')}; }`, 'trap clean_up EXIT', ...commands];
+  await cp(tarball, join(cwd, 'vendor', basename(tarball)));
+  // A global install stays inside the job's directory.
+  const prefix = 'export npm_config_prefix=$PWD/global PATH=$PWD/global/bin:$PATH';
+  const script = [
+    'ip link set lo up',
+    prefix,
+    `clean_up() { ${cleanUp.join('; ')}; }`,
+    'trap clean_up EXIT',
+    ...commands,
+  ];
   const rights = process.getuid?.() === 0 ? [] : ['--map-root-user'];
   const args = [...rights, '--net', 'sh', '-ec', script.join('\n')];
   return (await promisify(execFile)('unshare', args, { cwd })).stdout;

@@ -21,7 +21,8 @@ t.test('the packed package', async (t) => {
     const readme = await readFile(join(repository, 'README.md'), 'utf8');
     const examples = [...readme.matchAll(/```js\n([\s\S]*?)```/g)].map(([, example = '']) => example);
     t.match(examples, [/flotilla\/cluster/, /flotilla\/brain/]);
-    await run('sh', ['-c', /^npx flotilla example >.*/m.exec(readme)?.[0] ?? 'false'], { cwd: directory });
+    const commands = [/^export PATH=.*/m, /^flotilla example >.*/m].map((line) => line.exec(readme)?.[0] ?? 'false');
+    await run('sh', ['-ec', commands.join('\n')], { cwd: directory });
     for (const example of examples) {
       const asserted = example.replace('console.assert', 'assert');
       await t.resolves(runProgram(`import assert from 'node:assert';\n${asserted}`));

@@ -12,6 +12,8 @@ export const repository = fileURLToPath(new URL('../../', import.meta.url));
 export interface InstalledPackage {
   /** Programs in it find the package, and what else was asked for. */
   readonly directory: string;
+  /** Path of the file that `npm pack` wrote. */
+  readonly tarball: string;
   /** The size of the file that npm downloads. */
   readonly packedBytes: number;
   readonly unpackedBytes: number;
@@ -39,6 +41,7 @@ export async function installPackage(also: readonly string[]): Promise<Installed
   }
   return {
     directory,
+    tarball: join(directory, tarball),
     packedBytes: packed?.size ?? 0,
     unpackedBytes: packed?.unpackedSize ?? 0,
     remove: () => rm(directory, { recursive: true }),
