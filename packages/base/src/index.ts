@@ -1,11 +1,11 @@
 /** Code that all packages share: time, randomness, errors, logging, options and other basics. */
-export { allEnded } from './all-ended.ts';
+export { allEnded } from './async/all-ended.ts';
 export { AssertionFailure, assert, unreachable } from './assert.ts';
-export { type AsyncQueue, createAsyncQueue } from './async-queue.ts';
-export { type BoundedMap, createBoundedMap } from './bounded-map.ts';
-export { type Backoff, type BackoffOptions, createBackoff } from './backoff.ts';
-export { crc32, crc32FromTables } from './crc32.ts';
-export { type Clock, type Timer, sleep, systemClock } from './clock.ts';
+export { type AsyncQueue, createAsyncQueue } from './async/async-queue.ts';
+export { type BoundedMap, createBoundedMap } from './cache/bounded-map.ts';
+export { type Backoff, type BackoffOptions, createBackoff } from './async/backoff.ts';
+export { crc32, crc32FromTables } from './disk/crc32.ts';
+export { type Clock, type Timer, sleep, systemClock } from './time/clock.ts';
 export {
   type Dial,
   type DialOptions,
@@ -14,12 +14,12 @@ export {
   dialTcp,
   ownNetwork,
   underHttps,
-} from './dial.ts';
-export { durationMs, durationProblem } from './duration.ts';
-export { type EndStep, endAfter, endAll } from './end-all.ts';
+} from './net/dial.ts';
+export { durationMs, durationProblem } from './time/duration.ts';
+export { type EndStep, endAfter, endAll } from './async/end-all.ts';
 export { OperatingError, codeOf, messageOf } from './errors.ts';
-export { healthAddressOption } from './health-address.ts';
-export { joinSockets } from './join-sockets.ts';
+export { healthAddressOption } from './config/health-address.ts';
+export { joinSockets } from './net/join-sockets.ts';
 export { importModule } from './import-module.ts';
 export {
   type IpFamily,
@@ -32,9 +32,9 @@ export {
   ipv4Text,
   parseIpRange,
   shortIpv6,
-} from './ip-range.ts';
-export { type Ipv4Range, parseIpv4Range } from './ipv4-range.ts';
-export { type Warn, limitedWarnings } from './limited-warnings.ts';
+} from './net/ip-range.ts';
+export { type Ipv4Range, parseIpv4Range } from './net/ipv4-range.ts';
+export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';
 export {
   type LogFields,
   type LogLevel,
@@ -43,10 +43,10 @@ export {
   createLogger,
   logLevels,
   silentLogger,
-} from './logging.ts';
-export { type RememberedAnswers, type Remembering, rememberedAnswers } from './remembered-answers.ts';
-export { startTimer, timeoutSignal } from './long-timer.ts';
-export { type ManualClock, createManualClock } from './manual-clock.ts';
+} from './observability/logging.ts';
+export { type RememberedAnswers, type Remembering, rememberedAnswers } from './cache/ttl-cache.ts';
+export { startTimer, timeoutSignal } from './time/long-timer.ts';
+export { type ManualClock, createManualClock } from './time/manual-clock.ts';
 export {
   type BooleanOption,
   type IntegerOption,
@@ -59,13 +59,13 @@ export {
   describeOptions,
   environmentName,
   parseOptions,
-} from './options.ts';
+} from './config/options.ts';
 export { type Randomness, seededRandomness, systemRandomness } from './randomness.ts';
-export { type ResolverSettings, formatResolverFile, parseResolverFile } from './resolver-file.ts';
-export type { Running } from './running.ts';
-export { untilSharedMoment } from './shared-moments.ts';
-export { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
-export { syncDirectory } from './sync-directory.ts';
-export { type TaskGroup, createTaskGroup } from './task-group.ts';
-export { atTurnEnd, behindPromises, withoutGathering } from './turn-end.ts';
-export { unlessAborted } from './unless-aborted.ts';
+export { type ResolverSettings, formatResolverFile, parseResolverFile } from './net/resolv-conf.ts';
+export type { Running } from './async/running.ts';
+export { untilSharedMoment } from './time/timer-coalescing.ts';
+export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts';
+export { syncDirectory } from './disk/sync-directory.ts';
+export { type TaskGroup, createTaskGroup } from './async/task-group.ts';
+export { atTurnEnd, behindPromises, withoutGathering } from './async/turn-end.ts';
+export { unlessAborted } from './async/unless-aborted.ts';

@@ -2,7 +2,7 @@
  * The owner of background work. A component starts its loops in one group; closing the group aborts their
  * signal and waits for them. A loop that throws fails the group: nothing is swallowed.
  */
-import { messageOf } from './errors.ts';
+import { messageOf } from '../errors.ts';
 
 export interface TaskGroup {
   /** Aborted when the group is closed or a task failed. */

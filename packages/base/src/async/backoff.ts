@@ -1,5 +1,5 @@
 /** Exponential back-off with jitter, the same everywhere something is retried. */
-import type { Randomness } from './randomness.ts';
+import type { Randomness } from '../randomness.ts';
 
 export interface BackoffOptions {
   /** First delay, milliseconds. */

@@ -2,7 +2,7 @@
  * Rate-limited warnings, for problems that any client of a port can cause. Without a limit for each minute they could
  * fill the disk. The next warning says how many were left out.
  */
-import type { Clock } from './clock.ts';
+import type { Clock } from '../time/clock.ts';
 import type { LogFields, Logger } from './logging.ts';
 
 const minuteMs = 60_000;

@@ -1,7 +1,7 @@
 /** Reads a kubeconfig: server, authority and credential of its current context (or of a named one). Writes one with one cluster and one user. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, messageOf } from './errors.ts';
+import { OperatingError, messageOf } from '../errors.ts';
 
 /** How to reach a server, and the credential for it. Certificates and keys are PEM. */
 export interface KubeconfigOptions {

@@ -2,7 +2,7 @@
  * Each program has one typed table of options: flags, environment variables, defaults, help text and docs all come from
  * it. All problems of a command line are reported at once.
  */
-import { OperatingError } from './errors.ts';
+import { OperatingError } from '../errors.ts';
 
 interface OptionBase {
   /** A line for the help text. */

@@ -1,6 +1,6 @@
 /** A cache of answers with a time to live. Equal questions at the same time are asked once. Failures are not cached. */
 import { createBoundedMap } from './bounded-map.ts';
-import type { Clock } from './clock.ts';
+import type { Clock } from '../time/clock.ts';
 
 export interface RememberedAnswers<T> {
   /** The answer to the question of this key: a remembered one, or what `ask` resolves with. */

@@ -5,7 +5,7 @@
  */
 import { hostname } from 'node:os';
 import type { Clock } from './clock.ts';
-import { crc32 } from './crc32.ts';
+import { crc32 } from '../disk/crc32.ts';
 
 /** Longer than any period, so that two machines get different moments whatever the period is. */
 const machineMoments = 3_600_000;

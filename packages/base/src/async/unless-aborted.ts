@@ -1,4 +1,4 @@
-import { OperatingError } from './errors.ts';
+import { OperatingError } from '../errors.ts';
 
 /**
  * Waits for work that does not take a signal. After an abort the work continues, and its later failure is ignored.
