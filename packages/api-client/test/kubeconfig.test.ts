@@ -42,11 +42,11 @@ t.test('what is wrong is said, with the file', async (t) => {
     const loading = loadKubeconfig(path, context === undefined ? {} : { context });
     await t.rejects(loading, { code: 'INVALID_KUBECONFIG', message });
   };
-  await fails('{}', /config: it names no context/);
-  await fails('- list', /it holds no configuration/);
-  await fails(kubeconfig('', 'exec: { command: aws }'), /credentials by "exec" are not supported/);
+  await fails('{}', /config: no context is set/);
+  await fails('- list', /not a YAML or JSON object/);
+  await fails(kubeconfig('', 'exec: { command: aws }'), /"exec" credentials are not supported/);
   await fails(kubeconfig('', 'client-certificate: nowhere.crt'), /nowhere\.crt/);
-  await fails(kubeconfig('', 'token: x'), /it has no context "other"/, 'other');
+  await fails(kubeconfig('', 'token: x'), /context "other" not found/, 'other');
   await t.rejects(loadKubeconfig(join(directory, 'absent')), { code: 'INVALID_KUBECONFIG' });
 });
 

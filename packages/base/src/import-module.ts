@@ -1,6 +1,6 @@
 /**
- * Imports a module that a user names. Code from V8's code cache cannot import anything. So the program's first file,
- * which is never cached, provides its own `import`.
+ * Imports a user-supplied module. Scripts loaded from V8's code cache cannot use `import()`, so the program's entry
+ * file, which is never cached, provides its own.
  */
 type Import = (url: string) => Promise<unknown>;
 

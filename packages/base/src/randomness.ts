@@ -11,7 +11,7 @@ export interface Randomness {
   bytes(length: number): Uint8Array;
 }
 
-/** Cryptographically strong randomness of the machine. */
+/** Cryptographically secure randomness. */
 export const systemRandomness: Randomness = {
   // A call to OpenSSL takes microseconds, so both functions draw from a buffer of random bytes. `randomInt` has its
   // own.

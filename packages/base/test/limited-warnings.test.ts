@@ -1,7 +1,7 @@
 import { createManualClock, limitedWarnings, silentLogger } from '@flotilla/base';
 import t from 'tap';
 
-t.test('a minute has so many warnings, and the next one says how many were left out', async (t) => {
+t.test('warnings are limited per minute, and the next one says how many were suppressed', async (t) => {
   const clock = createManualClock();
   const lines: unknown[] = [];
   const warn = limitedWarnings({ ...silentLogger, warn: (...line) => void lines.push(line) }, clock);
@@ -15,7 +15,7 @@ t.test('a minute has so many warnings, and the next one says how many were left 
   await clock.advance(60_000);
   flood(1);
   t.strictSame(lines.slice(60), [
-    ['warnings were left out', { count: 1000 }],
+    ['warnings were suppressed', { count: 1000 }],
     ['refused', { i: 0 }],
   ]);
   await clock.advance(60_000);

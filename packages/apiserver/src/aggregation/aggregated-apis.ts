@@ -22,7 +22,7 @@ import {
   type TaskGroup,
   createBackoff,
   messageOf,
-  rememberedAnswers,
+  createTtlCache,
   sleep,
 } from '@flotilla/base';
 import { changesBelow } from '../cache/store-changes.ts';
@@ -192,7 +192,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     }
   };
 
-  const publications = rememberedAnswers<readonly PublishedElsewhere[]>({
+  const publications = createTtlCache<readonly PublishedElsewhere[]>({
     clock,
     capacity: 1,
     ttlMs: () => publishedMs,

@@ -20,7 +20,7 @@ import {
   podMetrics,
   pods,
 } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, rememberedAnswers, timeoutSignal } from '@flotilla/base';
+import { type Clock, type Logger, createTtlCache, messageOf, timeoutSignal } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -52,7 +52,7 @@ export function resourceMetricsHandlers(sources: Sources): SubresourceHandlers {
 }
 
 function summaries({ kubelets, clock, logger }: Sources): Summaries {
-  const answers = rememberedAnswers<StatsSummary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
+  const answers = createTtlCache<StatsSummary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
   const ask = async (nodeName: string, context: RequestContext): Promise<StatsSummary | undefined> => {
     // Other requests may wait for the same answer, so it must not be aborted with the first one.
     const signal = timeoutSignal(patienceMs);

@@ -6,7 +6,7 @@
  */
 
 export interface AsyncQueue<T> extends AsyncIterable<T> {
-  /** Adds an item; false when the queue is full or ended, and then the item was not taken. */
+  /** Adds an item. Returns false, without adding it, if the queue is full or has ended. */
   push(item: T): boolean;
   /** Ends the iteration after the items already queued. */
   end(): void;
@@ -15,7 +15,7 @@ export interface AsyncQueue<T> extends AsyncIterable<T> {
   readonly size: number;
 }
 
-/** @param capacity the most items that may wait, Infinity for a producer that is bounded elsewhere. */
+/** @param capacity maximum number of queued items; Infinity if the producer is bounded elsewhere. */
 export function createAsyncQueue<T>(capacity: number): AsyncQueue<T> {
   const items: T[] = [];
   let waiting: { resolve(result: IteratorResult<T, undefined>): void; reject(error: Error): void } | undefined;

@@ -1,4 +1,4 @@
-/** Exponential back-off with jitter, the same everywhere something is retried. */
+/** Exponential backoff with jitter, shared by everything that retries. */
 import type { Randomness } from '../randomness.ts';
 
 export interface BackoffOptions {
@@ -6,13 +6,13 @@ export interface BackoffOptions {
   readonly initialMs: number;
   /** Upper bound of a delay, milliseconds. */
   readonly maxMs: number;
-  /** Growth from one delay to the next. Default: 2. */
+  /** Multiplier applied after each attempt. Default: 2. */
   readonly factor?: number;
-  /** Share of a delay that is drawn at random, 0 to 1. Default: 0.2. */
+  /** Fraction of a delay that is randomized, 0 to 1. Default: 0.2. */
   readonly jitter?: number;
 }
 
-/** One sequence of delays; `reset` starts it anew after a success. */
+/** A sequence of delays. Call `reset` after a success. */
 export interface Backoff {
   /** The next delay, milliseconds. */
   nextMs(): number;

@@ -31,3 +31,14 @@ async function failuresOf(steps: readonly EndStep[]): Promise<readonly unknown[]
   }
   return failures;
 }
+
+/**
+ * Like `Promise.all`, but waits for every promise to settle before it rejects.
+ * @throws the first failure in list order.
+ */
+export async function allEnded<T extends readonly unknown[] | []>(
+  begun: T,
+): Promise<{ -readonly [P in keyof T]: Awaited<T[P]> }> {
+  await Promise.allSettled(begun);
+  return await Promise.all(begun);
+}

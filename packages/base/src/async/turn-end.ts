@@ -3,7 +3,7 @@
  * collected during the turn is done then, and its output is still sent in the same turn.
  */
 
-/** The callbacks that wait for the current callback and all its promises; undefined outside of such a run. */
+/** Callbacks deferred until the microtask queue has drained; undefined when no drain is scheduled. */
 let behind: (() => void)[] | undefined;
 
 const settled = Promise.resolve();
@@ -21,7 +21,7 @@ export function withoutGathering(callback: () => void): void {
   process.nextTick(runAtEnd, callback);
 }
 
-/** Runs `callback` after the current callback and all the promise callbacks that follow from it. */
+/** Runs `callback` once the current callback has returned and the microtask queue has drained. */
 export function behindPromises(callback: () => void): void {
   gather().push(callback);
 }

@@ -1,4 +1,4 @@
-/** A map of at most `capacity` entries. A new entry evicts the least recently used one. */
+/** An LRU map of at most `capacity` entries. */
 
 export interface BoundedMap<K, V> {
   readonly size: number;

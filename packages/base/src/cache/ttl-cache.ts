@@ -1,37 +1,37 @@
-/** A cache of answers with a time to live. Equal questions at the same time are asked once. Failures are not cached. */
-import { createBoundedMap } from './bounded-map.ts';
+/** An LRU cache with a time to live. Concurrent loads of one key are deduplicated. Failures are not cached. */
 import type { Clock } from '../time/clock.ts';
+import { createBoundedMap } from './bounded-map.ts';
 
-export interface RememberedAnswers<T> {
-  /** The answer to the question of this key: a remembered one, or what `ask` resolves with. */
-  get(key: string, ask: () => Promise<T>): T | Promise<T>;
+export interface TtlCache<T> {
+  /** Returns the cached value, or calls `load` on a miss. */
+  get(key: string, load: () => Promise<T>): T | Promise<T>;
 }
 
-export interface Remembering<T> {
+export interface TtlCacheOptions<T> {
   readonly clock: Clock;
-  /** The most answers that are cached. The least recently used one is dropped first. */
+  /** Maximum number of entries. */
   readonly capacity: number;
-  /** How long an answer stays good, milliseconds. */
-  readonly ttlMs: (answer: T) => number;
+  /** Time to live of a value, in milliseconds. */
+  readonly ttlMs: (value: T) => number;
 }
 
-export function rememberedAnswers<T>({ clock, capacity, ttlMs }: Remembering<T>): RememberedAnswers<T> {
-  const known = createBoundedMap<string, { readonly answer: T; readonly untilMs: number }>(capacity);
-  const asked = new Map<string, Promise<T>>();
+export function createTtlCache<T>({ clock, capacity, ttlMs }: TtlCacheOptions<T>): TtlCache<T> {
+  const entries = createBoundedMap<string, { readonly value: T; readonly expiresMs: number }>(capacity);
+  const inFlight = new Map<string, Promise<T>>();
   return {
-    get(key, ask) {
-      const entry = known.get(key);
-      if (entry && clock.monotonicMs() < entry.untilMs) return entry.answer;
-      const running = asked.get(key);
+    get(key, load) {
+      const entry = entries.get(key);
+      if (entry && clock.monotonicMs() < entry.expiresMs) return entry.value;
+      const running = inFlight.get(key);
       if (running) return running;
-      const asking = ask()
-        .then((answer) => {
-          known.set(key, { answer, untilMs: clock.monotonicMs() + ttlMs(answer) });
-          return answer;
+      const loading = load()
+        .then((value) => {
+          entries.set(key, { value, expiresMs: clock.monotonicMs() + ttlMs(value) });
+          return value;
         })
-        .finally(() => asked.delete(key));
-      asked.set(key, asking);
-      return asking;
+        .finally(() => inFlight.delete(key));
+      inFlight.set(key, loading);
+      return loading;
     },
   };
 }

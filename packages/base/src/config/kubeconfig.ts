@@ -1,13 +1,14 @@
-/** Reads a kubeconfig: server, authority and credential of its current context (or of a named one). Writes one with one cluster and one user. */
+/** Loads the server, CA and credentials of a kubeconfig context, and generates single-context kubeconfigs. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, messageOf } from '../errors.ts';
+import { isRecord } from '../is-record.ts';
 
-/** How to reach a server, and the credential for it. Certificates and keys are PEM. */
+/** Server address and credentials. Certificates and keys are PEM-encoded. */
 export interface KubeconfigOptions {
   readonly server: string;
   readonly token: string | undefined;
-  /** Undefined: the file names no authority of the server. */
+  /** Undefined if the kubeconfig has no certificate authority. */
   readonly tls:
     | {
         readonly ca: string;
@@ -24,7 +25,7 @@ export interface KubeconfigContent {
   readonly clusterName: string;
   /** `https://host:port` */
   readonly server: string;
-  /** PEM: the server's authority. */
+  /** PEM-encoded CA certificate. */
   readonly authority: string;
   /** The name to verify instead of the server's host. */
   readonly tlsServerName?: string | undefined;
@@ -33,7 +34,7 @@ export interface KubeconfigContent {
   readonly credential: Readonly<Record<string, string>>;
 }
 
-/** To be written as JSON, which is YAML too: components that read it need no YAML parser to start. */
+/** Builds a kubeconfig. Write it as JSON, which is valid YAML, so that components can start without a YAML parser. */
 export function kubeconfigOf(content: KubeconfigContent): object {
   const { clusterName, server, authority, tlsServerName, user, credential } = content;
   const cluster = {
@@ -58,14 +59,14 @@ export async function loadKubeconfig(
 ): Promise<KubeconfigOptions> {
   try {
     const config = await parse(await readFile(path, 'utf8'));
-    if (!isRecord(config)) throw new Error('it holds no configuration');
+    if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return await optionsOf(config, { contextName: options.context, directory: dirname(path) });
   } catch (cause) {
     throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${path}: ${messageOf(cause)}`, { cause });
   }
 }
 
-/** JSON as well as YAML; the parser of YAML is loaded only where it is needed. */
+/** Parses JSON or YAML. The YAML parser is loaded only if needed. */
 async function parse(text: string): Promise<unknown> {
   if (text.trimStart().startsWith('{')) return JSON.parse(text) as unknown;
   // The library is CommonJS: in the bundle it has a default export and no other.
@@ -73,13 +74,13 @@ async function parse(text: string): Promise<unknown> {
   return yaml.parse(text) as unknown;
 }
 
-interface Where {
+interface Selection {
   readonly contextName: string | undefined;
-  /** Relative file names in a kubeconfig start at its directory. */
+  /** Relative paths in a kubeconfig are resolved against its directory. */
   readonly directory: string;
 }
 
-async function optionsOf(config: Section, { contextName, directory }: Where): Promise<KubeconfigOptions> {
+async function optionsOf(config: Section, { contextName, directory }: Selection): Promise<KubeconfigOptions> {
   const context = named(config, {
     list: 'contexts',
     entry: 'context',
@@ -88,7 +89,7 @@ async function optionsOf(config: Section, { contextName, directory }: Where): Pr
   const cluster = named(config, { list: 'clusters', entry: 'cluster', name: text(context, 'cluster') });
   const user = named(config, { list: 'users', entry: 'user', name: text(context, 'user') });
   for (const unsupported of ['exec', 'auth-provider', 'username']) {
-    if (unsupported in user) throw new Error(`credentials by "${unsupported}" are not supported`);
+    if (unsupported in user) throw new Error(`"${unsupported}" credentials are not supported`);
   }
   const pem = (section: Section, field: string) => material(section, field, directory);
   const [ca, cert, key, tokenFile] = await Promise.all([
@@ -98,7 +99,7 @@ async function optionsOf(config: Section, { contextName, directory }: Where): Pr
     pem(user, 'tokenFile'),
   ]);
   const server = text(cluster, 'server');
-  if (server === undefined) throw new Error('its cluster has no server');
+  if (server === undefined) throw new Error('no server found for the cluster');
   return {
     server,
     token: text(user, 'token') ?? tokenFile?.trim(),
@@ -106,30 +107,26 @@ async function optionsOf(config: Section, { contextName, directory }: Where): Pr
   };
 }
 
-function isRecord(value: unknown): value is Section {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 function text(section: Section, field: string): string | undefined {
   const value = section[field];
   return typeof value === 'string' && value !== '' ? value : undefined;
 }
 
-interface Wanted {
+interface NamedEntry {
   readonly list: string;
   readonly entry: string;
   readonly name: string | undefined;
 }
 
-/** The entry of that name, e.g. of `clusters: [{name, cluster}]`. */
-function named(config: Section, { list, entry, name }: Wanted): Section {
-  if (name === undefined) throw new Error(`it names no ${entry}`);
+/** Looks up an entry by name, e.g. in `clusters: [{name, cluster}]`. */
+function named(config: Section, { list, entry, name }: NamedEntry): Section {
+  if (name === undefined) throw new Error(`no ${entry} is set`);
   const rows: unknown = config[list];
   const row: unknown = Array.isArray(rows)
     ? rows.find((one: unknown) => isRecord(one) && one['name'] === name)
     : undefined;
   const found = isRecord(row) ? row[entry] : undefined;
-  if (!isRecord(found)) throw new Error(`it has no ${entry} "${name}"`);
+  if (!isRecord(found)) throw new Error(`${entry} "${name}" not found`);
   return found;
 }
 

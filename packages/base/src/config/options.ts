@@ -14,7 +14,7 @@ interface OptionBase {
 export interface StringOption extends OptionBase {
   readonly kind: 'string';
   readonly default?: string;
-  /** Returns what is wrong with a value, or undefined. */
+  /** Validates a value: returns an error message, or undefined. */
   readonly check?: (value: string) => string | undefined;
 }
 
@@ -34,8 +34,8 @@ export interface BooleanOption extends OptionBase {
 export interface ListOption extends OptionBase {
   readonly kind: 'list';
   /**
-   * The meaning of a flag that is given several times. `last`: the last list counts. `all`: the entries of all lists count.
-   * `whole`: each use is one entry, and a comma is part of it. Default: `last`.
+   * How a repeated flag is treated. `last`: the last list wins. `all`: the lists are concatenated. `whole`: each
+   * occurrence is one entry and is not split at commas. Default: `last`.
    */
   readonly uses?: 'last' | 'all' | 'whole';
   readonly default?: readonly string[];
@@ -54,7 +54,7 @@ type ValueOf<O extends Option> = O extends StringOption
       ? boolean
       : readonly string[];
 
-/** The parsed values: with a default always present, without one possibly absent. */
+/** Parsed values. An option without a default may be undefined. */
 export type OptionValues<T extends OptionTable> = {
   readonly [K in keyof T]: T[K] extends { default: unknown } ? ValueOf<T[K]> : ValueOf<T[K]> | undefined;
 };
@@ -97,18 +97,18 @@ export function parseOptions<T extends OptionTable>(table: T, input: ParseInput)
   return values as OptionValues<T>;
 }
 
-/** The texts of each flag, in the order in which they were given. */
+/** The raw values of each flag, in command-line order. */
 function readFlags(table: OptionTable, argv: readonly string[], problems: string[]): Map<string, readonly string[]> {
   const given = new Map<string, readonly string[]>();
   const give = (name: string, text: string): void => {
     given.set(name, [...(given.get(name) ?? []), text]);
   };
   for (let i = 0; i < argv.length; i++) {
-    const word = argv[i] ?? '';
-    const match = /^--?([^=-][^=]*)(?:=(.*))?$/s.exec(word);
+    const argument = argv[i] ?? '';
+    const match = /^--?([^=-][^=]*)(?:=(.*))?$/s.exec(argument);
     const name = match?.[1];
     if (name === undefined) {
-      problems.push(`unexpected argument "${word}"`);
+      problems.push(`unexpected argument "${argument}"`);
       continue;
     }
     const option = table[name];
@@ -172,3 +172,11 @@ export function describeOptions(table: OptionTable, envPrefix?: string): string 
   const width = Math.max(...rows.map((row) => row.flag.length)) + 2;
   return rows.map((row) => row.flag.padEnd(width) + row.help).join('\n') + '\n';
 }
+
+/** The flag that enables a component's health and metrics endpoints. */
+export const healthAddressOption = {
+  kind: 'string',
+  placeholder: 'HOST:PORT',
+  help: 'address to serve /healthz, /readyz and /metrics on, over plain HTTP (default: disabled)',
+  check: (value: string) => (/^.+:\d+$/u.test(value) ? undefined : `"${value}" is not an address like 127.0.0.1:10257`),
+} as const;

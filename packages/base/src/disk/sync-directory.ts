@@ -1,7 +1,7 @@
-/** Makes the names in a directory durable. */
+/** fsyncs a directory, so that created, renamed and deleted entries survive a crash. */
 import { closeSync, fsync, fsyncSync, openSync } from 'node:fs';
 
-/** Windows refuses to sync a directory that is open for reading. Its file system writes names to a journal by itself. */
+/** Windows cannot fsync a directory opened for reading; NTFS journals directory entries anyway. */
 const needsSync = (): boolean => process.platform !== 'win32';
 
 /** Only the sync is asynchronous: opening the directory is faster than a trip to the thread pool. */
@@ -17,7 +17,7 @@ export function syncDirectory(path: string): Promise<void> {
   });
 }
 
-/** The blocking form, for a thread that may wait. */
+/** The synchronous variant, for worker threads. */
 export function syncDirectoryNow(path: string): void {
   if (!needsSync()) return;
   const descriptor = openSync(path, 'r');

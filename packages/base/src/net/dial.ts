@@ -4,7 +4,7 @@ import { Socket, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 
 export interface DialTarget {
-  /** A name or an address. */
+  /** A hostname or an IP address. */
   readonly host: string;
   readonly port: number;
 }
@@ -19,26 +19,26 @@ export type Dial = (target: DialTarget, options?: DialOptions) => Promise<Socket
 
 export interface NetworkAccess {
   readonly dial: Dial;
-  /** A UDP socket of that network, bound to a port of its own. */
+  /** Opens a UDP socket in that network, bound to an ephemeral port. */
   openDatagrams(type: SocketType): Promise<DatagramSocket>;
 }
 
-/** Connects from the network that this process is in. */
+/** Dials from this process's network namespace. */
 export const dialTcp: Dial = ({ host, port }, { signal } = {}) =>
   new Promise((resolve, reject) => {
     const socket = connect({ host, port, noDelay: true });
     const settle = (error?: Error): void => {
-      signal?.removeEventListener('abort', giveUp);
+      signal?.removeEventListener('abort', abort);
       socket.removeListener('error', settle);
       if (!error) return resolve(socket);
       socket.destroy();
       reject(error);
     };
-    const giveUp = (): void => settle(new DOMException('The connection was given up', 'AbortError'));
+    const abort = (): void => settle(new DOMException('The connection attempt was aborted', 'AbortError'));
     socket.once('connect', () => settle());
     socket.once('error', settle);
-    if (signal?.aborted === true) return giveUp();
-    signal?.addEventListener('abort', giveUp, { once: true });
+    if (signal?.aborted === true) return abort();
+    signal?.addEventListener('abort', abort, { once: true });
   });
 
 /**
@@ -54,7 +54,7 @@ export function underHttps(connection: Duplex): Duplex {
   return Object.assign(connection, { connecting: true });
 }
 
-/** The network that this process is in. */
+/** This process's network namespace. */
 export const ownNetwork: NetworkAccess = {
   dial: dialTcp,
   openDatagrams: (type) =>

@@ -1,12 +1,9 @@
-/**
- * Addresses and ranges of both IP families. Addresses are big integers here: the next one is one more. Code that knows IPv4 alone has
- * plain numbers in `ipv4-range.ts`.
- */
+/** IPv4 and IPv6 addresses and CIDR ranges. Addresses are bigints, or plain numbers in the IPv4-only functions. */
 import { isIPv4, isIPv6 } from 'node:net';
 
 export type IpFamily = 'IPv4' | 'IPv6';
 
-/** Both ends belong to the range. */
+/** `first` and `last` are inclusive. */
 export interface IpRange {
   readonly family: IpFamily;
   /** The address as it was written, which may lie anywhere in the range. */
@@ -16,12 +13,12 @@ export interface IpRange {
   readonly prefixLength: number;
 }
 
-/** The family of something that is an address, or a range in CIDR notation. */
+/** The IP family of an address or CIDR. */
 export function ipFamilyOf(address: string): IpFamily {
   return address.includes(':') ? 'IPv6' : 'IPv4';
 }
 
-/** Reads `10.96.0.0/12` and `fd00:10:96::/112`; undefined for anything else. */
+/** Parses a CIDR such as `10.96.0.0/12` or `fd00:10:96::/112`. Undefined if invalid. */
 export function parseIpRange(cidr: string): IpRange | undefined {
   const [text = '', length = '', ...more] = cidr.split('/');
   const address = ipNumber(text);
@@ -53,22 +50,40 @@ export function ipNumber(address: string): bigint | undefined {
   return BigInt(`0x${digits.join('')}`);
 }
 
-/** The address in its shortest form, as Kubernetes writes it. */
+/** Formats an address in canonical form, as Kubernetes does. */
 export function ipText(number: bigint, family: IpFamily): string {
   if (family === 'IPv4') return ipv4Text(Number(number));
   const digits = number.toString(16).padStart(32, '0');
   return shortIpv6(digits.replace(/(.{4})(?=.)/gu, '$1:'));
 }
 
-/** The address that stands `offset` after the first one of a range, e.g. `10.96.0.10`. @throws Error for what is no range */
+/** The address at `offset` in a CIDR, e.g. `10.96.0.10`. @throws Error for an invalid CIDR. */
 export function ipAddressIn(cidr: string, offset: number): string {
   const range = parseIpRange(cidr);
-  if (!range) throw new Error(`"${cidr}" is no address range`);
+  if (!range) throw new Error(`"${cidr}" is not a valid CIDR`);
   return ipText(range.first + BigInt(offset), range.family);
 }
 
-/** An address of IPv6 in its shortest form, without dotted parts. Any other text stays as it is, also an address with a zone. */
+/** Canonicalizes an IPv6 address. Anything else, including an address with a zone, is returned unchanged. */
 export function shortIpv6(address: string): string {
   if (!isIPv6(address) || address.includes('%')) return address;
   return new URL(`http://[${address}]`).hostname.slice(1, -1);
+}
+
+/** An IPv4 CIDR, with addresses as numbers. */
+export interface Ipv4Range {
+  /** The address as it was written, which may lie anywhere in the range. */
+  readonly address: number;
+  /** The network address. The range has `size` addresses. */
+  readonly first: number;
+  readonly size: number;
+  readonly prefixLength: number;
+}
+
+/** Parses an IPv4 CIDR such as `10.96.0.0/12`. Undefined if invalid. */
+export function parseIpv4Range(cidr: string): Ipv4Range | undefined {
+  const range = parseIpRange(cidr);
+  if (range?.family !== 'IPv4') return undefined;
+  const { address, first, last, prefixLength } = range;
+  return { address: Number(address), first: Number(first), size: Number(last - first) + 1, prefixLength };
 }

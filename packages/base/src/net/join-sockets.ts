@@ -1,12 +1,12 @@
 /** Joins two connections so that each forwards what it receives to the other, as in a proxy. */
 import type { Socket } from 'node:net';
 
-/** A half-closed connection may stay silent for this long. After that the other side is assumed to be gone. */
+/** Idle timeout of a half-closed connection. */
 const halfClosedIdleMs = 300_000;
 
 /**
- * Pipes both ways, with back-pressure, until both sides have ended and everything was written. When one side ends, the
- * other is only half-closed. When one connection breaks, the other is cut off.
+ * Pipes both ways, with backpressure, until both sides have ended and everything is flushed. When one side ends, the
+ * other is half-closed. When one connection fails, the other is reset.
  */
 export function joinSockets(one: Socket, other: Socket): void {
   passOn(one, other);

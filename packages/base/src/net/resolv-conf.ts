@@ -1,4 +1,4 @@
-/** The file with which a system's resolver is set up, /etc/resolv.conf, as resolv.conf(5) describes it. */
+/** Parses and formats /etc/resolv.conf; see resolv.conf(5). */
 
 export interface ResolverSettings {
   readonly servers: readonly string[];
@@ -17,7 +17,7 @@ export function parseResolverFile(text: string): ResolverSettings {
     lines.filter(([first]) => first === keyword).map(([, ...rest]) => rest);
   return {
     servers: valuesOf('nameserver').flatMap(([address]) => address ?? []),
-    // The last one counts.
+    // The last directive wins.
     searches: [...valuesOf('domain'), ...valuesOf('search')].at(-1) ?? [],
     options: valuesOf('options').flat(),
   };

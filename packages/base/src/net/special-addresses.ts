@@ -1,11 +1,14 @@
-/** The addresses to which a server must not connect for its clients: they lead to its own machine, or to the metadata service of a cloud. */
+/**
+ * SSRF protection: addresses that a server must not dial on behalf of a client, because they lead to its own machine or
+ * to a cloud metadata service.
+ */
 import { BlockList } from 'node:net';
 import { ipFamilyOf } from './ip-range.ts';
 
 /** The families as Node spells them. */
 const listTypes = { IPv4: 'ipv4', IPv6: 'ipv6' } as const;
 
-/** Addresses whose meaning depends on the machine that uses them. */
+/** Unspecified, link-local, multicast and broadcast addresses. */
 const special = blockList([
   ['0.0.0.0', 8],
   ['169.254.0.0', 16],
@@ -21,12 +24,12 @@ const loopback = blockList([
   ['::1', 128],
 ]);
 
-/** @param onLoopback whether the cluster lives on the loopback of this machine, as it does where pods are plain processes */
+/** @param onLoopback true if pod addresses are loopback addresses, as with the process runtime. */
 export function isForbiddenTarget(address: string, { onLoopback }: { readonly onLoopback: boolean }): boolean {
   return includes(special, address) || (!onLoopback && includes(loopback, address));
 }
 
-/** Whether an address lies in the loopback range, as IPv4 or IPv6. */
+/** True for an IPv4 or IPv6 loopback address. */
 export function isLoopbackAddress(address: string): boolean {
   return includes(loopback, address);
 }

@@ -1,4 +1,4 @@
-/** Answers /healthz, /livez, /readyz and /metrics of a component in clear text, where an operator asked for it. */
+/** Serves a component's /healthz, /livez, /readyz and /metrics over plain HTTP. */
 import { once } from 'node:events';
 import { type ServerResponse, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -10,12 +10,12 @@ export interface HealthServer {
 }
 
 export interface HealthServerOptions {
-  /** `host:port`; port 0 takes a free one. */
+  /** `host:port`; port 0 picks a free port. */
   readonly address: string;
   readonly metrics: Registry;
-  /** Makes the metrics of `/metrics/resources`, for each reading anew. */
+  /** Builds the metrics of `/metrics/resources`; called for each scrape. */
   readonly resourceMetrics?: () => Registry;
-  /** Returns the problems, a line each. Without any the component is ready. */
+  /** Returns one line per failed readiness check; empty when ready. */
   readonly problems: () => readonly string[];
 }
 

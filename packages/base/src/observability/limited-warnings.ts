@@ -1,6 +1,6 @@
 /**
- * Rate-limited warnings, for problems that any client of a port can cause. Without a limit for each minute they could
- * fill the disk. The next warning says how many were left out.
+ * Rate-limited warnings for problems that any client can trigger, which could otherwise fill the disk. The first
+ * warning of the next minute reports how many were suppressed.
  */
 import type { Clock } from '../time/clock.ts';
 import type { LogFields, Logger } from './logging.ts';
@@ -16,7 +16,7 @@ export function limitedWarnings(logger: Logger, clock: Clock): Warn {
   return (message, fields) => {
     const nowMs = clock.monotonicMs();
     if (nowMs - sinceMs >= minuteMs) {
-      if (count > perMinute) logger.warn('warnings were left out', { count: count - perMinute });
+      if (count > perMinute) logger.warn('warnings were suppressed', { count: count - perMinute });
       sinceMs = nowMs;
       count = 0;
     }

@@ -1,6 +1,6 @@
 /**
- * Structured logs: one JSON object a line on stderr, a constant message and fields. Nothing is logged per
- * log entry or request above debug.
+ * Structured logs: one JSON object per line on stderr, with a constant message and fields. Nothing is logged per Raft
+ * entry or request above debug level.
  */
 import { destination, pino } from 'pino';
 
@@ -37,7 +37,7 @@ export interface LoggerOptions {
   readonly fd?: number;
 }
 
-/** A logger that writes each line at once. */
+/** A logger that writes synchronously. */
 export function createLogger(options: LoggerOptions): Logger {
   return wrap(
     pino(
@@ -52,7 +52,7 @@ export function createLogger(options: LoggerOptions): Logger {
   );
 }
 
-/** Drops everything; for tests and embedders that want quiet. */
+/** Discards everything; for tests and embedded use. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,

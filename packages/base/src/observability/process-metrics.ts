@@ -1,7 +1,6 @@
 /**
- * Metrics of the resources that the process uses, under the names that every Prometheus client gives. They are computed
- * only when scraped. The library's own collection is not used: it starts observers that cannot be stopped, and one of
- * them wakes the process a hundred times a second.
+ * The standard Prometheus process metrics, computed at scrape time. prom-client's default collectors are not used: they
+ * start observers that cannot be stopped, and one of them wakes the process 100 times a second.
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { Counter, Gauge, type Registry } from 'prom-client';
@@ -27,7 +26,7 @@ const portableCounters: readonly Row[] = [
   ['process_cpu_seconds_total', 'Total user and system CPU time spent in seconds.', cpuSeconds],
 ];
 
-/** Counters for all processes in the same network namespace: Linux has no others. */
+/** Linux counts these per network namespace, not per process. */
 const linuxCounters: readonly Row[] = [
   ['process_network_receive_bytes_total', 'Bytes received over the network.', () => networkBytes('InOctets')],
   ['process_network_transmit_bytes_total', 'Bytes sent over the network.', () => networkBytes('OutOctets')],
@@ -59,13 +58,13 @@ function cpuSeconds(): number {
   return (user + system) / 1e6;
 }
 
-/** The most files that this process may have open; Linux tells. */
+/** The soft limit on open file descriptors. Linux only. */
 export function maxFileDescriptors(): number {
   const [, limit = '0'] = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? [];
   return Number(limit);
 }
 
-/** A line of names, and below it the line of their values. */
+/** The file has a header line followed by a line of values. */
 function networkBytes(name: 'InOctets' | 'OutOctets'): number {
   const lines = readFileSync('/proc/self/net/netstat', 'utf8').split('\n');
   const [names = [], values = []] = lines.filter((line) => line.startsWith('IpExt:')).map((line) => line.split(' '));

@@ -1,14 +1,14 @@
-/** Makes a key and a certificate signing request (PKCS #10) for it. The library is loaded on first use. */
+/** Generates a key and a certificate signing request (PKCS #10). The X.509 library is loaded on first use. */
 import { webcrypto } from 'node:crypto';
 import { type Subject, algorithms, hostNames, keyPem, nameOf } from './certificate.ts';
 
-/** PEM. */
+/** PEM-encoded CSR and private key. */
 export interface SigningRequest {
   readonly request: string;
   readonly key: string;
 }
 
-/** @param hosts names and addresses of a server; none for a client. */
+/** @param hosts subject alternative names of a server; empty for a client. */
 export async function makeSigningRequest(subject: Subject, hosts: readonly string[]): Promise<SigningRequest> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');

@@ -1,4 +1,4 @@
-/** Signs a certificate for a key that somebody else holds. The library is loaded only when one has to be made. */
+/** Signs a certificate for a given public key, as a CA does for a CSR. The X.509 library is loaded on first use. */
 import { type KeyObject, createPrivateKey, webcrypto } from 'node:crypto';
 import { type KeyPair, serialNumber } from './certificate.ts';
 
@@ -9,19 +9,22 @@ type Library = typeof import('@peculiar/x509');
 export type KeyUsage = keyof Library['KeyUsageFlags'];
 
 export interface CertificateTemplate {
-  /** The parts of the subject in their order. Types are object identifiers, such as `2.5.4.3`. */
+  /** Relative distinguished names, in order. Types are OIDs, such as `2.5.4.3`. */
   readonly subject: readonly { readonly type: string; readonly values: readonly string[] }[];
   readonly alternativeNames: readonly { readonly type: 'dns' | 'email' | 'ip' | 'url'; readonly value: string }[];
   /** DER, as a SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
   readonly keyUsages: readonly KeyUsage[];
-  /** Object identifiers. */
+  /** OIDs. */
   readonly extendedKeyUsages: readonly string[];
   readonly notBefore: Date;
   readonly notAfter: Date;
 }
 
-/** @param issuer has a key of RSA, Ed25519, or on a curve of NIST. @returns PEM. */
+/**
+ * @param issuer a CA with an RSA, Ed25519 or ECDSA (NIST curve) key.
+ * @returns the PEM-encoded certificate.
+ */
 export async function signCertificate(template: CertificateTemplate, issuer: KeyPair): Promise<string> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
@@ -65,7 +68,7 @@ function extensionsOf(
   ];
 }
 
-/** An algorithm as WebCrypto takes it, to import a key and to sign. */
+/** WebCrypto parameters for importing a key and signing with it. */
 interface SigningAlgorithm {
   readonly name: string;
   readonly hash?: string;
@@ -78,11 +81,11 @@ const curves: Readonly<Record<string, SigningAlgorithm>> = {
   secp521r1: { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' },
 };
 
-/** @throws TypeError for a key that signs no certificates here. */
+/** @throws TypeError for an unsupported key type. */
 function algorithmOf({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): SigningAlgorithm {
   if (asymmetricKeyType === 'rsa') return { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' };
   if (asymmetricKeyType === 'ed25519') return { name: 'Ed25519' };
   const curve = curves[asymmetricKeyDetails?.namedCurve ?? ''];
   if (curve) return curve;
-  throw new TypeError('the key of an authority must be RSA, Ed25519, or ECDSA on the curve P-256, P-384 or P-521');
+  throw new TypeError('a CA key must be RSA, Ed25519, or ECDSA on the curve P-256, P-384 or P-521');
 }

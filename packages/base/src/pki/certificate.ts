@@ -1,8 +1,8 @@
-/** Makes one certificate with its key: ECDSA, X.509 v3. The library is loaded only when one has to be made. */
+/** Generates an ECDSA key and an X.509 v3 certificate for it. The X.509 library is loaded on first use. */
 import { KeyObject, createPrivateKey, randomBytes, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 
-/** PEM. */
+/** PEM-encoded certificate and private key. */
 export interface KeyPair {
   readonly certificate: string;
   readonly key: string;
@@ -14,11 +14,11 @@ export interface Subject {
   readonly organization?: string;
 }
 
-/** The use of a certificate. */
+/** Determines a certificate's key usages and basic constraints. */
 export type Purpose =
   | { readonly type: 'authority' }
   | { readonly type: 'client' }
-  /** Names and addresses under which the server is reached. */
+  /** `hosts` are the subject alternative names: DNS names and IP addresses. */
   | { readonly type: 'server'; readonly hosts: readonly string[] }
   /** A server that also connects to its peers as a client, with the same certificate. */
   | { readonly type: 'peer'; readonly hosts: readonly string[] }
@@ -30,7 +30,7 @@ export interface CertificateRequest {
   readonly purpose: Purpose;
   readonly notBefore: Date;
   readonly notAfter: Date;
-  /** The curve of its key. Default: P-256. */
+  /** Elliptic curve of the key. Default: P-256. */
   readonly curve?: Curve;
 }
 
@@ -41,7 +41,7 @@ export const algorithms = {
   'P-521': { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' },
 } as const;
 
-/** @param issuer has a key on P-256; absent: the certificate signs itself. */
+/** @param issuer a CA with a P-256 key. Without one, the certificate is self-signed. */
 export async function makeCertificate(request: CertificateRequest, issuer?: KeyPair): Promise<KeyPair> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
@@ -69,7 +69,7 @@ export async function makeCertificate(request: CertificateRequest, issuer?: KeyP
   };
 }
 
-/** In the form that Java's clients read too. */
+/** SEC 1 encoding, which the Java clients can read too. */
 export function keyPem(key: webcrypto.CryptoKey): string {
   return KeyObject.from(key).export({ type: 'sec1', format: 'pem' }).toString();
 }
@@ -133,7 +133,7 @@ function importKey(pem: string): Promise<webcrypto.CryptoKey> {
   return webcrypto.subtle.importKey('pkcs8', der, algorithms['P-256'], false, ['sign']);
 }
 
-/** Positive and unique, as RFC 5280 wants it. */
+/** Positive and unique, as RFC 5280 requires. */
 export function serialNumber(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;

@@ -1,21 +1,21 @@
 /**
- * Keys that sign JSON web tokens, read from PEM. A key's id is a digest of its public part, as Kubernetes derives it, so whoever
- * verifies a token finds the right one of several keys.
+ * JWT signing keys, read from PEM. As in Kubernetes, a key ID is a digest of the public key, so a verifier can pick the
+ * right one of several keys.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey } from 'node:crypto';
 import { type JWTPayload, SignJWT } from 'jose';
 
 export interface VerifyingKey {
   readonly id: string;
-  /** JSON web algorithm, such as `ES256`. */
+  /** JWS algorithm, such as `ES256`. */
   readonly algorithm: string;
   readonly key: KeyObject;
 }
 
 export interface SigningKey {
-  /** The public part. */
+  /** The public key. */
   readonly verifying: VerifyingKey;
-  /** @returns the token in its compact form. */
+  /** @returns the JWT in compact serialization. */
   sign(claims: JWTPayload): Promise<string>;
 }
 
@@ -29,7 +29,7 @@ function algorithmOf({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): st
   if (asymmetricKeyType === 'rsa') return 'RS256';
   const algorithm = algorithmOfCurve[asymmetricKeyDetails?.namedCurve ?? ''];
   if (algorithm !== undefined) return algorithm;
-  throw new TypeError('a key for tokens must be RSA, or ECDSA on the curve P-256, P-384 or P-521');
+  throw new TypeError('a token signing key must be RSA, or ECDSA on the curve P-256, P-384 or P-521');
 }
 
 function verifyingKey(key: KeyObject): VerifyingKey {
@@ -37,15 +37,15 @@ function verifyingKey(key: KeyObject): VerifyingKey {
   return { id: createHash('sha256').update(der).digest('base64url'), algorithm: algorithmOf(key), key };
 }
 
-/** Every key of a PEM text: public keys, the public parts of private ones, and those of certificates. @throws Error for a text without any. */
+/** Reads the public keys of all keys and certificates in a PEM bundle. @throws Error if there are none. */
 export function readVerifyingKeys(pem: string): readonly VerifyingKey[] {
   const blocks = [...pem.matchAll(/-----BEGIN ([A-Z ]+)-----[^-]*-----END \1-----/gu)];
   const keys = blocks.filter(([, type]) => type !== 'EC PARAMETERS').map(([block]) => createPublicKey(block));
-  if (keys.length === 0) throw new TypeError('the file holds no key in PEM');
+  if (keys.length === 0) throw new TypeError('the file contains no PEM-encoded key');
   return keys.map(verifyingKey);
 }
 
-/** @throws Error for anything but a private key. */
+/** @throws Error unless `pem` is a private key. */
 export function readSigningKey(pem: string): SigningKey {
   const privateKey = createPrivateKey(pem);
   const verifying = verifyingKey(createPublicKey(privateKey));

@@ -1,19 +1,19 @@
-/** Whether a certificate that was kept can still be used. */
+/** Checks whether a stored certificate can be reused. */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { KeyPair, Subject } from './certificate.ts';
 
 export interface WantedCertificate {
   readonly subject: Subject;
-  /** Names and addresses of a server; none for a client. */
+  /** Subject alternative names of a server; empty for a client. */
   readonly hosts: readonly string[];
-  /** PEM: one of these certificates must have signed it. */
+  /** PEM-encoded CA bundle. One of its certificates must be the issuer. */
   readonly authorities: string;
-  /** It must last beyond this time, milliseconds since the epoch. */
+  /** The certificate must be valid beyond this time, in milliseconds since the epoch. */
   readonly untilMs: number;
 }
 
-/** False also for texts that are no certificate or no key at all. */
+/** Also false for a malformed certificate or key. */
 export function isUsableCertificate(pair: KeyPair, wanted: WantedCertificate): boolean {
   try {
     const certificate = new X509Certificate(pair.certificate);

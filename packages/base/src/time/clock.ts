@@ -3,7 +3,7 @@
  */
 import { startInterval, startTimer } from './long-timer.ts';
 
-/** A timer that was started; `cancel` is idempotent. */
+/** A pending timer. `cancel` is idempotent. */
 export interface Timer {
   cancel(): void;
 }
@@ -19,7 +19,7 @@ export interface Clock {
   every(periodMs: number, callback: () => void, options?: { unref?: boolean }): Timer;
 }
 
-/** The machine's own clock. */
+/** The real clock. */
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),

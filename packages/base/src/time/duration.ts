@@ -1,6 +1,6 @@
-/** Durations as flags take them. */
+/** Parses Go-style durations, as used in flags. */
 
-/** Go takes both signs for micro: U+00B5 and the Greek letter. */
+/** Go accepts both micro signs: U+00B5 and the Greek letter mu. */
 const unitMs: Readonly<Record<string, number>> = {
   ns: 1e-6,
   us: 1e-3,
@@ -11,12 +11,12 @@ const unitMs: Readonly<Record<string, number>> = {
   m: 60_000,
   h: 3_600_000,
 };
-/** Digits match in one way only. Otherwise each part of a text that is no duration would multiply the time of the search. */
+/** Digits can match in only one way, which prevents catastrophic backtracking on invalid input. */
 const part = `(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(unitMs).join('|')})`;
 const whole = new RegExp(`^\\+?(?:${part})+$`);
 const parts = new RegExp(part, 'g');
 
-/** A duration as Go writes it (`1h30m`, `5s`, `250ms`, `1µs`, `0`), in milliseconds; undefined when it is none, or negative. */
+/** Parses a Go duration (`1h30m`, `5s`, `250ms`, `1µs`, `0`) into milliseconds. Undefined if invalid or negative. */
 export function durationMs(text: string): number | undefined {
   if (/^[+-]?0$/.test(text)) return 0;
   if (!whole.test(text)) return undefined;
@@ -25,7 +25,7 @@ export function durationMs(text: string): number | undefined {
   return total;
 }
 
-/** Returns the problem with the text of a flag that takes a duration, or undefined. */
+/** Validates a duration flag: returns an error message, or undefined. */
 export function durationProblem(text: string): string | undefined {
   return durationMs(text) === undefined ? `"${text}" is not a duration like 5s or 10m` : undefined;
 }

@@ -4,7 +4,7 @@
  */
 import type { Timer } from './clock.ts';
 
-/** The longest delay that Node's own timers keep, milliseconds. */
+/** Maximum delay of Node's timers, in milliseconds. */
 const longestDelayMs = 2 ** 31 - 1;
 
 /** Calls `callback` once after at least `delayMs`; with `Infinity` never. */
@@ -37,8 +37,8 @@ export function startInterval(periodMs: number, callback: () => void, options?: 
 }
 
 /**
- * A signal that is aborted after `delayMs`. Its timer keeps no process alive. Use it in place of `AbortSignal.timeout`: Node 20 collects such a
- * signal as garbage when only `AbortSignal.any` refers to it, and then the time never ends.
+ * A signal that aborts after `delayMs`; its timer is unref'd. Use it instead of `AbortSignal.timeout`: Node 20
+ * garbage-collects such a signal when only `AbortSignal.any` refers to it, and the timeout never fires.
  */
 export function timeoutSignal(delayMs: number): AbortSignal {
   const controller = new AbortController();

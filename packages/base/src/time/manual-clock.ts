@@ -1,4 +1,4 @@
-/** A clock that moves only when told to: time for tests and simulations. */
+/** A fake clock for tests and simulations. */
 import type { Clock } from './clock.ts';
 
 export interface ManualClock extends Clock {
@@ -7,7 +7,7 @@ export interface ManualClock extends Clock {
    * gets to run, so a timer that it sets is called too.
    */
   advance(ms: number): Promise<void>;
-  /** Timers that are pending. */
+  /** Number of pending timers. */
   readonly pending: number;
 }
 

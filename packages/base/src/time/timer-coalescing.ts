@@ -1,7 +1,7 @@
 /**
- * Timer coalescing: periodic work in the programs of one machine runs at the same moments. The machine then wakes only
- * once, and the requests reach a server together, so that it can batch them. Each machine has different moments, so the
- * requests of hundreds of machines are still spread evenly.
+ * Timer coalescing: the processes of one machine run their periodic work at the same moments. The machine wakes only
+ * once, and the server can batch the requests. Each machine has its own phase, so the requests of hundreds of machines
+ * are still spread evenly.
  */
 import { hostname } from 'node:os';
 import type { Clock } from './clock.ts';
@@ -18,8 +18,8 @@ const ownMomentMs = crc32(Buffer.from(hostname())) % machineMoments;
 const earlyShare = 1 / 16;
 
 /**
- * How long until the next of the moments that all programs of this machine share, milliseconds. They are `periodMs` apart; the next one
- * is never further away than that and a sixteenth.
+ * Milliseconds until this machine's next shared moment. Moments are `periodMs` apart; the result is at most 17/16 of
+ * that.
  */
 export function untilSharedMoment(clock: Clock, periodMs: number): number {
   const leftMs = periodMs - ((clock.wallMs() + ownMomentMs) % periodMs);

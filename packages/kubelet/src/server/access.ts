@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import { subjectAccessReviews, tokenReviews, type UserInfo } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { messageOf, rememberedAnswers, type Clock, type Logger } from '@flotilla/base';
+import { createTtlCache, messageOf, type Clock, type Logger } from '@flotilla/base';
 import { shownCertificate } from '@flotilla/wire';
 import { HttpProblem } from './http-problem.ts';
 import { rightsFor } from './request-rights.ts';
@@ -42,8 +42,8 @@ const anonymous: UserInfo = { username: 'system:anonymous', groups: ['system:una
 
 export function createAccess(options: AccessOptions): Access {
   const { client, nodeName, authorizationMode, anonymousAuth, clock, logger } = options;
-  const users = rememberedAnswers<UserInfo | undefined>({ clock, capacity: rememberedMax, ttlMs: () => tokenTtlMs });
-  const rights = rememberedAnswers<boolean>({
+  const users = createTtlCache<UserInfo | undefined>({ clock, capacity: rememberedMax, ttlMs: () => tokenTtlMs });
+  const rights = createTtlCache<boolean>({
     clock,
     capacity: rememberedMax,
     ttlMs: (isAllowed) => (isAllowed ? allowedTtlMs : deniedTtlMs),

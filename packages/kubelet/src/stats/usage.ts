@@ -2,7 +2,7 @@
  * The usage of the node and its containers, read from machine and runtime when somebody asks. The node itself asks every 30 s (`evictions.ts`),
  * so that there is always an earlier reading to take a rate from.
  */
-import { rememberedAnswers, type Clock } from '@flotilla/base';
+import { createTtlCache, type Clock } from '@flotilla/base';
 import {
   containerNameLabel,
   podNameLabel,
@@ -85,7 +85,7 @@ const machineKey = 'machine';
 export function createUsage(options: UsageOptions): Usage {
   const { clock } = options;
   const rates = new CpuRates(clock.wallMs());
-  const readings = rememberedAnswers<NodeUsage>({ clock, capacity: 1, ttlMs: () => freshMs });
+  const readings = createTtlCache<NodeUsage>({ clock, capacity: 1, ttlMs: () => freshMs });
   return { read: async () => readings.get('', () => readUsage(options, rates)), totals: () => readTotals(options) };
 }
 

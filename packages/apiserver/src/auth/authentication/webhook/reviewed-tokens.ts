@@ -1,7 +1,7 @@
 /** The authenticator of tokens that a webhook knows. */
 import { createHash } from 'node:crypto';
 import type { UserInfo } from '@flotilla/api';
-import { rememberedAnswers } from '@flotilla/base';
+import { createTtlCache } from '@flotilla/base';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../../egress/review-webhook.ts';
 import { authenticated } from '../../user.ts';
 import type { TokenAuthenticator, TokenVerdict } from '../authenticator.ts';
@@ -27,7 +27,7 @@ export function reviewedTokens(
   waiting: Waiting,
 ): TokenAuthenticator {
   const ask = reviewWebhook(settings, { group: 'authentication.k8s.io', kind: 'TokenReview' }, waiting);
-  const answers = rememberedAnswers<Status>({
+  const answers = createTtlCache<Status>({
     clock: waiting.clock,
     capacity: rememberedMax,
     // An error that the webhook reports may be temporary, so it is not cached.

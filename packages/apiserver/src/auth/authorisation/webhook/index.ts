@@ -2,7 +2,7 @@
  * The mode `Webhook`: a server outside of the cluster decides. If it cannot be asked, the other modes decide by
  * default.
  */
-import { type Logger, messageOf, rememberedAnswers } from '@flotilla/base';
+import { type Logger, createTtlCache, messageOf } from '@flotilla/base';
 import type { Program } from '@flotilla/api';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../../egress/review-webhook.ts';
 import { type AuthorizationMode, type Decision, unknown } from '../authorizer.ts';
@@ -35,7 +35,7 @@ export function webhookMode(
   { logger, ...waiting }: Waiting & { readonly logger: Logger },
 ): AuthorizationMode {
   const ask = reviewWebhook(settings, { group: 'authorization.k8s.io', kind: 'SubjectAccessReview' }, waiting);
-  const answers = rememberedAnswers<Status>({
+  const answers = createTtlCache<Status>({
     clock: waiting.clock,
     capacity: rememberedMax,
     ttlMs: ({ allowed }) => (allowed === true ? settings.authorizedTtlMs : settings.unauthorizedTtlMs),
