@@ -1,5 +1,11 @@
-/** A part of `make check`: the packages import each other only as the table of `docs/architecture.md` allows. */
-import { readFileSync, readdirSync } from 'node:fs';
+/**
+ * A part of `make check`. It enforces the layout:
+ * - packages import each other only as the table in `docs/architecture.md` allows;
+ * - the folders of a package form no import cycle;
+ * - no folder is crowded.
+ */
+import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { posix } from 'node:path';
 
 const tableFile = 'docs/architecture.md';
 /** Package → the last cell of its row. */
@@ -10,28 +16,126 @@ const table = new Map(
   ]),
 );
 
-/** Both `import … from '@flotilla/NAME/DOOR'` and `import('…')`; a clause that begins with `type` is captured. */
+/** Both `import … from '@flotilla/NAME/ENTRY'` and `import('…')`; a clause that begins with `type` is captured. */
 const imports = /(?:^(?:import|export) (type )?[^;']*|\bimport\()'@flotilla\/([\w-]+)([^']*)'/gm;
 
-function allows(cell: string, [, type, name, door]: RegExpExecArray): boolean {
-  if (door?.startsWith('/test/') || name === 'cli' || name === 'simulator') return false;
+function allows(cell: string, [, type, name, entry]: RegExpExecArray): boolean {
+  if (entry?.startsWith('/test/') || name === 'cli' || name === 'simulator') return false;
   if (cell.startsWith('types of') && !type) return false;
   return name === 'base' || cell === 'everything' || cell.includes(`\`${name}\``);
 }
 
-function problemsOf(name: string): readonly string[] {
+/** All files below `directory`, with paths relative to it. */
+function filesIn(directory: string): readonly string[] {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((path) => statSync(`${directory}/${path}`).isFile())
+    .sort();
+}
+
+function sourcesOf(name: string): readonly string[] {
+  return filesIn(`packages/${name}/src`).filter((file) => /\.c?tsx?$/.test(file));
+}
+
+function forbiddenImports(name: string): readonly string[] {
   const cell = table.get(name);
-  if (cell === undefined) return [`packages/${name} has no row`];
+  if (cell === undefined) return [`packages/${name} has no row in the table in ${tableFile}`];
   const directory = `packages/${name}/src`;
-  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((file) => /\.c?tsx?$/.test(file));
-  return files.flatMap((file) =>
+  return sourcesOf(name).flatMap((file) =>
     [...readFileSync(`${directory}/${file}`, 'utf8').matchAll(imports)]
       .filter((found) => !allows(cell, found))
-      .map(([, , other, door]) => `${directory}/${file} may not import @flotilla/${other}${door}`),
+      .map(([, , other, entry]) => `${directory}/${file} may not import @flotilla/${other}${entry}: see ${tableFile}`),
   );
 }
 
-for (const problem of readdirSync('packages').flatMap(problemsOf)) {
-  console.error(`${problem}: see the table in ${tableFile}`);
-  process.exitCode = 1;
+/** Static, dynamic, side-effect and type-only imports of a relative path. */
+const relativeImports = /(?:\bfrom |\bimport\(\s*|^import )'(\.\.?\/[^']+)'/gm;
+
+/** Importing folder → imported folder → one import that makes the edge. */
+type Graph = Map<string, Map<string, string>>;
+
+/**
+ * An import is an edge at the level where its two paths diverge. The nodes of a level are its subfolders (`a/b/`, with
+ * everything below them) and its own files taken together (`a/*`). The package's index.ts is exempt.
+ */
+function folderGraph(name: string): Graph {
+  const graph: Graph = new Map();
+  for (const file of sourcesOf(name).filter((source) => source !== 'index.ts')) {
+    for (const [, specifier = ''] of readFileSync(`packages/${name}/src/${file}`, 'utf8').matchAll(relativeImports)) {
+      const target = posix.join(posix.dirname(file), specifier);
+      if (target.startsWith('../') || posix.dirname(target) === posix.dirname(file)) continue;
+      const [from, to] = [nodeOf(file, target), nodeOf(target, file)];
+      const edges = graph.get(from) ?? new Map<string, string>();
+      if (!edges.has(to)) edges.set(to, `${file} imports ${target}`);
+      graph.set(from, edges);
+    }
+  }
+  return graph;
 }
+
+/** The node that `path` belongs to, at the level where it diverges from `other`. */
+function nodeOf(path: string, other: string): string {
+  const folders = path.split('/').slice(0, -1);
+  const otherFolders = other.split('/').slice(0, -1);
+  const level = folders.findIndex((folder, i) => folder !== otherFolders[i]);
+  return level === -1 ? [...folders, '*'].join('/') : `${folders.slice(0, level + 1).join('/')}/`;
+}
+
+/** The shortest cycle through `start`, by breadth-first search; it begins and ends with `start`. */
+function cycleThrough(graph: Graph, start: string): readonly string[] | undefined {
+  const paths = new Map([[start, [start]]]);
+  for (const [node, path] of paths) {
+    for (const next of graph.get(node)?.keys() ?? []) {
+      if (next === start) return [...path, start];
+      if (!paths.has(next)) paths.set(next, [...path, next]);
+    }
+  }
+  return undefined;
+}
+
+function folderCycles(name: string): readonly string[] {
+  const graph = folderGraph(name);
+  const reported = new Set<string>();
+  return [...graph.keys()].flatMap((start) => {
+    const cycle = reported.has(start) ? undefined : cycleThrough(graph, start);
+    if (!cycle) return [];
+    for (const node of cycle) reported.add(node);
+    const edges = cycle.slice(1).map((to, i) => `\n    ${graph.get(cycle[i] ?? '')?.get(to)}`);
+    return [`packages/${name}/src has an import cycle: ${cycle.join(' → ')}${edges.join('')}`];
+  });
+}
+
+const maxFilesPerFolder = 30;
+
+/** Folders that are best left as one flat list, and why. */
+const flatFolders: Readonly<Record<string, string>> = {
+  'packages/raft/test/transcripts': "one golden transcript per scenario, named as in etcd's raft",
+};
+
+function crowdedFolders(roots: readonly string[]): readonly string[] {
+  const counts = new Map<string, number>();
+  for (const root of roots) {
+    for (const file of filesIn(root)) {
+      const folder = posix.dirname(`${root}/${file}`);
+      counts.set(folder, (counts.get(folder) ?? 0) + 1);
+    }
+  }
+  const crowded = [...counts].filter(([, count]) => count > maxFilesPerFolder);
+  return [
+    ...crowded
+      .filter(([folder]) => !(folder in flatFolders))
+      .map(([folder, count]) => `${folder} has ${count} files, over ${maxFilesPerFolder}: split it by subject`),
+    ...Object.keys(flatFolders)
+      .filter((folder) => !crowded.some(([one]) => one === folder))
+      .map((folder) => `${folder} is not crowded: remove it from the exceptions in test/check-imports.ts`),
+  ];
+}
+
+const packages = readdirSync('packages');
+const problems = [
+  ...packages.flatMap(forbiddenImports),
+  ...packages.flatMap(folderCycles),
+  ...crowdedFolders(['test', ...packages.flatMap((name) => [`packages/${name}/src`, `packages/${name}/test`])]),
+];
+for (const problem of problems) console.error(problem);
+if (problems.length > 0) process.exitCode = 1;
