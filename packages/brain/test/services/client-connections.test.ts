@@ -1,0 +1,38 @@
+/** The flags about connections of clients, and durations as Go writes them. */
+import { once } from 'node:events';
+import { type Settings, connect } from 'node:http2';
+import { type BrainOptionValues, parseBrainSettings } from '@flotilla/brain';
+import t from 'tap';
+import { planCluster, startAll } from '../support/cluster.ts';
+
+t.test('a client is told how many calls it may have under way, by both servers', async (t) => {
+  for (const server of ['flotilla', 'grpc-js']) {
+    const flags: Partial<BrainOptionValues> = { 'max-concurrent-streams': 3, 'grpc-server': server };
+    const plan = await planCluster(1, flags);
+    t.teardown(plan.clean);
+    const brains = await startAll(plan);
+    const session = connect(`http://${plan.endpoints[0]}`);
+    const [settings] = (await once(session, 'remoteSettings')) as [Settings];
+    t.equal(settings.maxConcurrentStreams, 3, server);
+    session.destroy();
+    await Promise.all(brains.map((brain) => brain.close()));
+  }
+});
+
+t.test('durations have all units of Go', async (t) => {
+  const intervalOf = (text: string): number | undefined =>
+    parseBrainSettings({ argv: [`--grpc-keepalive-min-time=${text}`], env: {} }).clientConnections.minPingIntervalMs;
+  const cases = {
+    '1µs': 0.001,
+    '1\u03bcs': 0.001,
+    '1500us': 1.5,
+    '2000000ns': 2,
+    '1h1m1s1ms': 3_661_001,
+    '.5s': 500,
+    '1.s': 1000,
+    '+3s': 3000,
+    '0': 0,
+  };
+  for (const [text, ms] of Object.entries(cases)) t.ok(Math.abs((intervalOf(text) ?? -1) - ms) < 1e-9, text);
+  for (const text of ['5', '-5s', 's', '1x', '5 s', '']) t.throws(() => intervalOf(text), { code: 'INVALID_OPTIONS' });
+});

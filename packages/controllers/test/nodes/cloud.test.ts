@@ -1,0 +1,107 @@
+/** The controllers behind the cloud seam, with providers whose machines, routes and load balancers the test can see and change. */
+import { type Node, nodes, services } from '@flotilla/api';
+import { keyOf } from '@flotilla/api-client';
+import { type Instances, type LoadBalancers, type Routes, localCloud } from '@flotilla/controllers';
+import t from 'tap';
+import { type Cluster, startCluster } from '../support/cluster.ts';
+
+const waiting = { taints: [{ key: 'node.cloudprovider.kubernetes.io/uninitialized', effect: 'NoSchedule' }] };
+const nodeOf = ({ client }: Cluster, name: string): Promise<Node> => client.resource(nodes).get({ name });
+const addNode = ({ client }: Cluster, name: string, spec: Node['spec']): Promise<Node> =>
+  client.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name }, spec });
+const cloudTaints = ({ spec }: Node): readonly string[] =>
+  (spec.taints ?? []).map(({ key }) => key).filter((key) => key.includes('cloudprovider'));
+
+t.test('the local provider completes the nodes that wait for it, and no others', async (t) => {
+  const cluster = await startCluster();
+  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
+  await addNode(cluster, 'new', waiting);
+  await cluster.run(1000);
+  const node = await nodeOf(cluster, 'new');
+  t.match(node.spec.providerID, /^local:\/\/.+\/new$/u);
+  t.same(cloudTaints(node), []);
+  t.equal((await nodeOf(cluster, 'n1')).spec.providerID, undefined);
+  await cluster.close();
+});
+
+t.test('a node that is not ready follows its machine', async (t) => {
+  let state: Awaited<ReturnType<Instances['stateOf']>> | undefined = 'shutDown';
+  const instances: Instances = {
+    describe: () => Promise.resolve({ providerId: 'test://1', zone: 'a' }),
+    stateOf: () => (state ? Promise.resolve(state) : Promise.reject(new Error('no answer'))),
+  };
+  const cluster = await startCluster();
+  await cluster.startControllers({ cloud: { instances } });
+  await addNode(cluster, 'rented', waiting);
+  await addNode(cluster, 'own', {});
+  await cluster.run(1000);
+  t.same(cloudTaints(await nodeOf(cluster, 'rented')), ['node.cloudprovider.kubernetes.io/shutdown']);
+  state = 'running';
+  await cluster.run(6000);
+  t.same(cloudTaints(await nodeOf(cluster, 'rented')), []);
+  state = undefined;
+  await cluster.run(6000);
+  t.match((await nodeOf(cluster, 'rented')).metadata.labels, { 'topology.kubernetes.io/zone': 'a' });
+  state = 'gone';
+  await cluster.run(20_000, 1000);
+  const { items } = await cluster.client.resource(nodes).list();
+  t.same(items.map(keyOf), ['n1', 'n2', 'own']);
+  await cluster.close();
+});
+
+t.test('each pod range has one route, and a node says when its route is missing', async (t) => {
+  const table = new Map([['10.0.0.0/24', 'deleted']]);
+  let routesMax = 1;
+  const routes: Routes = {
+    list: async () => Array.from(table, ([cidr, nodeName]) => ({ cidr, nodeName })),
+    async create({ cidr, nodeName }) {
+      if (table.size >= routesMax) throw new Error('the table is full');
+      table.set(cidr, nodeName);
+    },
+    remove: async ({ cidr }) => void table.delete(cidr),
+  };
+  const cluster = await startCluster();
+  const unavailable = async (name: string): Promise<string | undefined> =>
+    (await nodeOf(cluster, name)).status?.conditions?.find(({ type }) => type === 'NetworkUnavailable')?.status;
+  await cluster.startControllers({ cloud: { routes }, clusterCidrs: [{ cidr: '10.0.0.0/16', nodePrefixLength: 24 }] });
+  await cluster.run(1000);
+  t.same([await unavailable('n1'), await unavailable('n2')], ['False', 'True']);
+  routesMax = 2;
+  await cluster.run(12_000, 1000);
+  t.same(Object.fromEntries(table), { '10.0.0.0/24': 'n1', '10.0.1.0/24': 'n2' });
+  t.equal(await unavailable('n2'), 'False');
+  await cluster.close();
+});
+
+t.test('load balancers follow the nodes, and go with their services even if no controller saw those go', async (t) => {
+  const backends = new Map<string, readonly string[]>([['default/deleted', []]]);
+  const balancers: LoadBalancers = {
+    list: async () => [...backends.keys()],
+    async ensure(service, members) {
+      backends.set(keyOf(service), members.map(keyOf).toSorted());
+      return [{ hostname: 'web.example.com' }];
+    },
+    remove: async (key) => void backends.delete(key),
+  };
+  const cluster = await startCluster();
+  await cluster.startControllers({ cloud: { loadBalancers: () => balancers } });
+  const resource = cluster.client.resource(services);
+  const metadata = { namespace: 'default', name: 'web' };
+  await resource.create({
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata,
+    spec: { type: 'LoadBalancer', ports: [{ port: 80 }] },
+  });
+  await cluster.run(1000);
+  t.same((await resource.get(metadata)).status?.loadBalancer?.ingress, [{ hostname: 'web.example.com' }]);
+  t.same([...backends], [['default/web', ['n1', 'n2']]]);
+  const body = { metadata: { labels: { 'node.kubernetes.io/exclude-from-external-load-balancers': '' } } };
+  await cluster.client.resource(nodes).patch({ name: 'n1' }, { type: 'application/merge-patch+json', body });
+  await cluster.run(1000);
+  t.same(backends.get('default/web'), ['n2']);
+  await resource.delete(metadata);
+  await cluster.run(1000);
+  t.equal(backends.size, 0);
+  await cluster.close();
+});

@@ -1,0 +1,124 @@
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import {
+  type PersistentVolumeClaim,
+  type StorageClass,
+  events,
+  localProvisioner,
+  persistentVolumeClaims,
+  persistentVolumes,
+  selectedNodeAnnotation,
+  storageClasses,
+} from '@flotilla/api';
+import t, { type Test } from 'tap';
+import { startCluster } from '../support/cluster.ts';
+
+const at = { namespace: 'default', name: 'data' };
+
+async function world(t: Test, classes: Readonly<Record<string, Partial<StorageClass>>>) {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'volumes-')));
+  const cluster = await startCluster();
+  t.teardown(async () => {
+    await cluster.close();
+    await rm(directory, { recursive: true });
+  });
+  const { client, run } = cluster;
+  const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
+  await cluster.startControllers({ localVolumes: { directory, remove } });
+  for (const [name, rest] of Object.entries(classes)) {
+    const { apiVersion, kind } = storageClasses;
+    await client
+      .resource(storageClasses)
+      .create({ apiVersion, kind, metadata: { name }, provisioner: localProvisioner, ...rest });
+  }
+  return {
+    ...cluster,
+    directory,
+    async claim(storageClassName: string, more: Partial<PersistentVolumeClaim['spec']> = {}) {
+      const { apiVersion, kind } = persistentVolumeClaims;
+      const resources = { requests: { storage: '1Gi' } };
+      const spec = { accessModes: ['ReadWriteOnce'], resources, storageClassName, ...more };
+      await client.resource(persistentVolumeClaims).create({ apiVersion, kind, metadata: at, spec });
+    },
+    /** The clock is the test's, and the disk takes its own time. */
+    async until(isSo: () => Promise<boolean>) {
+      while (!(await isSo())) {
+        await run(500);
+        await setImmediate();
+      }
+    },
+    bound: () => client.resource(persistentVolumeClaims).get(at),
+    volumes: async () => (await client.resource(persistentVolumes).list()).items,
+  };
+}
+
+t.test('a claim gets a directory once its pod has a node; it grows, and goes with the claim', async (t) => {
+  const { client, run, until, claim, bound, volumes, directory } = await world(t, {
+    standard: { volumeBindingMode: 'WaitForFirstConsumer', allowVolumeExpansion: true },
+  });
+  await claim('standard');
+  await run(2_000);
+  t.strictSame(await volumes(), [], 'nobody needs it yet');
+  const merge = (body: object) =>
+    client.resource(persistentVolumeClaims).patch(at, { type: 'application/merge-patch+json', body });
+  await merge({ metadata: { annotations: { [selectedNodeAnnotation]: 'n1' } } });
+  await until(async () => (await bound()).status?.phase === 'Bound');
+  t.match((await bound()).status?.capacity, { storage: '1Gi' });
+  const [volume] = await volumes();
+  const path = volume?.spec.hostPath?.path ?? '';
+  t.equal(statSync(path).mode & 0o777, 0o777, 'containers of any user write into it');
+  writeFileSync(join(path, 'file'), 'data');
+
+  await merge({ spec: { resources: { requests: { storage: '2Gi' } } } });
+  await run(2_000);
+  t.match((await bound()).status?.capacity, { storage: '2Gi' });
+  t.match((await volumes())[0]?.spec.capacity, { storage: '2Gi' });
+
+  await client.resource(persistentVolumeClaims).delete(at);
+  await until(async () => (await volumes()).length === 0);
+  t.strictSame(readdirSync(directory), []);
+});
+
+t.test('a class may keep the data, also when its volume is deleted by hand', async (t) => {
+  const { client, until, claim, bound, volumes } = await world(t, { kept: { reclaimPolicy: 'Retain' } });
+  await claim('kept');
+  await until(async () => (await bound()).status?.phase === 'Bound');
+  const [volume] = await volumes();
+  await client.resource(persistentVolumeClaims).delete(at);
+  await until(async () => (await volumes())[0]?.status?.phase === 'Released');
+  await client.resource(persistentVolumes).delete({ name: volume?.metadata.name ?? '' });
+  await until(async () => (await volumes()).length === 0);
+  t.ok(existsSync(volume?.spec.hostPath?.path ?? ''));
+});
+
+t.test('a path outside of the volumes is never removed', async (t) => {
+  const { client, until, claim, bound, volumes, directory } = await world(t, { standard: {} });
+  await claim('standard');
+  await until(async () => (await bound()).status?.phase === 'Bound');
+  const [volume] = await volumes();
+  const other = join(directory, 'deeper', 'data');
+  mkdirSync(other, { recursive: true });
+  const { annotations } = volume?.metadata ?? {};
+  const { claimRef, hostPath: _, ...spec } = volume?.spec ?? {};
+  await client.resource(persistentVolumes).create({
+    apiVersion: persistentVolumes.apiVersion,
+    kind: persistentVolumes.kind,
+    metadata: { name: 'forged', annotations },
+    spec: { ...spec, hostPath: { path: other }, claimRef: { ...claimRef, name: 'gone', uid: 'gone' } },
+  });
+  await until(async () => (await volumes()).every(({ metadata }) => metadata.name !== 'forged'));
+  t.ok(existsSync(other));
+});
+
+t.test('a claim on what a directory cannot be is told so', async (t) => {
+  const { client, until, claim, volumes } = await world(t, { standard: {} });
+  await claim('standard', { volumeMode: 'Block' });
+  const refusal = async () =>
+    (await client.resource(events).list()).items.find(({ reason }) => reason === 'ProvisioningFailed');
+  await until(async () => (await refusal()) !== undefined);
+  t.match((await refusal())?.message, /no block devices/);
+  t.strictSame(await volumes(), []);
+});

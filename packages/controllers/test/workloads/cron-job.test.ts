@@ -1,0 +1,122 @@
+import { type CronJob, type Job, cronJobs, jobs } from '@flotilla/api';
+import t, { type Test } from 'tap';
+import { type Cluster, clusterWith } from '../support/cluster.ts';
+import { eventsOf } from '../support/events.ts';
+
+const at = { namespace: 'default', name: 'tick' };
+const minuteMs = 60_000;
+const dayMs = 1440 * minuteMs;
+
+/** The clock starts on Thursday, 1 January 2026, at 00:00 UTC. No job ends, since no controller of jobs runs. */
+async function startCron(t: Test, spec: Partial<CronJob['spec']>): Promise<Cluster> {
+  const cluster = await clusterWith(t, ['cronjob-controller']);
+  const template = { spec: { restartPolicy: 'Never', containers: [{ name: 'a', image: 'a' }] } };
+  const whole = { schedule: '* * * * *', jobTemplate: { spec: { template } }, ...spec };
+  const cronJob = { apiVersion: 'batch/v1', kind: 'CronJob', metadata: at, spec: whole } as CronJob;
+  await cluster.client.resource(cronJobs).create(cronJob);
+  return cluster;
+}
+
+async function jobsOf({ client }: Cluster): Promise<readonly Job[]> {
+  return (await client.resource(jobs).list()).items;
+}
+
+/** The times for which there is a job, as `01-31 23:59`. */
+async function times(cluster: Cluster): Promise<readonly string[]> {
+  return (await jobsOf(cluster))
+    .map(({ metadata }) => metadata.annotations?.['batch.kubernetes.io/cronjob-scheduled-timestamp'] ?? '')
+    .map((time) => time.slice(5, 16).replace('T', ' '))
+    .sort();
+}
+
+async function change({ client }: Cluster, spec: Partial<CronJob['spec']>): Promise<void> {
+  await client.resource(cronJobs).patch(at, { type: 'application/merge-patch+json', body: { spec } });
+}
+
+const meanings: readonly (readonly [schedule: string, forMs: number, times: readonly string[]])[] = [
+  ['0/5 * * * *', 11 * minuteMs, ['01-01 00:05', '01-01 00:10']],
+  ['5/25 * * * *', 66 * minuteMs, ['01-01 00:05', '01-01 00:30', '01-01 00:55', '01-01 01:05']],
+  ['*/90 * * * *', 121 * minuteMs, ['01-01 01:00', '01-01 02:00']],
+  ['?/40 1-3/2 ? * ?', dayMs, ['01-01 01:00', '01-01 01:40', '01-01 03:00', '01-01 03:40']],
+  ['  007 0 * JAN/6 Fri/1 ', 5 * dayMs, ['01-02 00:07', '01-03 00:07']],
+  // A star with a step is no longer "any day", so either of the two days is enough.
+  ['1 0 */5 * sat', 6 * dayMs, ['01-01 00:01', '01-03 00:01', '01-06 00:01']],
+  ['1 0 */1 * sat', 6 * dayMs, ['01-03 00:01']],
+  ['1 0 2,* * sat', 6 * dayMs, ['01-03 00:01']],
+  ['1 0 3 * 0-6', 2 * dayMs, ['01-01 00:01', '01-02 00:01']],
+  ['0 0 30 2 *', dayMs, []],
+  ['@weekly', 5 * dayMs, ['01-04 00:00']],
+  ['@every 1h30m', 200 * minuteMs, ['01-01 01:30', '01-01 03:00']],
+];
+
+for (const [schedule, forMs, wanted] of meanings) {
+  t.test(`the schedule "${schedule}" means what it means in Kubernetes`, async (t) => {
+    const cluster = await startCron(t, { schedule });
+    await cluster.clock.advance(forMs);
+    t.same(await times(cluster), wanted);
+    t.same(await eventsOf(cluster, 'UnparseableSchedule'), []);
+  });
+}
+
+t.test('a name is no step', (t) => t.rejects(startCron(t, { schedule: '0 0 * */feb *' }), /failed to parse int/u));
+
+t.test('a schedule is read in its time zone, in winter and in summer', async (t) => {
+  const cluster = await startCron(t, { schedule: '0 9 2 1,4 *', timeZone: 'Europe/Berlin' });
+  await cluster.clock.advance(100 * dayMs);
+  t.same(await times(cluster), ['01-02 08:00', '04-02 07:00']);
+});
+
+t.test('of many missed starts only the last is made up for', async (t) => {
+  const cluster = await startCron(t, { schedule: '*/10 * * * *', suspend: true });
+  await cluster.clock.advance(2 * dayMs + 25 * minuteMs);
+  await change(cluster, { suspend: false });
+  await cluster.clock.advance(1000);
+  t.same(await times(cluster), ['01-03 00:20']);
+  t.equal((await eventsOf(cluster, 'TooManyMissedTimes')).length, 1);
+});
+
+for (const [startingDeadlineSeconds, wanted] of [
+  [200, ['01-01 00:30']],
+  [400, ['01-01 00:20', '01-01 00:30']],
+] as const) {
+  t.test(`a start that is 300 s late meets a deadline of ${startingDeadlineSeconds} s`, async (t) => {
+    const cluster = await startCron(t, { schedule: '*/10 * * * *', suspend: true, startingDeadlineSeconds });
+    await cluster.clock.advance(25 * minuteMs);
+    await change(cluster, { suspend: false });
+    await cluster.clock.advance(6 * minuteMs);
+    t.same(await times(cluster), wanted);
+  });
+}
+
+t.test('Forbid starts no job beside one that runs, and makes up for it afterwards', async (t) => {
+  const cluster = await startCron(t, { concurrencyPolicy: 'Forbid' });
+  await cluster.clock.advance(3.5 * minuteMs);
+  t.same(await times(cluster), ['01-01 00:01']);
+  for (const { metadata } of await jobsOf(cluster)) {
+    await cluster.client.resource(jobs).delete(metadata, { propagationPolicy: 'Background' });
+  }
+  await cluster.clock.advance(1000);
+  t.same(await times(cluster), ['01-01 00:03']);
+});
+
+t.test('Forbid holds while the cache does not show the job', async (t) => {
+  const cluster = await startCron(t, { concurrencyPolicy: 'Forbid' });
+  cluster.server.history.holdWatches('batch/jobs');
+  await cluster.clock.advance(2.5 * minuteMs);
+  t.same(await times(cluster), ['01-01 00:01']);
+  t.same(await eventsOf(cluster, 'MissingJob'), []);
+});
+
+t.test('Replace ends the job that runs, but never the job of this very time', async (t) => {
+  const cluster = await startCron(t, { concurrencyPolicy: 'Replace' });
+  await cluster.clock.advance(1.5 * minuteMs);
+  let refusals = 1;
+  cluster.server.intercept = ({ verb, ref }) => {
+    if (verb === 'update' && ref.resource === 'cronjobs' && refusals-- > 0) throw new Error('not now');
+  };
+  await cluster.clock.advance(minuteMs);
+  t.same(await times(cluster), ['01-01 00:02']);
+  t.equal((await eventsOf(cluster, 'SuccessfulDelete')).length, 1);
+  const { status } = await cluster.client.resource(cronJobs).get(at);
+  t.match(status, { lastScheduleTime: '2026-01-01T00:02:00Z', active: { length: 1 } });
+});

@@ -1,0 +1,113 @@
+import { type StatefulSet, persistentVolumeClaims, pods, statefulSets } from '@flotilla/api';
+import t, { type Test } from 'tap';
+import { type Cluster, clusterWith, webDeployment } from '../support/cluster.ts';
+
+const at = { namespace: 'default', name: 'web' };
+const newImage = { template: webDeployment({}, 'web:2').spec.template };
+const volumeClaimTemplates = [
+  { metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } } },
+];
+
+async function startSet(t: Test, spec: object, { isReady = true } = {}): Promise<Cluster> {
+  const cluster = await clusterWith(t, ['statefulset-controller', 'garbage-collector-controller'], { nodes: 1 });
+  cluster.kubelet.ready = () => isReady;
+  const { selector, template } = webDeployment().spec;
+  const whole = { replicas: 3, serviceName: 'web', selector, template, ...spec };
+  const set = { apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: at, spec: whole } as StatefulSet;
+  await cluster.client.resource(statefulSets).create(set);
+  await settle(cluster);
+  return cluster;
+}
+
+const settle = (cluster: Cluster): Promise<void> => cluster.run(10_000, 500);
+
+async function change(cluster: Cluster, spec: object): Promise<void> {
+  await cluster.client.resource(statefulSets).patch(at, { type: 'application/merge-patch+json', body: { spec } });
+  await settle(cluster);
+}
+
+/** `0:1 1:2` says that member 0 has the image web:1, and member 1 has web:2. */
+async function members(cluster: Cluster): Promise<string> {
+  const all = await cluster.pods();
+  return all
+    .map(({ metadata, spec }) => metadata.name.slice(4) + (spec.containers[0]?.image?.slice(3) ?? ''))
+    .sort()
+    .join(' ');
+}
+
+async function claims({ client }: Cluster): Promise<readonly string[]> {
+  return (await client.resource(persistentVolumeClaims).list()).items.map(({ metadata }) => metadata.name).sort();
+}
+
+t.test('a member waits until the one before it is ready', async (t) => {
+  t.equal(await members(await startSet(t, {}, { isReady: false })), '0:1');
+});
+
+t.test('parallel members come and go without waiting for each other', async (t) => {
+  const cluster = await startSet(t, { podManagementPolicy: 'Parallel' }, { isReady: false });
+  t.equal(await members(cluster), '0:1 1:1 2:1');
+  await change(cluster, { replicas: 1 });
+  t.equal(await members(cluster), '0:1');
+});
+
+t.test('members below the partition keep their template, even when they are made anew', async (t) => {
+  const cluster = await startSet(t, { updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 2 } } });
+  await change(cluster, newImage);
+  await cluster.client.resource(pods).delete({ ...at, name: 'web-0' });
+  await settle(cluster);
+  t.equal(await members(cluster), '0:1 1:1 2:2');
+  t.match((await cluster.client.resource(statefulSets).get(at)).status, { currentReplicas: 2, updatedReplicas: 1 });
+  await change(cluster, { updateStrategy: { rollingUpdate: { partition: 0 } } });
+  t.equal(await members(cluster), '0:2 1:2 2:2');
+});
+
+for (const [podManagementPolicy, stalled] of [
+  ['Parallel', '0:1 1:1 2:2 3:2'],
+  ['OrderedReady', '0:1 1:1 2:2'],
+] as const) {
+  t.test(`an update takes no more than maxUnavailable members away, ${podManagementPolicy}`, async (t) => {
+    const updateStrategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 2 } };
+    const cluster = await startSet(t, { replicas: 4, podManagementPolicy, updateStrategy });
+    cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
+    await change(cluster, newImage);
+    t.equal(await members(cluster), stalled);
+    cluster.kubelet.ready = () => true;
+    await settle(cluster);
+    t.equal(await members(cluster), '0:2 1:2 2:2 3:2');
+  });
+}
+
+t.test('a percentage of unavailable members is rounded down', async (t) => {
+  const updateStrategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: '50%' } };
+  const cluster = await startSet(t, { podManagementPolicy: 'Parallel', updateStrategy });
+  cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
+  await change(cluster, newImage);
+  t.equal(await members(cluster), '0:1 1:1 2:2');
+});
+
+t.test('members are numbered from ordinals.start, and follow it', async (t) => {
+  const cluster = await startSet(t, { ordinals: { start: 5 } });
+  t.equal(await members(cluster), '5:1 6:1 7:1');
+  await change(cluster, { ordinals: { start: 3 } });
+  t.equal(await members(cluster), '3:1 4:1 5:1');
+});
+
+t.test('whenScaled: Delete takes the claims of members that are scaled away, and no others', async (t) => {
+  const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete' };
+  const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
+  await change(cluster, { replicas: 1 });
+  t.same(await claims(cluster), ['data-web-0']);
+  await cluster.client.resource(statefulSets).delete(at);
+  await settle(cluster);
+  t.same([await members(cluster), await claims(cluster)], ['', ['data-web-0']]);
+});
+
+t.test('whenDeleted: Delete keeps all claims until the set goes', async (t) => {
+  const persistentVolumeClaimRetentionPolicy = { whenDeleted: 'Delete' };
+  const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
+  await change(cluster, { replicas: 1 });
+  t.equal((await claims(cluster)).length, 3);
+  await cluster.client.resource(statefulSets).delete(at);
+  await settle(cluster);
+  t.same(await claims(cluster), []);
+});
