@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
-import { catalogue } from './catalogue.ts';
+import { catalogue } from './catalog.ts';
 import { type Measured, type Machine, describeMachine, table, writeJson } from './report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
 

@@ -15,7 +15,7 @@ import { paths, putFrame, rangeFrame } from './messages.ts';
 import { fill, valueOf } from './preload.ts';
 import type { SideName, StoreBenchmark } from './row.ts';
 import { type Commands, type Side, leaderOf, revisionOf, startSide } from './sides.ts';
-import { inFreshTurns, percentile } from './turns.ts';
+import { inFreshTurns, percentile } from './rounds.ts';
 
 const keyCount = 20_000;
 const versions = 10;

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { type Pass, type ReportedRow, comparedTable, majorOf } from './report.ts';
 import { escapeXml } from './svg.ts';
-import { shortNumber } from './turns.ts';
+import { shortNumber } from './rounds.ts';
 
 const resultsDirectory = fileURLToPath(new URL('../../results/', import.meta.url));
 const defaultOut = `${resultsDirectory}store.svg`;

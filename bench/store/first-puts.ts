@@ -9,7 +9,7 @@ import { paths, putFrame } from './messages.ts';
 import { valueOf } from './preload.ts';
 import type { StoreBenchmark } from './row.ts';
 import { leaderOf, revisionOf, startSide } from './sides.ts';
-import { inFreshTurns } from './turns.ts';
+import { inFreshTurns } from './rounds.ts';
 
 const puts = 500;
 const valueBytes = 256;

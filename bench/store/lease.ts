@@ -8,7 +8,7 @@ import { type LeanConnection, connectLean } from './lean-client.ts';
 import { FieldReader, keepAliveFrame, paths } from './messages.ts';
 import type { StoreBenchmark, StoreRow } from './row.ts';
 import { type Side, leaderOf, startSides } from './sides.ts';
-import { type Sample, inTurns } from './turns.ts';
+import { type Sample, inTurns } from './rounds.ts';
 
 const connectionCount = 10;
 const streamsOnEach = 10;

@@ -9,7 +9,7 @@ import { FieldReader, lockFrame, paths, putExistingFrame, putFrame, rangeFrame, 
 import { valueOf } from './preload.ts';
 import type { StoreBenchmark } from './row.ts';
 import { type Side, leaderOf, revisionOf, startSides } from './sides.ts';
-import { type Sample, inTurns } from './turns.ts';
+import { type Sample, inTurns } from './rounds.ts';
 
 /** Not the beginning of a key: whatever lies below the name stands in the lock's line. */
 const lockName = 'lock';

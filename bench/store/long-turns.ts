@@ -24,7 +24,7 @@ import { majorOf, markdown } from './report.ts';
 import { untilServes } from './serving.ts';
 import { type Commands, type Side, leaderOf, revisionOf, startSide } from './sides.ts';
 import { type Turns, turnsFile } from './turn-meter.ts';
-import { shortNumber } from './turns.ts';
+import { shortNumber } from './rounds.ts';
 
 const connectionCount = 10;
 const inFlightOnEach = 10;

@@ -10,7 +10,7 @@ import { OperatingError, messageOf } from '@flotilla/base';
 import { missingTools } from '#e2e/support/tools.js';
 import { describeMachine } from '../report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
-import { catalogue } from './catalogue.ts';
+import { catalogue } from './catalog.ts';
 import { type Pass, costTable, majorOf, reportedRow, storeTable, writePass } from './report.ts';
 import { commandsOf } from './sides.ts';
 

@@ -13,7 +13,7 @@ import { keyCount, loadMillion, prefix, prefixEnd } from './million-keys.ts';
 import type { SideName, StoreBenchmark } from './row.ts';
 import { untilServes } from './serving.ts';
 import { type Commands, type Side, leaderOf, startSide } from './sides.ts';
-import { inFreshTurns, meteredTurn } from './turns.ts';
+import { inFreshTurns, meteredTurn } from './rounds.ts';
 import type { Usage } from './usage.ts';
 
 /** Until the memory is read: garbage of the load is collected when it pleases the runtime. */

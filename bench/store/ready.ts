@@ -2,7 +2,7 @@
 import { spawnMembers } from '../members.ts';
 import type { StoreBenchmark } from './row.ts';
 import { untilServes } from './serving.ts';
-import { inFreshTurns } from './turns.ts';
+import { inFreshTurns } from './rounds.ts';
 
 /** It takes a cluster of etcd a quarter of a second or more than a second, by the chance of its election time-outs. */
 const startsPerRun = 3;

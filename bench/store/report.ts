@@ -5,7 +5,7 @@ import type { Machine } from '../report.ts';
 import { type Summary, ratiosOf, summaryOf } from '../statistics.ts';
 import type { SideName, StoreRow } from './row.ts';
 import { type Target, meets, rowsOnNode20, targetOf, targetOnNode20 } from './targets.ts';
-import { shortNumber } from './turns.ts';
+import { shortNumber } from './rounds.ts';
 import type { Usage } from './usage.ts';
 
 export interface ReportedRow extends StoreRow {

@@ -20,7 +20,7 @@ import { fill, valueOf } from './preload.ts';
 import { majorOf, markdown } from './report.ts';
 import type { SideName } from './row.ts';
 import { type Commands, type Side, commandsOf, leaderOf, startSides } from './sides.ts';
-import { shortNumber } from './turns.ts';
+import { shortNumber } from './rounds.ts';
 
 interface Point {
   readonly members: number;

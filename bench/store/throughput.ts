@@ -5,7 +5,7 @@
 import { summaryOf } from '../statistics.ts';
 import type { StoreRow } from './row.ts';
 import type { Side } from './sides.ts';
-import { type TurnsOfBoth, inTurns, percentile } from './turns.ts';
+import { type TurnsOfBoth, inTurns, percentile } from './rounds.ts';
 
 /** The result of one turn of calls. */
 export interface Driven {

@@ -16,7 +16,7 @@ import { FieldReader, paths, putFrame, watchFrame } from './messages.ts';
 import { valueOf } from './preload.ts';
 import type { StoreBenchmark, StoreContext, StoreRow } from './row.ts';
 import { type Side, leaderOf, startSides } from './sides.ts';
-import { inTurns, percentile } from './turns.ts';
+import { inTurns, percentile } from './rounds.ts';
 
 const watches = 1_000;
 const connectionCount = 10;

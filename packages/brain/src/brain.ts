@@ -10,7 +10,7 @@ import { type Running, endAfter, endAll, silentLogger, systemClock } from '@flot
 import { discoverMembers } from './cluster/discovery.ts';
 import { settleMembership } from './cluster/joining.ts';
 import { openDisk } from './disk.ts';
-import { createEnding } from './ending.ts';
+import { createEnding } from './shutdown.ts';
 import { createGateway } from './gateway/gateway.ts';
 import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
@@ -23,9 +23,9 @@ import { createServers, serveClients } from './servers.ts';
 import { countCalls } from './services/call-counts.ts';
 import { messageOverheadBytes } from './services/watch.ts';
 import { type BrainStatus, readingsOf, statusOf } from './status.ts';
-import { type BrainOptions, worldOf } from './system-world.ts';
+import { type BrainOptions, worldOf } from './system-environment.ts';
 import { openMemberTls } from './tls/member-tls.ts';
-import { askMembers } from './transport/members-question.ts';
+import { askMembers } from './transport/members-query.ts';
 
 /** Calls that are under way when a member closes may finish within this time. */
 const closeGraceMs = 500;

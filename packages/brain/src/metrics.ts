@@ -5,7 +5,7 @@ import { addAlarmMetric } from './alarm-metric.ts';
 import { addGateMetric } from './feature-gate-metric.ts';
 import type { Gate } from './feature-gates.ts';
 import { GatheredHistogram } from './gathered-histogram.ts';
-import { type MemberReadings, addReadings } from './member-readings.ts';
+import { type MemberReadings, addReadings } from './member-gauges.ts';
 import { PeerConnections, addKnownPeers } from './peer-metrics.ts';
 import { type RequestMetrics, requestMetrics } from './request-durations.ts';
 import { type Tally, TalliedCounter, talliedGauge } from './tallied-counter.ts';

@@ -4,7 +4,7 @@
  */
 import { Gauge, type Registry } from '@flotilla/base/metrics';
 import type { MembershipView } from '@flotilla/store';
-import { idText } from './log/refusal.ts';
+import { idText } from './log/startup-errors.ts';
 import { TalliedCounter } from './tallied-counter.ts';
 import type { Disconnection } from './transport/peer-link.ts';
 

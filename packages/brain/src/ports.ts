@@ -7,7 +7,7 @@ import type { Server } from 'node:net';
 import { resolve } from 'node:path';
 import { addressOf, listenAddressOf, socketOf, withPort } from './cluster/urls.ts';
 import type { ClientRequests } from './http/client-requests.ts';
-import { type Front, type FrontOptions, openFront } from './http/front.ts';
+import { type Front, type FrontOptions, openFront } from './http/port-mux.ts';
 import type { ListenPlace } from './http/listening.ts';
 import type { BrainSettings } from './options.ts';
 import type { Servers } from './servers.ts';

@@ -2,7 +2,7 @@
 import { messageOf, sleep } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from './member/member.ts';
-import type { MemberWorld } from './member/world.ts';
+import type { MemberWorld } from './member/environment.ts';
 
 /** A member that could not publish its URLs tries again after this time. */
 const publishRetryMs = 200;

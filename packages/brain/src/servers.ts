@@ -19,7 +19,7 @@ import {
 import { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './auth/guard.ts';
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
-import type { MemberWorld } from './member/world.ts';
+import type { MemberWorld } from './member/environment.ts';
 import type { BrainMetrics } from './metrics.ts';
 import type { BrainSettings } from './options.ts';
 import { authHandlers } from './services/auth.ts';

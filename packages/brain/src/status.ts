@@ -1,6 +1,6 @@
 /** A member's status, for programs that embed it and for its metrics. */
 import type { Member } from './member/member.ts';
-import type { MemberReadings } from './member-readings.ts';
+import type { MemberReadings } from './member-gauges.ts';
 import { isLearner } from './services/learner-rules.ts';
 
 /** A member's status. */

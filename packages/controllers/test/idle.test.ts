@@ -17,7 +17,7 @@ import {
   statefulSets,
 } from '@flotilla/api';
 import t from 'tap';
-import { createWorld } from './support/histories/world.ts';
+import { createWorld } from './support/histories/environment.ts';
 
 const reads = new Set(['get', 'list', 'watch']);
 

@@ -3,7 +3,7 @@ import type { Clock } from '@flotilla/base';
 import type { Caller, UnaryCall } from './caller.ts';
 import type { Endpoints } from './endpoints.ts';
 import { LeaderFollowing, type Written } from './leader-following.ts';
-import { gatherWrites } from './write-gathering.ts';
+import { gatherWrites } from './write-batching.ts';
 
 /** A plain `Caller` is one too. */
 export interface Writer {

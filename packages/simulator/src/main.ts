@@ -2,7 +2,7 @@
 import { availableParallelism } from 'node:os';
 import { runSeeds, seedsFrom } from './farm/farm.ts';
 import { type RunReport, runSeed } from './run/run-seed.ts';
-import { Marks, markNames } from './world/marks.ts';
+import { Marks, markNames } from './environment/marks.ts';
 
 const seeds = Number(process.env['SEEDS'] ?? 100);
 const from = Number(process.env['FROM'] ?? 1);

@@ -31,7 +31,7 @@ import type { DurableLog } from '../log/durable-log.ts';
 import type { Files } from '../log/files.ts';
 import { directoryOwner } from '../log/data-directory.ts';
 import type { RecoveredLog } from '../log/recovery.ts';
-import { idText } from '../log/refusal.ts';
+import { idText } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../options.ts';
 
 /** @throws OperatingError `FORCE_REFUSED` when there is no data to go on with. */

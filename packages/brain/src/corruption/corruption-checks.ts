@@ -10,7 +10,7 @@ import type { Leadership } from '../driver/leadership.ts';
 import type { Proposals } from '../driver/proposals.ts';
 import type { Reads } from '../driver/reads.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
-import { idText } from '../log/refusal.ts';
+import { idText } from '../log/startup-errors.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { CorruptionSettings } from './check-options.ts';
 import { type PeerHash, contradict, damaged, minority } from './comparison.ts';

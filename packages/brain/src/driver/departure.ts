@@ -10,7 +10,7 @@ import { type NodeId, type Raft, isVoter, members } from '@flotilla/raft';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
-import type { Roster } from './roster.ts';
+import type { Roster } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** A member without a vote asks once in so many election timeouts. */

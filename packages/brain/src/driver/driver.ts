@@ -6,10 +6,10 @@
  */
 import type { Clock } from '@flotilla/base';
 import type { Message, Raft, Ready } from '@flotilla/raft';
-import type { Lag } from '../member/world.ts';
+import type { Lag } from '../member/environment.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Applier } from './applier.ts';
-import { CommitNews } from './commit-news.ts';
+import { CommitNews } from './commit-notifier.ts';
 import { ForwardedProposals } from './forwarded-proposals.ts';
 import type { Leadership } from './leadership.ts';
 import type { LogWriter } from './log-writer.ts';

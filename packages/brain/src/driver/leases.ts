@@ -16,7 +16,7 @@ import {
   LeaseQuestions,
   decodeQuestions,
   encodeAnswers,
-} from './lease-questions.ts';
+} from './lease-queries.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { StateMachine } from './state-machine.ts';

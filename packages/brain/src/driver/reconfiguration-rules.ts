@@ -8,7 +8,7 @@ import type { NodeId, RaftStatus } from '@flotilla/raft';
 import type { MemberRecord, StoreErrorCode } from '@flotilla/store';
 import { etcdserverpb, toId } from '@flotilla/wire';
 import type { BrainSettings } from '../options.ts';
-import type { Roster } from './roster.ts';
+import type { Roster } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** A member that could be reached for this long is healthy. */

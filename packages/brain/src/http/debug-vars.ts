@@ -1,7 +1,7 @@
 /** `/debug/vars`: variables of the process and raft's view of the cluster, under the names of Go's expvar and of etcd. */
 import { maxFileDescriptors } from '@flotilla/base/metrics';
 import type { ProgressStatus, RaftStatus } from '@flotilla/raft';
-import { idText } from '../log/refusal.ts';
+import { idText } from '../log/startup-errors.ts';
 import type { Member } from '../member/member.ts';
 
 const roleNames: Readonly<Record<RaftStatus['role'], string>> = {

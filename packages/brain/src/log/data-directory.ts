@@ -11,7 +11,7 @@ import { type Clock, type Logger, OperatingError, allEnded, codeOf, messageOf } 
 import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
-import { type MemberIdentity, missing } from './refusal.ts';
+import { type MemberIdentity, missing } from './startup-errors.ts';
 import { refuseRemoved } from './removal.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 

@@ -14,7 +14,7 @@ import { type Logger, assert } from '@flotilla/base';
 import type { Entry, EntryId, HardState } from '@flotilla/raft';
 import type { Files } from './files.ts';
 import { type LogRecord, laterBatchFollows, readRecord } from './record.ts';
-import { type MemberIdentity, corrupt, missing } from './refusal.ts';
+import { type MemberIdentity, corrupt, missing } from './startup-errors.ts';
 import type { SegmentTail } from './segment-writer.ts';
 import {
   type SegmentHeader,

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { Files } from './files.ts';
-import { idText } from './refusal.ts';
+import { idText } from './startup-errors.ts';
 
 const fileName = 'removed';
 

@@ -15,7 +15,7 @@
  */
 import { crc32 } from '@flotilla/base';
 import type { FileWrite } from './files.ts';
-import { type MemberIdentity, corrupt, foreign, unknownFormat } from './refusal.ts';
+import { type MemberIdentity, corrupt, foreign, unknownFormat } from './startup-errors.ts';
 
 /** The offset of the first record. */
 export const recordsOffset = 12_288;

@@ -10,7 +10,7 @@ import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from
 import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { codeOf } from '@flotilla/base';
-import { DiskPace } from './disk-pace.ts';
+import { DiskPace } from './disk-latency.ts';
 import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';

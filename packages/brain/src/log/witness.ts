@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { allEnded, crc32 } from '@flotilla/base';
 import type { EntryId } from '@flotilla/raft';
 import type { Files, OpenFile } from './files.ts';
-import { type MemberIdentity, corrupt, foreign, unknownFormat } from './refusal.ts';
+import { type MemberIdentity, corrupt, foreign, unknownFormat } from './startup-errors.ts';
 
 const slotBytes = 96;
 /** Apart, so that no disk block holds both. */

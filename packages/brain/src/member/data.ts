@@ -6,10 +6,10 @@ import { StateMachine } from '../driver/state-machine.ts';
 import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
 import { type FittingLog, forceNewCluster } from '../cluster/force-new-cluster.ts';
 import { initialMembershipOf } from '../cluster/membership.ts';
-import { corrupt, missing } from '../log/refusal.ts';
+import { corrupt, missing } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../options.ts';
 import { HeldState } from './held-state.ts';
-import type { MemberWorld } from './world.ts';
+import type { MemberWorld } from './environment.ts';
 
 /**
  * Between two slices of a compaction (a few hundred versions, some tenths of a millisecond of work), so that requests hardly notice

@@ -6,8 +6,8 @@
  */
 import type { Clock, Logger } from '@flotilla/base';
 import type { OpenDatabase, StateDatabase, StateRoom } from '@flotilla/store';
-import { RoomWait } from '../log/room-wait.ts';
-import type { DiskRoom } from './world.ts';
+import { RoomWait } from '../log/disk-space-wait.ts';
+import type { DiskRoom } from './environment.ts';
 
 const lookMs = 250;
 /** Each try may open the whole state anew. */

@@ -20,13 +20,13 @@ import type { ReconfigurationRules } from '../driver/reconfiguration-rules.ts';
 import type { Reconfiguration } from '../driver/reconfiguration.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import { type Ticking, startTicking } from '../driver/ticking.ts';
-import { idText } from '../log/refusal.ts';
+import { idText } from '../log/startup-errors.ts';
 import type { BrainMetrics } from '../metrics.ts';
 import type { BrainSettings } from '../options.ts';
 import { openData, recover } from './data.ts';
 import { createFailure } from './failure.ts';
 import { type Foundation, type MemberParts, createParts } from './parts.ts';
-import type { MemberWorld } from './world.ts';
+import type { MemberWorld } from './environment.ts';
 
 /** A running member, as its services see it. */
 export interface Member {

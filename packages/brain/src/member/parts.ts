@@ -16,11 +16,11 @@ import { LeaseCheckpoints } from '../driver/lease-checkpoints.ts';
 import { Leases } from '../driver/leases.ts';
 import { LogWriter } from '../driver/log-writer.ts';
 import { Proposals } from '../driver/proposals.ts';
-import { answerQuestion } from '../driver/questions.ts';
+import { answerQuestion } from '../driver/peer-queries.ts';
 import { Reads } from '../driver/reads.ts';
 import { ReconfigurationRules } from '../driver/reconfiguration-rules.ts';
 import { Reconfiguration } from '../driver/reconfiguration.ts';
-import { Roster } from '../driver/roster.ts';
+import { Roster } from '../driver/peer-list.ts';
 import { SnapshotReceiver, SnapshotSender } from '../driver/snapshots.ts';
 import { SpaceQuota } from '../driver/space-quota.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
@@ -32,7 +32,7 @@ import { rolledBackText } from '../transport/rollback.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 import type { Failure } from './failure.ts';
 import type { HeldState } from './held-state.ts';
-import type { MemberWorld } from './world.ts';
+import type { MemberWorld } from './environment.ts';
 
 /** The foundation under all parts of a member: the content of its disk, and the world around it. */
 export interface Foundation {

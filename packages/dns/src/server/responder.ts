@@ -7,8 +7,8 @@ import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet
 import { type Zone, ttl } from '../cluster/zone.ts';
 import type { Forwarder } from '../outside/forwarder.ts';
 import { responseCodeBits } from '../outside/message.ts';
-import { fitted } from './fitting.ts';
-import { createKnownAnswers } from './known-answers.ts';
+import { fitted } from './truncation.ts';
+import { createKnownAnswers } from './answer-cache.ts';
 
 export type Protocol = 'udp' | 'tcp';
 

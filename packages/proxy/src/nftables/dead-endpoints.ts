@@ -12,7 +12,7 @@
  * a second.
  */
 import type { IpFamily } from '@flotilla/base';
-import { familyWords } from './family-words.ts';
+import { familyWords } from './family-syntax.ts';
 import { type NftTable, createNftTable } from './nft-table.ts';
 
 /** The bit in the mark of a connection that could have gone to another endpoint. */

@@ -13,7 +13,7 @@ import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { addressRanges, addressText, merged } from '../ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
-import { type FamilyWords, familyWords } from './family-words.ts';
+import { type FamilyWords, familyWords } from './family-syntax.ts';
 import type { NftTableOptions } from './nft-table.ts';
 import type { Part } from './ruleset.ts';
 

@@ -3,7 +3,7 @@
  * traffic. Traffic from the node to its own pods does not pass these rules, so probes always work.
  */
 import type { IpFamily } from '@flotilla/base';
-import { type FamilyWords, familyWords } from '../nftables/family-words.ts';
+import { type FamilyWords, familyWords } from '../nftables/family-syntax.ts';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import type { Part } from '../nftables/ruleset.ts';
 import { addressText, portText } from '../ranges.ts';

@@ -2,7 +2,7 @@
  * Records when leaders were elected, and the periods in which commits stalled: an entry stayed uncommitted for long, or
  * nothing was committed although there was work. Promises about time do not apply in these periods.
  */
-import type { Scheduler } from '../world/scheduler.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
 
 interface Stretch {
   readonly fromMs: number;

@@ -20,7 +20,7 @@ import type { CommitPace } from './commit-pace.ts';
 import { meaningOf } from './entry-inputs.ts';
 import { FenceChecks } from './fence-checks.ts';
 import type { MembershipModel } from './membership-model.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
 import type { Verdict } from './verdict.ts';
 
 /** One change of one key. */

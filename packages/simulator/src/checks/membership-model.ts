@@ -5,7 +5,7 @@
 import { type ConfChange, type Config, type Entry, type NodeId, decodeConfChange, isJoint } from '@flotilla/raft';
 import { decodeEntry, decodeMemberAdd } from '@flotilla/store';
 import { etcdserverpb, toId } from '@flotilla/wire';
-import type { Marks } from '../world/marks.ts';
+import type { Marks } from '../environment/marks.ts';
 
 export interface ModelMember {
   readonly peerUrls: readonly string[];

@@ -18,7 +18,7 @@ import {
   isJoint,
   isVoter,
 } from '@flotilla/raft';
-import type { Marks } from '../world/marks.ts';
+import type { Marks } from '../environment/marks.ts';
 import type { DurableLogs } from './durable-logs.ts';
 import type { Ledger } from './ledger.ts';
 import { configText } from './membership-model.ts';

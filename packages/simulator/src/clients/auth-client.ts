@@ -5,9 +5,9 @@
 import { messageOf } from '@flotilla/base';
 import { type CallContext, authpb, etcdserverpb } from '@flotilla/wire';
 import type { Services } from '../run/services.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 
 const roles = ['low', 'high'] as const;
 export const users = ['u1', 'u2'] as const;

@@ -4,8 +4,8 @@ import type { Network } from '../network/network.ts';
 import type { Machine } from '../run/machine.ts';
 import type { MemberRun } from '../run/member-run.ts';
 import type { Services } from '../run/services.ts';
-import type { Chance } from '../world/chance.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
 
 /** A call's outcome, as the client learns it. */
 export type CallResult<T> =

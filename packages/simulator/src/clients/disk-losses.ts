@@ -4,8 +4,8 @@
  */
 import { isJoint } from '@flotilla/raft';
 import type { Machine } from '../run/machine.ts';
-import type { Chance } from '../world/chance.ts';
-import { type Cast, pass } from './cast.ts';
+import type { Chance } from '../environment/chance.ts';
+import { type Cast, pass } from './client-context.ts';
 
 /** With this many voters, one may be lost even while a change is under way. */
 const plentyVoters = 5;

@@ -9,9 +9,9 @@ import { fencePrefix } from '../checks/fence-checks.ts';
 import { textOfBytes } from '../checks/entry-inputs.ts';
 import type { MemberRun } from '../run/member-run.ts';
 import type { Services } from '../run/services.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 import { revisionOf, txnRequest } from './requests.ts';
 import { decoded } from './streams.ts';
 

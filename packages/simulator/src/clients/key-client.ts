@@ -4,10 +4,10 @@ import { messageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
 import type { Machine } from '../run/machine.ts';
 import type { MemberRun } from '../run/member-run.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { users } from './auth-client.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 import { decoded } from './streams.ts';
 import {
   deleteOutput,

@@ -8,10 +8,10 @@ import { createAsyncQueue } from '@flotilla/base';
 import { checkpointStepMs } from '@flotilla/store';
 import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
 import type { Machine } from '../run/machine.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream, decoded } from './streams.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 
 interface HeldLease {
   readonly name: string;

@@ -6,9 +6,9 @@ import { clampInteger, etcdserverpb, fromId, toId, v3lockpb } from '@flotilla/wi
 import { fencePrefix } from '../checks/fence-checks.ts';
 import type { Machine } from '../run/machine.ts';
 import type { Services } from '../run/services.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 import { rangeRequest, txnRequest } from './requests.ts';
 import { decoded } from './streams.ts';
 

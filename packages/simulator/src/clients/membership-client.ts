@@ -12,10 +12,10 @@ import type { Machine } from '../run/machine.ts';
 import type { MemberRun } from '../run/member-run.ts';
 import { type ChangeName, type MembershipPlan, mostMembers } from '../run/membership-plan.ts';
 import type { Services } from '../run/services.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import type { Members } from '../checks/membership-model.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 import type { DiskLosses } from './disk-losses.ts';
 
 /** A change as it is called, and how the log shows that it has happened. */

@@ -1,8 +1,8 @@
 /** The operator of a small quota: when there is an alarm, drops old revisions and disarms it. */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 import { decoded } from './streams.ts';
 
 const { GET, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;

@@ -7,10 +7,10 @@ import { createAsyncQueue } from '@flotilla/base';
 import { Encoded, clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { KeyEvent } from '../checks/ledger.ts';
 import type { MemberRun } from '../run/member-run.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream } from './streams.ts';
-import { type Cast, pass } from './cast.ts';
+import { type Cast, pass } from './client-context.ts';
 import { revisionOf, rowOf } from './requests.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;

@@ -1,7 +1,7 @@
 /** The drive under a volume: how long it takes, whether it stalls, has room, or fails. */
-import type { Chance } from '../world/chance.ts';
-import type { Process } from '../world/process.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Process } from '../environment/process.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
 
 export interface DriveSpeed {
   readonly writeMs: number;

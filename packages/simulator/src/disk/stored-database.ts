@@ -3,8 +3,8 @@
  * last synced one are lost from some point on.
  */
 import type { Row, RowChange } from '@flotilla/store';
-import type { Chance } from '../world/chance.ts';
-import type { Process } from '../world/process.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Process } from '../environment/process.ts';
 
 export class StoredDatabase {
   /** The process that holds the database's lock. */

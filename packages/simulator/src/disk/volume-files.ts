@@ -1,7 +1,7 @@
 /** The files of a volume, for one process. */
 import { dirname } from 'node:path';
 import type { Files, OpenFile } from '@flotilla/brain';
-import type { Process } from '../world/process.ts';
+import type { Process } from '../environment/process.ts';
 import { type Drive, failure } from './drive.ts';
 import { StoredFile, type Volume } from './volume.ts';
 

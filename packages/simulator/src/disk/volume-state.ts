@@ -7,9 +7,9 @@
  */
 import { OperatingError } from '@flotilla/base';
 import { type OpenDatabase, type Row, type StateDatabase, type StateDirectory, isNoRoom, spent } from '@flotilla/store';
-import type { Chance } from '../world/chance.ts';
-import type { Marks } from '../world/marks.ts';
-import type { Process } from '../world/process.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Marks } from '../environment/marks.ts';
+import type { Process } from '../environment/process.ts';
 import { type Drive, failure as failureOf } from './drive.ts';
 import { StoredDatabase, applyChanges, nameOfRow } from './stored-database.ts';
 import type { Volume } from './volume.ts';

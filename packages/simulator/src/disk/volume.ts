@@ -4,8 +4,8 @@
  * loses none of that data. After a power failure each unsynced write may be whole, partial or have a flipped bit, in
  * any order. Names go back to some moment since their last sync.
  */
-import type { Chance } from '../world/chance.ts';
-import type { Marks } from '../world/marks.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Marks } from '../environment/marks.ts';
 import { Extent } from './extent.ts';
 import type { StoredDatabase } from './stored-database.ts';
 

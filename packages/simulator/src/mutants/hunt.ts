@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { seededRandomness } from '@flotilla/base';
 import { seedsFrom } from '../farm/farm.ts';
 import { type Plan, drawPlan } from '../run/plan.ts';
-import { Chance } from '../world/chance.ts';
+import { Chance } from '../environment/chance.ts';
 import { bodyAround } from './dormant.ts';
 import type { Mutant, SeedTrait } from './mutants.ts';
 

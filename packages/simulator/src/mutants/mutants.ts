@@ -2,7 +2,7 @@
  * Known bugs, each of which changes one expression of the compiled production code. A simulator that lets one of them
  * pass is blind to that kind of bug.
  */
-import type { PlotName } from '../run/plot-names.ts';
+import type { PlotName } from '../run/scenario-names.ts';
 import type { ProfileName } from '../run/profiles.ts';
 
 export interface Mutant {

@@ -6,10 +6,10 @@
  * while the way is cut, and the connection breaks when that takes too long. `parcels`: each parcel may be lost,
  * duplicated or reordered. Raft must tolerate both modes.
  */
-import type { Chance } from '../world/chance.ts';
-import type { Marks } from '../world/marks.ts';
-import type { Process } from '../world/process.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Marks } from '../environment/marks.ts';
+import type { Process } from '../environment/process.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
 
 export interface NetworkPlan {
   readonly manner: 'streams' | 'parcels';

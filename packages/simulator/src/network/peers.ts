@@ -1,7 +1,7 @@
 /** The peer ports of the members: who listens where, and how one member's transport reaches another's. */
 import type { KnownCluster, PeerReceiver } from '@flotilla/brain';
 import type { NodeId } from '@flotilla/raft';
-import type { Process } from '../world/process.ts';
+import type { Process } from '../environment/process.ts';
 import type { Network } from './network.ts';
 
 export interface PeerEnd {

@@ -7,7 +7,7 @@
 import { createAsyncQueue, messageOf } from '@flotilla/base';
 import { type Peer, type PeerTransport, type SnapshotTransfer, decodeFrame, encodeFrames } from '@flotilla/brain';
 import type { Message, NodeId } from '@flotilla/raft';
-import type { Marks } from '../world/marks.ts';
+import type { Marks } from '../environment/marks.ts';
 import { Connection } from './network.ts';
 import type { PeerEnd, PeerPorts } from './peers.ts';
 

@@ -1,10 +1,10 @@
 /** The machines of a run: those that it begins with, and those that come and go as the members of the cluster change. */
 import { type BrainSettings, brainSettings } from '@flotilla/brain';
 import type { DriveSpeed } from '../disk/drive.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import { Machine } from './machine.ts';
 import { type Plan, slowButElecting } from './plan.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { Surroundings } from './run-context.ts';
 
 const firstFreePort = 3000;
 

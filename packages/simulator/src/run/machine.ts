@@ -11,16 +11,16 @@ import {
 import { Drive, type DriveSpeed } from '../disk/drive.ts';
 import { Volume } from '../disk/volume.ts';
 import type { PeerPorts } from '../network/peers.ts';
-import { Chance } from '../world/chance.ts';
-import { Process } from '../world/process.ts';
-import { DiskFate } from './disk-fate.ts';
+import { Chance } from '../environment/chance.ts';
+import { Process } from '../environment/process.ts';
+import { DiskFate } from './disk-faults.ts';
 import { DriveFailures, type EndKind } from './drive-failures.ts';
 import type { MemberRun } from './member-run.ts';
-import { memberWorldOf } from './member-world.ts';
-import { type Moment, Moments } from './moments.ts';
+import { memberWorldOf } from './member-environment.ts';
+import { type Moment, Moments } from './fault-points.ts';
 import { servicesOf } from './services.ts';
 import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { Surroundings } from './run-context.ts';
 
 /** A newcomer that could not join is started again after this time. */
 const joinAgainMs = 400;

@@ -1,7 +1,7 @@
 /** One run of a member, from its start to its end. */
 import type { Member } from '@flotilla/brain';
 import type { ObservedRaft } from '../checks/observed-raft.ts';
-import type { Process } from '../world/process.ts';
+import type { Process } from '../environment/process.ts';
 import type { Services } from './services.ts';
 
 export interface MemberRun {

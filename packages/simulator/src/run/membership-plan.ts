@@ -3,7 +3,7 @@
  * seeds' runs stay the same.
  */
 import type { Transition } from '@flotilla/raft';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 
 export const changeNames = ['addVoter', 'addLearner', 'promote', 'update', 'remove', 'replace'] as const;
 

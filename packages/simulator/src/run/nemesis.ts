@@ -1,9 +1,9 @@
 /** Injects faults: one after the other, often several at once, each over after a while. */
 import type { Network } from '../network/network.ts';
-import type { Chance } from '../world/chance.ts';
-import type { Marks } from '../world/marks.ts';
-import type { Scheduler } from '../world/scheduler.ts';
-import type { Trace } from '../world/trace.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Marks } from '../environment/marks.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
+import type { Trace } from '../environment/trace.ts';
 import type { Machine } from './machine.ts';
 import type { FaultName, Plan } from './plan.ts';
 

@@ -3,10 +3,10 @@ import { type BrainSettings, brainSettings } from '@flotilla/brain';
 import type { RaftOptions } from '@flotilla/raft';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { NetworkPlan } from '../network/network.ts';
-import { Chance } from '../world/chance.ts';
-import type { Moment } from './moments.ts';
+import { Chance } from '../environment/chance.ts';
+import type { Moment } from './fault-points.ts';
 import { type MembershipPlan, drawMembershipPlan } from './membership-plan.ts';
-import { type PlotName, bendToPlot, drawPlot } from './plot-names.ts';
+import { type PlotName, bendToPlot, drawPlot } from './scenario-names.ts';
 import { type ProfileName, bend, profileNames } from './profiles.ts';
 
 export const faultNames = [

@@ -2,8 +2,8 @@
  * Profiles: each one shifts a seed's plan towards a kind of trouble that an even mix of faults seldom reaches. A seed
  * has at most one profile.
  */
-import type { Chance } from '../world/chance.ts';
-import type { Moment } from './moments.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Moment } from './fault-points.ts';
 import type { FaultName, Plan } from './plan.ts';
 
 export const profileNames = [

@@ -13,7 +13,7 @@ import { RaftChecks } from '../checks/raft-checks.ts';
 import { Verdict } from '../checks/verdict.ts';
 import { AuthClient } from '../clients/auth-client.ts';
 import { Calls } from '../clients/calls.ts';
-import type { Cast } from '../clients/cast.ts';
+import type { Cast } from '../clients/client-context.ts';
 import { DiskLosses } from '../clients/disk-losses.ts';
 import { ElectionClient } from '../clients/election-client.ts';
 import { KeyClient } from '../clients/key-client.ts';
@@ -26,19 +26,19 @@ import type { DriveSpeed } from '../disk/drive.ts';
 import { checkEtcdHistory } from '../linearizability/etcd-check.ts';
 import { Network } from '../network/network.ts';
 import { PeerPorts } from '../network/peers.ts';
-import { Chance } from '../world/chance.ts';
-import { type MarkCounts, Marks } from '../world/marks.ts';
-import { Scheduler } from '../world/scheduler.ts';
-import { Trace } from '../world/trace.ts';
+import { Chance } from '../environment/chance.ts';
+import { type MarkCounts, Marks } from '../environment/marks.ts';
+import { Scheduler } from '../environment/scheduler.ts';
+import { Trace } from '../environment/trace.ts';
 import { CatchingUp } from './catching-up.ts';
 import { Fleet } from './fleet.ts';
 import { healingBounds } from './healing.ts';
 import { Machine } from './machine.ts';
 import { Nemesis } from './nemesis.ts';
 import { type Plan, drawPlan } from './plan.ts';
-import { Plots } from './plots.ts';
+import { Plots } from './scenarios.ts';
 import type { ProfileName } from './profiles.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { Surroundings } from './run-context.ts';
 
 /** Plain data: it also travels between threads. */
 export interface RunReport {

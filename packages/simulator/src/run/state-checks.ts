@@ -3,7 +3,7 @@ import type { Member } from '@flotilla/brain';
 import { hashState } from '@flotilla/store';
 import { rangeOutput, rangeRequest } from '../clients/requests.ts';
 import type { KeyRow } from '../linearizability/etcd-model.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { Surroundings } from './run-context.ts';
 
 type Store = Member['machine']['store'];
 

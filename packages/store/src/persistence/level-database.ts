@@ -2,7 +2,7 @@
 import { Level } from 'level';
 import { OperatingError, assert, codeOf, messageOf, syncDirectory } from '@flotilla/base';
 import { checkTables } from './leveldb-files/check-tables.ts';
-import { noRoom, spent, tellsNoRoom } from './no-room.ts';
+import { noRoom, spent, tellsNoRoom } from './disk-full.ts';
 import { stateDamaged, stateLocked } from './rows.ts';
 import type {
   OpenDatabaseOptions,

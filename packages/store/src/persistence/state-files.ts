@@ -7,10 +7,10 @@ import type { InitialMembership } from '../membership.ts';
 import type { Store } from '../store.ts';
 import { findGeneration, generationName, recordGeneration } from './generations.ts';
 import { openDiskDatabase } from './disk-database.ts';
-import { LastingDatabase, type NumberedDatabase, type StateRoom, impatience, patiently } from './lasting-database.ts';
+import { LastingDatabase, type NumberedDatabase, type StateRoom, impatience, patiently } from './retrying-database.ts';
 import { initialMembershipRows } from './membership-rows.ts';
 import { loadState } from './load-state.ts';
-import { isNoRoom } from './no-room.ts';
+import { isNoRoom } from './disk-full.ts';
 import { RowLedger } from './row-ledger.ts';
 import {
   type Head,

@@ -3,7 +3,7 @@ import { nodes, volumeAttachments } from '@flotilla/api';
 import { createUser, createVolume, placesOf, removeUser, reportNode, runAttacher, volume } from '../attachments.ts';
 import { all, differences, ignoringGone, livingPods } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const violations = new WeakMap<World, string[]>();
 

@@ -3,7 +3,7 @@ import { type Node, nodes, services } from '@flotilla/api';
 import { type CloudProvider, type Route, localCloud } from '@flotilla/controllers';
 import { all, create, deleteOne, differences, merge, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const states = ['running', 'shutDown', 'gone'] as const;
 const prefix = 'node.cloudprovider.kubernetes.io/';

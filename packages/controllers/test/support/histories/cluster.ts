@@ -27,7 +27,7 @@ import {
   template,
 } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const selector = { matchLabels: { app: 'web' } };
 

@@ -13,7 +13,7 @@ import { makeCertificate } from '@flotilla/base/certificate';
 import { requests } from '../certificate-requests.ts';
 import { all, at, create, deleteOne, differences, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const hourMs = 3_600_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

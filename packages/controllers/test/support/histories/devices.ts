@@ -12,7 +12,7 @@ import {
 } from '../devices.ts';
 import { all, differences, ignoringGone, livingPods, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const freshName = ({ server }: World): string => `web-${server.history.revision}`;
 

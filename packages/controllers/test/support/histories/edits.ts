@@ -1,7 +1,7 @@
 /** Edits that many histories share. */
 import { type Kind, type KubeObject, type Pod, isFinished, pods } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 export const at = { namespace: 'default', name: 'web' };
 

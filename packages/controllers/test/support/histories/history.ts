@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { pick } from './edits.ts';
 import { leanTransport } from './lean-transport.ts';
 import { leaseTtlMs } from './quiet-elections.ts';
-import { type World, createWorld } from './world.ts';
+import { type World, createWorld } from './environment.ts';
 
 export interface Subject {
   readonly name: string;

@@ -17,7 +17,7 @@ import {
 import { policyOf } from '../policies.ts';
 import { all, at, create, deletePod, differences, ignoringGone, merge, namesOf, template } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const nothing = (): Promise<void> => Promise.resolve();
 

@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api';
 import { all, create, deleteOne, differences, ignoringGone, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './world.ts';
+import type { World } from './environment.ts';
 
 const binding: Subject = {
   name: 'a claim and its volume belong to each other alone',

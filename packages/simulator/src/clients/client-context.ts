@@ -7,9 +7,9 @@ import type { Operation } from '../linearizability/history.ts';
 import type { Network } from '../network/network.ts';
 import type { Machine } from '../run/machine.ts';
 import type { Plan } from '../run/plan.ts';
-import type { Marks } from '../world/marks.ts';
-import type { Scheduler } from '../world/scheduler.ts';
-import type { Trace } from '../world/trace.ts';
+import type { Marks } from '../environment/marks.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
+import type { Trace } from '../environment/trace.ts';
 import type { Calls } from './calls.ts';
 
 export interface Cast {

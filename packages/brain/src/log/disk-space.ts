@@ -1,6 +1,6 @@
 /** How much room the disk of a directory has. */
 import { statfs } from 'node:fs/promises';
-import type { DiskRoom } from '../member/world.ts';
+import type { DiskRoom } from '../member/environment.ts';
 
 /** The space that the state's database may need at once, with the log beside it. A small disk keeps a part of itself free. */
 const reserveBytes = 64 * 1024 * 1024;

@@ -1,5 +1,5 @@
 /** Chooses the plot of a seed, and adapts the plan to that plot. See `plots.ts`. */
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import type { Plan } from './plan.ts';
 
 const plotNames = [

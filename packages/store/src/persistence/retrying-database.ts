@@ -14,7 +14,7 @@
 import { join } from 'node:path';
 import { OperatingError, codeOf, endAll } from '@flotilla/base';
 import { generationName, recordGeneration } from './generations.ts';
-import { isNoRoom, spent } from './no-room.ts';
+import { isNoRoom, spent } from './disk-full.ts';
 import { decodeHead, headKey, openRow, stateDamaged } from './rows.ts';
 import type { OpenDatabase, RowChange, StateDatabase, StateSnapshot } from './state-database.ts';
 import type { StateDirectory } from './state-directory.ts';

@@ -7,11 +7,11 @@ import { filesOf } from '../disk/volume-files.ts';
 import { databasesOf, stateDirectoryOf } from '../disk/volume-state.ts';
 import type { Volume } from '../disk/volume.ts';
 import { startVirtualTransport } from '../network/virtual-transport.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import type { MemberRun } from './member-run.ts';
-import type { Moments } from './moments.ts';
+import type { Moments } from './fault-points.ts';
 import { checkApplied } from './state-checks.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { Surroundings } from './run-context.ts';
 
 /** Batches of state, marks of the witness and news come more often than in production, so that a crash finds more moments between them. */
 const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };

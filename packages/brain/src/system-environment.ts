@@ -11,10 +11,10 @@ import {
   withoutGathering,
 } from '@flotilla/base';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
-import { diskRoomOf } from './log/disk-room.ts';
+import { diskRoomOf } from './log/disk-space.ts';
 import type { Files } from './log/files.ts';
-import { idText } from './log/refusal.ts';
-import type { MemberWorld } from './member/world.ts';
+import { idText } from './log/startup-errors.ts';
+import type { MemberWorld } from './member/environment.ts';
 import type { BrainMetrics } from './metrics.ts';
 import type { BrainSettings } from './options.ts';
 import { type Servers, servePeers } from './servers.ts';

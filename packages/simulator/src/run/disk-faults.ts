@@ -5,9 +5,9 @@
 import type { NodeId } from '@flotilla/raft';
 import { configText } from '../checks/membership-model.ts';
 import type { Volume, VolumeCopy } from '../disk/volume.ts';
-import type { Chance } from '../world/chance.ts';
+import type { Chance } from '../environment/chance.ts';
 import type { MemberRun } from './member-run.ts';
-import type { Surroundings } from './surroundings.ts';
+import type { Surroundings } from './run-context.ts';
 
 /** The error codes with which a member refuses to start on damaged files. */
 const refusals = new Set([

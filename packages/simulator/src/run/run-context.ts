@@ -6,9 +6,9 @@ import type { Ledger } from '../checks/ledger.ts';
 import type { RaftChecks } from '../checks/raft-checks.ts';
 import type { Verdict } from '../checks/verdict.ts';
 import type { PeerPorts } from '../network/peers.ts';
-import type { Marks } from '../world/marks.ts';
-import type { Scheduler } from '../world/scheduler.ts';
-import type { Trace } from '../world/trace.ts';
+import type { Marks } from '../environment/marks.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
+import type { Trace } from '../environment/trace.ts';
 import type { RaftLimits } from './plan.ts';
 
 export interface Surroundings {

@@ -4,13 +4,13 @@
  */
 import type { Ledger } from '../checks/ledger.ts';
 import type { Network } from '../network/network.ts';
-import type { Chance } from '../world/chance.ts';
-import type { Marks } from '../world/marks.ts';
-import type { Scheduler } from '../world/scheduler.ts';
-import type { Trace } from '../world/trace.ts';
+import type { Chance } from '../environment/chance.ts';
+import type { Marks } from '../environment/marks.ts';
+import type { Scheduler } from '../environment/scheduler.ts';
+import type { Trace } from '../environment/trace.ts';
 import type { Machine } from './machine.ts';
 import type { Plan } from './plan.ts';
-import type { PlotName } from './plot-names.ts';
+import type { PlotName } from './scenario-names.ts';
 
 export interface PlotsOptions {
   readonly plan: Plan;

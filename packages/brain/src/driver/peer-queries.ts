@@ -6,7 +6,7 @@ import type { CorruptionChecks } from '../corruption/corruption-checks.ts';
 import type { Departure } from './departure.ts';
 import type { Leases } from './leases.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
-import type { Roster } from './roster.ts';
+import type { Roster } from './peer-list.ts';
 
 export interface Answering {
   readonly leases: Leases;
