@@ -1,7 +1,7 @@
 /** The benchmarks by name, in the order of their runs. Each is loaded when its turn comes. */
 import type { Benchmark } from './benchmark.ts';
 
-export const catalogue: Readonly<Record<string, () => Promise<{ readonly benchmark: Benchmark }>>> = {
+export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark: Benchmark }>>> = {
   ready: () => import('./ready.ts'),
   apply: () => import('./apply.ts'),
   failover: () => import('./failover.ts'),

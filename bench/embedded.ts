@@ -40,8 +40,8 @@ const twoClusters = `
   }`;
 
 async function clustersReadyMs(): Promise<{ readonly first: number; readonly second: number }> {
-  const words = ['--input-type=module', '--eval', twoClusters];
-  const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: import.meta.dirname });
+  const argv = ['--input-type=module', '--eval', twoClusters];
+  const { stdout } = await promisify(execFile)(process.execPath, argv, { cwd: import.meta.dirname });
   const [first = NaN, second = NaN] = stdout.split('\n').map(Number);
   return { first, second };
 }

@@ -1,6 +1,6 @@
 /**
  * How long an operator's suite in Go waits for `Environment.Start` of envtest, its definition of a custom resource included. Where
- * `KUBEBUILDER_ASSETS` names a directory with the real `kube-apiserver`, `etcd` and `kubectl`, those are measured too, in turns.
+ * `KUBEBUILDER_ASSETS` names a directory with the real `kube-apiserver`, `etcd` and `kubectl`, those are measured too, in alternating rounds.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ export const benchmark: Benchmark = {
       { side: 'kube-apiserver', assets: process.env['KUBEBUILDER_ASSETS'] },
     ] as const;
     const samples = new Samples();
-    for (let turn = 0; turn < runs; turn++) {
+    for (let round = 0; round < runs; round++) {
       for (const { side, assets } of sides) {
         if (assets === undefined) continue;
         const tookMs = await startMs(assets);

@@ -4,7 +4,7 @@
  * before the signal until writes flow and the process has ended. A write that nobody answers is given up after 100 ms, by the
  * same client on both sides.
  *
- * First the members of a whole cluster, then three bare members in turns with three of a real etcd, where one is installed:
+ * First the members of a whole cluster, then three bare members in alternating rounds with three of a real etcd, where one is installed:
  * there the rows have ratios.
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
@@ -79,7 +79,7 @@ async function gapsAround(client: EtcdClient, { pid, signal }: Blow): Promise<Ga
 }
 
 /** Strikes each in its turn. @returns rows for each blow: the gap, and the longest gap before it */
-export async function strikeInTurns(
+export async function strikeInRounds(
   subjects: readonly Subject[],
   { runs, say }: BenchmarkContext,
 ): Promise<readonly Row[]> {
@@ -116,7 +116,7 @@ export const benchmark: Benchmark = {
   async run(context) {
     const inCluster = await withScope(async (scope) => {
       const store = storeOf(await startCluster(scope));
-      return strikeInTurns([{ side: 'flotilla', of: 'whole cluster', store }], context);
+      return strikeInRounds([{ side: 'flotilla', of: 'whole cluster', store }], context);
     });
     const bare = await withScope(async (scope) => {
       const of = 'three members';
@@ -124,10 +124,10 @@ export const benchmark: Benchmark = {
       const noEtcd = missingTools('etcd');
       if (noEtcd !== false) {
         context.say(`${noEtcd}: no ratios`);
-        return strikeInTurns([ours], context);
+        return strikeInRounds([ours], context);
       }
       const peer: Subject = { side: 'etcd', of, store: await startMembers(scope, etcd()) };
-      return strikeInTurns([ours, peer], context);
+      return strikeInRounds([ours, peer], context);
     });
     return [...inCluster, ...bare];
   },

@@ -50,10 +50,10 @@ async function fill({ kubeconfig }: Cluster, podCount: number): Promise<void> {
   const template = { metadata: { labels }, spec: { containers, terminationGracePeriodSeconds: 0 } };
   const spec = { replicas: podCount, selector: { matchLabels: labels }, template };
   const input = JSON.stringify({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'idle' }, spec });
-  for (const words of [['create'], ['rollout', 'status']]) {
-    const { code, stderr } = await runCommand('kubectl', [...words, `--kubeconfig=${kubeconfig}`, '-f', '-'], {
+  for (const argv of [['create'], ['rollout', 'status']]) {
+    const { code, stderr } = await runCommand('kubectl', [...argv, `--kubeconfig=${kubeconfig}`, '-f', '-'], {
       input,
     });
-    if (code !== 0) throw new Error(`kubectl ${words.join(' ')}: ${stderr}`);
+    if (code !== 0) throw new Error(`kubectl ${argv.join(' ')}: ${stderr}`);
   }
 }

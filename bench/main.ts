@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
-import { catalogue } from './catalog.ts';
+import { catalog } from './catalog.ts';
 import { type Measured, type Machine, describeMachine, table, writeJson } from './report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
 
@@ -23,7 +23,7 @@ interface Order {
 
 /** @throws OperatingError `BENCH_USAGE` */
 function parseOrder(args: readonly string[]): Order {
-  const known = Object.keys(catalogue);
+  const known = Object.keys(catalog);
   const usage = `usage: main.js [--runs N] [--scale X] [${known.join('|')}]…`;
   try {
     const { values, positionals } = parseArgs({
@@ -62,7 +62,7 @@ function notBuilt(cause?: unknown): OperatingError {
 }
 
 async function runOne(name: string, { runs, scale }: Order): Promise<Measured> {
-  const { benchmark } = (await catalogue[name]?.()) ?? {};
+  const { benchmark } = (await catalog[name]?.()) ?? {};
   if (!benchmark) throw new Error(`there is no benchmark ${name}`);
   const count = runs ?? benchmark.runs;
   say(`${name}: ${count} ${count === 1 ? 'run' : 'runs'}`);
@@ -98,7 +98,7 @@ async function main(): Promise<void> {
   const measured = await runAll(order);
   if (measured.length === 0) return;
   process.stdout.write(`\n${titleOf(machine)}\n\n${table(measured)}\n`);
-  if (order.scale !== 1 || measured.length < Object.keys(catalogue).length)
+  if (order.scale !== 1 || measured.length < Object.keys(catalog).length)
     return say('\nNot kept: only a whole run without failures is.');
   writeJson(resultsFile, machine, measured);
   say(`\nkept in ${resultsFile}`);

@@ -1,6 +1,6 @@
 /**
  * Measures the start of 20 pods at once on one node, until all run. Their small image is already on the node. The sandbox and containerd
- * with runc and CNI take turns, each under our kubelet. The CPU time is that of the kubelet, the runtime and everything that starts the
+ * with runc and CNI alternate, each under our kubelet. The CPU time is that of the kubelet, the runtime and everything that starts the
  * pods.
  */
 import { join } from 'node:path';

@@ -40,7 +40,7 @@ export function describeMachine(peer = 'etcd'): Machine {
 }
 
 interface ReportedRow extends Row, Summary {
-  /** Ours by the peer's, over the turns; only in our row, where the peer has one of the same name. */
+  /** Ours by the peer's, over the rounds; only in our row, where the peer has one of the same name. */
   readonly ratio?: Summary;
 }
 

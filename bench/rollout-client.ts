@@ -28,7 +28,7 @@ type Side = 'flotilla' | 'direct';
 const keptPerPod = 5;
 const keptPauseMs = 100;
 const resendMs = 1_000;
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 
 const [service = '', ...pods] = process.argv.slice(1);
 const counts: Counts = {
@@ -42,7 +42,7 @@ const counts: Counts = {
 let goesOn = true;
 
 function open(host: string): Socket {
-  const socket = connect({ host, port: 8080, noDelay: true, timeout: patienceMs });
+  const socket = connect({ host, port: 8080, noDelay: true, timeout: timeoutMs });
   return socket.on('timeout', () => socket.destroy(new Error('silence'))).on('error', () => socket.destroy());
 }
 

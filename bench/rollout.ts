@@ -60,9 +60,9 @@ function record(samples: Samples, change: string, counts: Counts): void {
 
 /** The last one is the floor: what kubectl takes with no server at all. Some builds ask for the server's version if they have a kubeconfig. */
 const commands = [
-  { words: 'exec client -- true', goal: { of: 'median', is: 'at most', bound: 100 } },
-  { words: 'get pod client' },
-  { words: 'version --client --kubeconfig=/dev/null' },
+  { argv: 'exec client -- true', goal: { of: 'median', is: 'at most', bound: 100 } },
+  { argv: 'get pod client' },
+  { argv: 'version --client --kubeconfig=/dev/null' },
 ] as const;
 
 export const benchmark: Benchmark = {
@@ -70,9 +70,9 @@ export const benchmark: Benchmark = {
   run: ({ runs, say }) =>
     withScope(async (scope) => {
       const cluster = await startCluster(scope, { runtime: 'sandbox' });
-      const kubectl = async (words: string, ...more: string[]): Promise<string> => {
-        const { code, stdout, stderr } = await cluster.kubectl(...words.split(' '), ...more);
-        if (code !== 0) throw new Error(`kubectl ${words}: ${stderr}`);
+      const kubectl = async (argv: string, ...more: string[]): Promise<string> => {
+        const { code, stdout, stderr } = await cluster.kubectl(...argv.split(' '), ...more);
+        if (code !== 0) throw new Error(`kubectl ${argv}: ${stderr}`);
         return stdout;
       };
       await kubectl('apply -f', exampleManifest);
@@ -119,11 +119,11 @@ export const benchmark: Benchmark = {
         }
       }
       for (let run = 0; run < 3 * runs; run++) {
-        for (const { words, ...judged } of commands) {
+        for (const { argv, ...judged } of commands) {
           const startMs = performance.now();
-          await kubectl(words);
+          await kubectl(argv);
           samples.add(
-            { name: `kubectl ${words}`, side: 'flotilla', unit: 'ms', ...judged },
+            { name: `kubectl ${argv}`, side: 'flotilla', unit: 'ms', ...judged },
             performance.now() - startMs,
           );
         }

@@ -1,5 +1,5 @@
 /**
- * The cost of a service in the kernel: exchanges through its address and directly with its endpoint, in turns; new connections among 10,000
+ * The cost of a service in the kernel: exchanges through its address and directly with its endpoint, in alternating rounds; new connections among 10,000
  * services and among 10; and how soon 10,000 services are in force. The client is a pod, and its endpoint is on another node.
  */
 import { tryWorld } from '@flotilla/kubelet';
@@ -23,9 +23,9 @@ const serviceCount = 10_000;
 const fewServices = 10;
 const port = 9000;
 const clusterIP = '10.96.0.7';
-/** The speed of a shared machine changes within a second. So turns are short, and both sides meet the same changes. */
-const turnMs = 20;
-const turnsPerRun = 81;
+/** The speed of a shared machine changes within a second. So rounds are short, and both sides meet the same changes. */
+const roundMs = 20;
+const roundsPerRun = 81;
 
 const goals = {
   inForce: { of: 'median', is: 'at most', bound: 2_000 },
@@ -47,7 +47,7 @@ export const benchmark: Benchmark = {
     withScope(async (scope) => {
       const samples = new Samples();
       const count = Math.max(runs + 1, Math.round(serviceCount * scale));
-      const turns = Math.ceil(turnsPerRun * Math.min(1, scale));
+      const rounds = Math.ceil(roundsPerRun * Math.min(1, scale));
       const [large, small] = [await openNode(scope, count), await openNode(scope, fewServices)];
       const { node } = large;
       await small.node.follow({ what: 'proxy', options });
@@ -78,13 +78,13 @@ export const benchmark: Benchmark = {
       for (const comparison of comparisons({ pod: large.pod, small: small.pod, count })) {
         const { row, peer, goal, published } = comparison;
         // Neither process has served such a load yet.
-        await inTurns(comparison, turns);
+        await inRounds(comparison, rounds);
         for (let run = 0; run < runs; run++) {
-          const { ours, theirs } = await inTurns(comparison, turns);
+          const { ours, theirs } = await inRounds(comparison, rounds);
           samples.add({ ...row, side: 'flotilla', goal, published }, ours);
           samples.add({ ...row, side: peer }, theirs);
         }
-        say(`${row.name}: ${runs * turns} turns`);
+        say(`${row.name}: ${runs * rounds} rounds`);
       }
       return samples.rows();
     }),
@@ -95,8 +95,8 @@ interface Comparison {
   readonly peer: Row['side'];
   readonly goal: Goal;
   readonly published: string;
-  /** Measures one turn of a side. */
-  turn(side: keyof Pair): Promise<number>;
+  /** Measures one round of a side. */
+  round(side: keyof Pair): Promise<number>;
 }
 
 interface Clients {
@@ -110,11 +110,11 @@ interface Clients {
 function comparisons({ pod, small, count }: Clients): readonly Comparison[] {
   const exchange = (side: keyof Pair, clients: number) => {
     const place = { host: side === 'ours' ? clusterIP : far[0], port };
-    return pod.follow({ what: 'exchange', place, clients, lastsMs: turnMs }) as Promise<Exchanged>;
+    return pod.follow({ what: 'exchange', place, clients, lastsMs: roundMs }) as Promise<Exchanged>;
   };
   const direct = { peer: 'direct', published: kubeProxy.exchanges } as const;
   // Only the first packet of a connection is looked up among the services.
-  const connect = { what: 'connect', place: { host: clusterIP, port }, clients: 16, lastsMs: turnMs } as const;
+  const connect = { what: 'connect', place: { host: clusterIP, port }, clients: 16, lastsMs: roundMs } as const;
   return [
     // This comparison goes first, while Node has compiled as much in one pod as in the other.
     {
@@ -122,36 +122,36 @@ function comparisons({ pod, small, count }: Clients): readonly Comparison[] {
       peer: '10 services',
       goal: goals.rate,
       published: kubeProxy.connections,
-      turn: async (side) => Number(await (side === 'ours' ? pod : small).follow(connect)),
+      round: async (side) => Number(await (side === 'ours' ? pod : small).follow(connect)),
     },
     {
       ...direct,
       row: { name: 'throughput: exchanges by 16 clients', unit: '/s' },
       goal: goals.rate,
-      turn: async (side) => (await exchange(side, 16)).perSecond,
+      round: async (side) => (await exchange(side, 16)).perSecond,
     },
     {
       ...direct,
       row: { name: 'latency: an exchange by one client', unit: 'µs' },
       goal: goals.latency,
-      turn: async (side) => 1_000 * (await exchange(side, 1)).medianMs,
+      round: async (side) => 1_000 * (await exchange(side, 1)).medianMs,
     },
   ];
 }
 
 type Pair = Record<'ours' | 'theirs', number>;
 
-/** The sides go in the order A B B A, so that neither is always the first. @returns the pair of turns with the median ratio */
-async function inTurns({ turn }: Comparison, turns: number): Promise<Pair> {
+/** The sides go in the order A B B A, so that neither is always the first. @returns the pair of rounds with the median ratio */
+async function inRounds({ round }: Comparison, rounds: number): Promise<Pair> {
   const pairs: Pair[] = [];
-  for (let i = 0; i < turns; i++) {
+  for (let i = 0; i < rounds; i++) {
     const pair = { ours: 0, theirs: 0 };
     const sides = i % 2 === 0 ? (['ours', 'theirs'] as const) : (['theirs', 'ours'] as const);
-    for (const side of sides) pair[side] = await turn(side);
+    for (const side of sides) pair[side] = await round(side);
     pairs.push(pair);
   }
   pairs.sort((a, b) => a.ours / a.theirs - b.ours / b.theirs);
-  return pairs[Math.floor(turns / 2)] ?? { ours: NaN, theirs: NaN };
+  return pairs[Math.floor(rounds / 2)] ?? { ours: NaN, theirs: NaN };
 }
 
 /** A world of its own with so many services, whose endpoint echoes. @returns the node for the proxy, and a pod on it */

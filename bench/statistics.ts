@@ -14,7 +14,7 @@ export function summaryOf(samples: readonly number[]): Summary {
   return { median: (at(Math.floor(middle)) + at(Math.ceil(middle))) / 2, min: at(0), max: at(sorted.length - 1) };
 }
 
-/** The ratios of samples that were taken in turns (A B A B …), each of ours by the peer's of the same turn. */
+/** The ratios of samples that were taken in alternating rounds (A B A B …), each of ours by the peer's of the same round. */
 export function ratiosOf(ours: readonly number[], peers: readonly number[]): readonly number[] {
   return ours.slice(0, peers.length).map((own, i) => own / (peers[i] ?? NaN));
 }

@@ -17,12 +17,12 @@ const bindings = Number(process.env['BINDINGS'] ?? 10_000);
 const definitions = Number(process.env['DEFINITIONS'] ?? 100);
 const lists = Number(process.env['LISTS'] ?? 10_000);
 
-type Turns = Readonly<Record<'runs' | 'seconds', number>>;
+type Rounds = Readonly<Record<'runs' | 'seconds', number>>;
 
 /** Prints the rows. The collection of `plain` must be filled. */
-export async function measureAccess(sides: Sides, turns: Turns): Promise<void> {
-  await measureDecisions(sides, turns);
-  await withScope((scope) => measureOnOwnServers(scope, turns));
+export async function measureAccess(sides: Sides, rounds: Rounds): Promise<void> {
+  await measureDecisions(sides, rounds);
+  await withScope((scope) => measureOnOwnServers(scope, rounds));
 }
 
 /** The users `reader-0`, `reader-1`, … may read config maps, each by a binding of its own to the role `reader`. */
@@ -42,7 +42,7 @@ async function bindReaders(connect: () => Promise<Connection>, count: number): P
   );
 }
 
-async function measureDecisions({ plain, plainAs }: Sides, turns: Turns): Promise<void> {
+async function measureDecisions({ plain, plainAs }: Sides, rounds: Rounds): Promise<void> {
   await bindReaders(plain.connect, bindings);
   const reader = await plainAs({ commonName: 'reader-0' });
 
@@ -50,10 +50,10 @@ async function measureDecisions({ plain, plainAs }: Sides, turns: Turns): Promis
   const get = (connection: Connection): Promise<void> => checked(connection.send('GET', `${plain.path}/listed-0`));
   // More than 12 clients of one user would wait in the fair queues, which are not measured here.
   const rates = new Map([reader, plain].map((side): [ApiSide, number[]] => [side, []]));
-  const load = { clients: 10, seconds: turns.seconds / 4 };
-  for (const side of rates.keys()) await rateOf(side.connect, get, { ...load, seconds: turns.seconds });
-  // The difference is smaller than the noise of one turn: so there are many short turns, and the sides take turns to be first.
-  for (let run = 0; run < 8 * turns.runs; run++) {
+  const load = { clients: 10, seconds: rounds.seconds / 4 };
+  for (const side of rates.keys()) await rateOf(side.connect, get, { ...load, seconds: rounds.seconds });
+  // The difference is smaller than the noise of one round: so there are many short rounds, and the sides alternate to be first.
+  for (let run = 0; run < 8 * rounds.runs; run++) {
     const order = run % 2 === 0 ? [...rates] : [...rates].toReversed();
     for (const [side, samples] of order) samples.push(await rateOf(side.connect, get, load));
   }
@@ -63,7 +63,7 @@ async function measureDecisions({ plain, plainAs }: Sides, turns: Turns): Promis
   process.stdout.write(`\ngets by one of ${bindings} bindings ÷ gets of an administrator: ${ratio}; ${verdict}\n`);
 }
 
-async function measureOnOwnServers(scope: Teardown, { runs, seconds }: Turns): Promise<void> {
+async function measureOnOwnServers(scope: Teardown, { runs, seconds }: Rounds): Promise<void> {
   const servers = await startOwnServers(scope, 2);
   await measureDefinitionSpread(servers, { count: definitions, samples: Math.min(2 * runs, definitions) });
   await withScope(async (inner) => {

@@ -14,10 +14,10 @@ import type { Caller, OwnServers } from './own-servers.ts';
 
 const rbac = 'rbac.authorization.k8s.io';
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
 async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + patienceMs;
+  const endMs = performance.now() + timeoutMs;
   while (!(await condition())) {
     if (performance.now() > endMs) throw new Error(`waited in vain until ${what}`);
     // The pause of `#e2e/support/until.js` is half of the smallest goal here.
@@ -133,8 +133,8 @@ export async function measureDefinitionSpread(
 /** Starts one more server with the flags of the first. @returns the milliseconds from its spawn until it answers at all paths. */
 function startMs({ cluster, admin }: OwnServers, paths: readonly string[]): Promise<number> {
   return withScope(async (scope) => {
-    const words = readFileSync(`/proc/${cluster.pidOf('apiserver-1')}/cmdline`, 'utf8').split('\0');
-    const flags = words.slice(words.indexOf('apiserver') + 1).filter((word) => word !== '');
+    const argv = readFileSync(`/proc/${cluster.pidOf('apiserver-1')}/cmdline`, 'utf8').split('\0');
+    const flags = argv.slice(argv.indexOf('apiserver') + 1).filter((word) => word !== '');
     const port = await reservePort();
     const spawnedMs = performance.now();
     const child = spawn(process.execPath, [flotillaCommand, 'apiserver', ...flags, `--secure-port=${port}`], {

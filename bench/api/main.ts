@@ -1,6 +1,6 @@
 /**
  * `make bench-api [RUNS=5] [SECONDS=2]`: our API server beside the real API machinery, the same load of 1 KB objects on
- * both, in turns. Arguments (`memory`, `pods`, `calls`, `watches`, `access`) choose parts of it.
+ * both, in alternating rounds. Arguments (`memory`, `pods`, `calls`, `watches`, `access`) choose parts of it.
  * Prints each row with its ratio; a row counts when both have managed fields, validation and authorisation on, which they have.
  */
 import { loadavg } from 'node:os';
@@ -68,7 +68,7 @@ async function makeNamespace(side: ApiSide): Promise<void> {
 }
 
 async function measureSpeed(scope: Teardown): Promise<void> {
-  process.stderr.write(`load at the start: ${loadavg()[0]?.toFixed(1)}; ${runs} turns of ${seconds} s a row\n`);
+  process.stderr.write(`load at the start: ${loadavg()[0]?.toFixed(1)}; ${runs} rounds of ${seconds} s a row\n`);
   const all = await startSides(scope);
   const { plain, custom, real } = all;
   const sides = [plain, custom, real];
@@ -84,7 +84,7 @@ async function measureSpeed(scope: Teardown): Promise<void> {
   }
   for (const row of wants('calls') ? rows : []) {
     const rates = new Map(sides.map((side): [ApiSide, number[]] => [side, []]));
-    // The first turn of a row is not counted: caches fill, and V8 compiles.
+    // The first round of a row is not counted: caches fill, and V8 compiles.
     for (const side of sides) await measure(row, side);
     for (let run = 0; run < runs; run++) for (const [side, samples] of rates) samples.push(await measure(row, side));
     const theirs = rates.get(real) ?? [];

@@ -21,7 +21,7 @@ export async function measureWatches(
   { runs, seconds, suffix }: { readonly runs: number; readonly seconds: number; readonly suffix: string },
 ): Promise<void> {
   const results = sides.map((): Measured[] => []);
-  // The first turn is not counted, as in the other rows.
+  // The first round is not counted, as in the other rows.
   for (const side of sides) await measure(side, seconds);
   for (let run = 0; run < runs; run++) {
     for (const [i, side] of sides.entries()) results[i]?.push(await measure(side, seconds));

@@ -69,7 +69,7 @@ export const deletedInitialPods = (count: number, { perSecond = 100 } = {}): Cha
   make: (client, i) => client.resource(pods).delete(initialPod(i), atOnce),
 });
 
-export const relabelledInitialPods = (count: number): Changes => ({
+export const relabeledInitialPods = (count: number): Changes => ({
   count,
   perSecond: 100,
   make: (client, i) => client.resource(pods).patch(initialPod(i), mergePatch({ metadata: { labels: null } })),

@@ -99,7 +99,7 @@ export async function fill(clients: Clients, workload: Workload): Promise<readon
       apiVersion: 'v1',
       kind: 'Service',
       metadata: { name: 'measured', namespace: measuredNamespace },
-      spec: { selector: templates.labelled.labels, ports: [{ port: 80 }] },
+      spec: { selector: templates.labeled.labels, ports: [{ port: 80 }] },
     });
   }
   for (const [prefix, set] of Object.entries({ waiting, measured })) {

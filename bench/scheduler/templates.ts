@@ -138,7 +138,7 @@ const spread = (whenUnsatisfiable: string) => [
 export const templates = {
   plain: {},
   light: { requests: {} },
-  labelled: { labels: { app: 'scheduler-perf' } },
+  labeled: { labels: { app: 'scheduler-perf' } },
   gated: { requests: {}, spec: { schedulingGates: [{ name: 'scheduler-perf' }] } },
   lowPriority: { requests: { cpu: '900m', memory: '500Mi' } },
   highPriority: { requests: { cpu: '3', memory: '500Mi' }, spec: { priorityClassName: highClass } },

@@ -9,7 +9,7 @@ import {
   mixedChurn,
   newNodes,
   newPods,
-  relabelledInitialPods,
+  relabeledInitialPods,
   untaintedNodes,
 } from './changes.ts';
 import { type NodeDraft, type PodTemplate, oneDevice, templates } from './templates.ts';
@@ -166,7 +166,7 @@ const spreadingAndAffinity: readonly Workload[] = [
   {
     ...usual('DefaultTopologySpreading', moons, {
       initial: [plain, 5_000],
-      measured: [templates.labelled, 50_000],
+      measured: [templates.labeled, 50_000],
       threshold: 160,
     }),
     service: true,
@@ -294,7 +294,7 @@ const withoutThreshold: readonly Workload[] = [
     nodes: [hugeNode],
     initial: [{ template: templates.lightBlue, count: 1_000 }],
     measured: { template: templates.awayFromBlue, count: 1_000 },
-    meanwhile: relabelledInitialPods(1_000),
+    meanwhile: relabeledInitialPods(1_000),
   }),
   eventHandling('PodAdd', {
     nodes: [hugeNode],
@@ -342,7 +342,7 @@ export const workloads: readonly Workload[] = [
   {
     name: '150000PodsOn15000Nodes',
     nodes: [{ ...moons, count: 15_000 }],
-    initial: [{ template: templates.labelled, count: 149_000 }],
+    initial: [{ template: templates.labeled, count: 149_000 }],
     measured: { template: plain, count: 1_000 },
     threshold: undefined,
     peakGoalMiB: 1e9 / 2 ** 20,

@@ -1,7 +1,7 @@
 /** The benchmarks of the store by name, in the order of their runs. Each is loaded when its turn comes. */
 import type { StoreBenchmark } from './row.ts';
 
-export const catalogue: Readonly<Record<string, () => Promise<StoreBenchmark>>> = {
+export const catalog: Readonly<Record<string, () => Promise<StoreBenchmark>>> = {
   puts: () => unary('puts'),
   txns: () => unary('txns'),
   reads: () => unary('reads'),

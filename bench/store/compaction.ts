@@ -1,9 +1,9 @@
 /**
  * Measures how a compaction slows clients down: puts and linearizable reads of single keys at a fixed rate, at rest and while
- * a compaction of 200,000 superseded versions runs, in the same turn. The figures are the 99th percentiles during compactions
+ * a compaction of 200,000 superseded versions runs, in the same round. The figures are the 99th percentiles during compactions
  * divided by those at rest.
  *
- * Each turn: 20,000 keys of 256 B are written ten times over, load at rest, then a compaction (`physical`, so that its answer is its
+ * Each round: 20,000 keys of 256 B are written ten times over, load at rest, then a compaction (`physical`, so that its answer is its
  * end) under the same load; again until there are enough latencies under compactions. A latency runs from the moment at which
  * the call was due.
  */
@@ -15,7 +15,7 @@ import { paths, putFrame, rangeFrame } from './messages.ts';
 import { fill, valueOf } from './preload.ts';
 import type { SideName, StoreBenchmark } from './row.ts';
 import { type Commands, type Side, leaderOf, revisionOf, startSide } from './sides.ts';
-import { inFreshTurns, percentile } from './rounds.ts';
+import { inFreshRounds, percentile } from './rounds.ts';
 
 const keyCount = 20_000;
 const versions = 10;
@@ -122,7 +122,7 @@ function at(samples: readonly number[], fraction: number): number {
 
 export const benchmark: StoreBenchmark = {
   run: ({ runs, seconds, say, commands }) =>
-    inFreshTurns({
+    inFreshRounds({
       rows: [
         ...kinds.flatMap((kind) => [
           { name: `compaction: p99 of ${kind} during, by that at rest`, unit: 'times' },

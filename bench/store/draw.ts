@@ -1,7 +1,7 @@
 /**
  * Draws the store's results as one SVG, and prints them as one table: `node bench/dist/store/draw.js [FILE.json…] [--out FILE.svg]`. Without files, all passes
  * in `bench/results/`. Each row is a bar from 1 (as etcd) to its median ratio, on a logarithmic scale and turned so that right
- * is better for us; a thin line spans the turns, a mark shows what is asked.
+ * is better for us; a thin line spans the rounds, a mark shows what is asked.
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -94,7 +94,7 @@ function draw(passes: readonly Pass[]): string {
   );
   const height = headHeight + lines.length * rowHeight + legendHeight;
   const nodes = passes.map((pass) => pass.machine.node).join(' and ');
-  const subtitle = `${machine.cpu}, ${machine.cores} cores, Linux ${machine.kernel}; Node ${nodes}; three members each, one machine, same load in turns`;
+  const subtitle = `${machine.cpu}, ${machine.cores} cores, Linux ${machine.kernel}; Node ${nodes}; three members each, one machine, same load in alternating rounds`;
   const bars = lines.map(({ name, node, row, judged }, i) => {
     const y = headHeight + i * rowHeight;
     const isFirst = lines[i - 1]?.name !== name;
@@ -114,7 +114,7 @@ function draw(passes: readonly Pass[]): string {
     `<text class="faint" x="8" y="43">${escapeXml(subtitle)}</text>`,
     ...axis(height),
     ...bars,
-    `<text class="faint" x="8" y="${legendY}">Bar: median ratio over the turns. Thin line: smallest to largest. Blue mark: what is asked. Right: ratio Flotilla ÷ etcd, then both medians.</text>`,
+    `<text class="faint" x="8" y="${legendY}">Bar: median ratio over the rounds. Thin line: smallest to largest. Blue mark: what is asked. Right: ratio Flotilla ÷ etcd, then both medians.</text>`,
     '</svg>',
     '',
   ].join('\n');

@@ -9,14 +9,14 @@ import { paths, putFrame } from './messages.ts';
 import { valueOf } from './preload.ts';
 import type { StoreBenchmark } from './row.ts';
 import { leaderOf, revisionOf, startSide } from './sides.ts';
-import { inFreshTurns } from './rounds.ts';
+import { inFreshRounds } from './rounds.ts';
 
 const puts = 500;
 const valueBytes = 256;
 
 export const benchmark: StoreBenchmark = {
   run: ({ runs, say, commands }) =>
-    inFreshTurns({
+    inFreshRounds({
       rows: [{ name: 'first 500 puts after a start', unit: 'puts/s' }],
       runs,
       say,

@@ -10,7 +10,7 @@ const headHeight = 84;
 const leastPixels = 0.4;
 const characterPixels = 6.4;
 
-function colourOf(stage: Stage): string {
+function colorOf(stage: Stage): string {
   const hue = Math.round((stages.indexOf(stage) * 360) / stages.length);
   return `hsl(${hue} 62% 68%)`;
 }
@@ -61,14 +61,14 @@ export function flameGraph(title: string, root: Call): string {
       letters < 3 ? '' : `<text x="${(x + 2).toFixed(1)}" y="${y + 12}">${escapeXml(text.slice(0, letters))}</text>`;
     return (
       `<g><title>${escapeXml(`${text}: ${share} % (${call.stage})`)}</title>` +
-      `<rect x="${x.toFixed(1)}" y="${y}" width="${Math.max(0.3, pixels - 0.3).toFixed(1)}" height="${rowHeight - 1}" fill="${colourOf(call.stage)}"/>${label}</g>`
+      `<rect x="${x.toFixed(1)}" y="${y}" width="${Math.max(0.3, pixels - 0.3).toFixed(1)}" height="${rowHeight - 1}" fill="${colorOf(call.stage)}"/>${label}</g>`
     );
   });
   const legend = stages
     .filter((stage) => stage !== 'idle')
     .map((stage, i) => {
       const [x, y] = [8 + (i % 6) * 232, 30 + Math.floor(i / 6) * 16];
-      return `<rect x="${x}" y="${y}" width="12" height="12" fill="${colourOf(stage)}"/><text class="on" x="${x + 17}" y="${y + 10}">${escapeXml(stage)}</text>`;
+      return `<rect x="${x}" y="${y}" width="12" height="12" fill="${colorOf(stage)}"/><text class="on" x="${x + 17}" y="${y + 10}">${escapeXml(stage)}</text>`;
     });
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img">`,

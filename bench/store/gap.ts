@@ -1,5 +1,5 @@
-/** The gap in acknowledged writes when the leader goes, as `failover.ts` takes it: three members each, in turns. */
-import { type Subject, strikeInTurns } from '../failover.ts';
+/** The gap in acknowledged writes when the leader goes, as `failover.ts` takes it: three members each, in alternating rounds. */
+import { type Subject, strikeInRounds } from '../failover.ts';
 import { startMembers } from '../members.ts';
 import { withScope } from '#e2e/support/scope.js';
 import type { SideName, StoreBenchmark, StoreRow } from './row.ts';
@@ -14,7 +14,7 @@ export const benchmark: StoreBenchmark = {
     withScope(async (scope) => {
       const subjects: Subject[] = [];
       for (const side of sideNames) subjects.push({ side, of, store: await startMembers(scope, commands[side]) });
-      const rows = await strikeInTurns(subjects, { runs: runs * strikesPerRun, say });
+      const rows = await strikeInRounds(subjects, { runs: runs * strikesPerRun, say });
       const samplesOf = (name: string, side: SideName): readonly number[] =>
         rows.find((row) => row.name === name && row.side === side)?.samples ?? [];
       const names = [...new Set(rows.map(({ name }) => name))];

@@ -1,7 +1,7 @@
 /**
- * Unary calls by h2load, each turn checked.
+ * Unary calls by h2load, each round checked.
  *
- * That they took effect: a write raises the revision by one, so after a turn it must have risen by the number of answers, give
+ * That they took effect: a write raises the revision by one, so after a round it must have risen by the number of answers, give
  * or take those still in flight at the end; and the bytes of all answers together must be those of that many whole answers,
  * which an error (a status without a message) would lack.
  */
@@ -30,7 +30,7 @@ export interface UnaryRow extends LoadShape {
   readonly valueBytes: number;
 }
 
-interface Turn {
+interface Round {
   readonly seconds: number;
   /** As fast as answers come unless given; only with it are latencies taken. */
   readonly rate?: number;
@@ -38,7 +38,7 @@ interface Turn {
 
 export interface Generator {
   /** @throws Error when any call failed or did not take effect */
-  load(side: Side, turn: Turn): Promise<LoadResult>;
+  load(side: Side, round: Round): Promise<LoadResult>;
 }
 
 export function openGenerator(scope: Teardown, row: UnaryRow): Generator {
@@ -47,14 +47,14 @@ export function openGenerator(scope: Teardown, row: UnaryRow): Generator {
   const bodyFile = join(directory, 'body');
   const logFile = join(directory, 'log');
   return {
-    async load(side, turn) {
+    async load(side, round) {
       writeFileSync(bodyFile, row.frame);
       // h2load appends.
       rmSync(logFile, { force: true });
       const stopRotation = row.keys === 'different' ? rotateKeys(bodyFile, row) : undefined;
       try {
-        const log = turn.rate === undefined ? {} : { logFile };
-        return await checkedLoad(scope, { side, row, bodyFile, ...turn, ...log });
+        const log = round.rate === undefined ? {} : { logFile };
+        return await checkedLoad(scope, { side, row, bodyFile, ...round, ...log });
       } finally {
         stopRotation?.();
       }

@@ -69,11 +69,11 @@ export async function runH2load(scope: Teardown, load: Load): Promise<LoadResult
 }
 
 /** h2load waits for ever for a connection that is never answered: after this time beyond its own it is ended. */
-const patienceMs = 20_000;
+const timeoutMs = 20_000;
 
 async function outputOf(scope: Teardown, args: readonly string[], seconds: number): Promise<string> {
   const child = spawn('h2load', args, { stdio: ['ignore', 'pipe', 'pipe'] });
-  const late = setTimeout(() => child.kill('SIGKILL'), seconds * 1000 + patienceMs);
+  const late = setTimeout(() => child.kill('SIGKILL'), seconds * 1000 + timeoutMs);
   scope.teardown(() => void child.kill('SIGKILL'));
   let printed = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (printed += String(text)));

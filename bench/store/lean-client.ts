@@ -170,11 +170,11 @@ class Connection implements LeanConnection {
   /** Sends as much as the peer's windows allow. */
   #pump(id: number, stream: Stream): void {
     for (let next = stream.unsent[0]; next; next = stream.unsent[0]) {
-      const room = Math.min(this.#sendWindow, stream.sendWindow, maxFrameBytes);
-      if (room <= 0) return;
-      const part = next.length <= room ? next : next.subarray(0, room);
+      const capacity = Math.min(this.#sendWindow, stream.sendWindow, maxFrameBytes);
+      if (capacity <= 0) return;
+      const part = next.length <= capacity ? next : next.subarray(0, capacity);
       if (part === next) stream.unsent.shift();
-      else stream.unsent[0] = next.subarray(room);
+      else stream.unsent[0] = next.subarray(capacity);
       this.#sendWindow -= part.length;
       stream.sendWindow -= part.length;
       const isLast = stream.unsentEnd && stream.unsent.length === 0;

@@ -8,7 +8,7 @@ import { type LeanConnection, connectLean } from './lean-client.ts';
 import { FieldReader, keepAliveFrame, paths } from './messages.ts';
 import type { StoreBenchmark, StoreRow } from './row.ts';
 import { type Side, leaderOf, startSides } from './sides.ts';
-import { type Sample, inTurns } from './rounds.ts';
+import { type Sample, inRounds } from './rounds.ts';
 
 const connectionCount = 10;
 const streamsOnEach = 10;
@@ -124,7 +124,7 @@ export const benchmark: StoreBenchmark = {
           keepAlive(side, { ...way, leases: leases.get(side) ?? [], seconds: during });
         for (const side of sides) await load(side, warmUpSeconds);
         const rows = [{ name: way.row, unit: 'renewals/s' }];
-        measured.push(...(await inTurns({ rows, runs, sides, say, load: (side) => load(side, seconds) })));
+        measured.push(...(await inRounds({ rows, runs, sides, say, load: (side) => load(side, seconds) })));
       }
       return measured;
     }),

@@ -9,7 +9,7 @@ import { FieldReader, lockFrame, paths, putExistingFrame, putFrame, rangeFrame, 
 import { valueOf } from './preload.ts';
 import type { StoreBenchmark } from './row.ts';
 import { type Side, leaderOf, revisionOf, startSides } from './sides.ts';
-import { type Sample, inTurns } from './rounds.ts';
+import { type Sample, inRounds } from './rounds.ts';
 
 /** Not the beginning of a key: whatever lies below the name stands in the lock's line. */
 const lockName = 'lock';
@@ -64,6 +64,6 @@ export const benchmark: StoreBenchmark = {
         await load(side, id, warmUpSeconds);
       }
       const rows = [{ name: 'transactions under the lock service, 1 in flight', unit: 'txns/s' }];
-      return inTurns({ rows, runs, sides, say, load: (side) => load(side, leases.get(side) ?? 0n, seconds) });
+      return inRounds({ rows, runs, sides, say, load: (side) => load(side, leases.get(side) ?? 0n, seconds) });
     }),
 };

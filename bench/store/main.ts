@@ -10,7 +10,7 @@ import { OperatingError, messageOf } from '@flotilla/base';
 import { missingTools } from '#e2e/support/tools.js';
 import { describeMachine } from '../report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
-import { catalogue } from './catalog.ts';
+import { catalog } from './catalog.ts';
 import { type Pass, costTable, majorOf, reportedRow, storeTable, writePass } from './report.ts';
 import { commandsOf } from './sides.ts';
 
@@ -27,16 +27,16 @@ interface Order {
   readonly out: string | undefined;
 }
 
-const usage = `usage: main.js [options] [${Object.keys(catalogue).join('|')}]…
-  --runs N          turns of each side (default: 5)
-  --seconds S       of load in a turn (default: 3)
+const usage = `usage: main.js [options] [${Object.keys(catalog).join('|')}]…
+  --runs N          rounds of each side (default: 5)
+  --seconds S       of load in a round (default: 3)
   --node PATH       the Node that runs our members (default: this one); given again: another pass with that one
   --peer-etcd PATH  the etcd beside it (default: the one on the PATH)
   --out FILE        keep the samples of this pass there, also when it is not a whole one`;
 
 /** @throws OperatingError `BENCH_USAGE` */
 function parseOrder(args: readonly string[]): Order {
-  const known = Object.keys(catalogue);
+  const known = Object.keys(catalog);
   try {
     const { values, positionals } = parseArgs({
       args: [...args],
@@ -105,7 +105,7 @@ async function onePass(order: Order, node: string): Promise<Pass> {
   for (const name of names) {
     say(name);
     try {
-      const benchmark = await catalogue[name]?.();
+      const benchmark = await catalog[name]?.();
       const commands = commandsOf({ node, peerEtcd });
       const measured = await benchmark?.run({ runs, seconds, commands, say: (line) => say(`  ${line}`) });
       rows.push(...(measured ?? []).map((row) => reportedRow(name, row, Number(majorOf(machine.node)))));
@@ -118,7 +118,7 @@ async function onePass(order: Order, node: string): Promise<Pass> {
 }
 
 function keep({ names, out }: Order, pass: Pass): void {
-  const whole = names.length === Object.keys(catalogue).length && process.exitCode === undefined;
+  const whole = names.length === Object.keys(catalog).length && process.exitCode === undefined;
   const file = out ?? (whole ? `${resultsDirectory}store-node${majorOf(pass.machine.node)}.json` : undefined);
   if (file === undefined) return say('Not kept: only a whole pass without failures is, or what --out names.');
   writePass(file, pass);
@@ -139,10 +139,10 @@ async function main(): Promise<void> {
   const nodes = passes.map((pass) => pass.machine.node).join(' and ');
   process.stdout.write(
     `\n${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, Linux ${machine.kernel}; Node ${nodes}, etcd ${machine.etcd}; ` +
-      `load ${machine.loadBefore.toFixed(1)} at the start; ${order.runs} turns of ${order.seconds} s\n\n${storeTable(passes)}\n`,
+      `load ${machine.loadBefore.toFixed(1)} at the start; ${order.runs} rounds of ${order.seconds} s\n\n${storeTable(passes)}\n`,
   );
   for (const pass of passes)
-    process.stdout.write(`\nCosts of a turn, medians, Node ${pass.machine.node}\n\n${costTable(pass)}\n`);
+    process.stdout.write(`\nCosts of a round, medians, Node ${pass.machine.node}\n\n${costTable(pass)}\n`);
 }
 
 endWithScopes(say);

@@ -13,7 +13,7 @@ import { keyCount, loadMillion, prefix, prefixEnd } from './million-keys.ts';
 import type { SideName, StoreBenchmark } from './row.ts';
 import { untilServes } from './serving.ts';
 import { type Commands, type Side, leaderOf, startSide } from './sides.ts';
-import { inFreshTurns, meteredTurn } from './rounds.ts';
+import { inFreshRounds, meteredRound } from './rounds.ts';
 import type { Usage } from './usage.ts';
 
 /** Until the memory is read: garbage of the load is collected when it pleases the runtime. */
@@ -43,16 +43,16 @@ async function restartFollower({ store }: Side, leader: number): Promise<number>
   return tookMs;
 }
 
-interface MillionTurn {
+interface MillionRound {
   readonly values: readonly number[];
   readonly generatorCpuSeconds: number;
   readonly usage: readonly Usage[];
 }
 
-async function measure(scope: Teardown, name: SideName, commands: Commands): Promise<MillionTurn> {
+async function measure(scope: Teardown, name: SideName, commands: Commands): Promise<MillionRound> {
   const side = await startSide(scope, name, commands);
   const cpuBefore = process.cpuUsage();
-  const { result: keysPerSecond, usage } = await meteredTurn(side, () => loadMillion(side));
+  const { result: keysPerSecond, usage } = await meteredRound(side, () => loadMillion(side));
   const { user, system } = process.cpuUsage(cpuBefore);
   const leader = await leaderOf(side);
   await checkCount(leader.endpoint);
@@ -64,7 +64,7 @@ async function measure(scope: Teardown, name: SideName, commands: Commands): Pro
 
 export const benchmark: StoreBenchmark = {
   run: ({ runs, say, commands }) =>
-    inFreshTurns({
+    inFreshRounds({
       rows: [
         { name: 'load of 1,000,000 keys', unit: 'keys/s' },
         { name: 'restart of a member with 1,000,000 keys', unit: 'ms' },

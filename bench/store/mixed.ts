@@ -74,7 +74,7 @@ async function runFreely(load: MixedLoad, connections: readonly LeanConnection[]
       open++;
       load.call(connection, () => {
         open--;
-        // After a failure the turn is void.
+        // After a failure the round is void.
         if (!over && load.failed === 0) return next(connection);
         if (open > 0) return;
         clearTimeout(end);

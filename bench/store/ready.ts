@@ -2,14 +2,14 @@
 import { spawnMembers } from '../members.ts';
 import type { StoreBenchmark } from './row.ts';
 import { untilServes } from './serving.ts';
-import { inFreshTurns } from './rounds.ts';
+import { inFreshRounds } from './rounds.ts';
 
 /** It takes a cluster of etcd a quarter of a second or more than a second, by the chance of its election time-outs. */
 const startsPerRun = 3;
 
 export const benchmark: StoreBenchmark = {
   run: ({ runs, say, commands }) =>
-    inFreshTurns({
+    inFreshRounds({
       rows: [{ name: 'ready time of a fresh cluster', unit: 'ms' }],
       runs: runs * startsPerRun,
       say,

@@ -12,7 +12,7 @@ export interface ReportedRow extends StoreRow {
   readonly benchmark: string;
   readonly flotilla: Summary;
   readonly etcd: Summary;
-  /** Ours by the peer's, turn by turn. */
+  /** Ours by the peer's, round by round. */
   readonly ratio: Summary;
   readonly target?: Target;
   /** Whether the target is met; absent where none is set. */
@@ -39,7 +39,7 @@ export function reportedRow(benchmark: string, row: StoreRow, nodeMajor: number)
 
 /** A latency at a rate that was not kept says nothing good. */
 function keptUp({ offered, samples }: StoreRow): boolean {
-  return !offered || offered.keptTurns.flotilla * 2 > samples.flotilla.length;
+  return !offered || offered.keptRounds.flotilla * 2 > samples.flotilla.length;
 }
 
 function targetOnOldNode(row: string): Target | undefined {
@@ -83,8 +83,8 @@ function cellsOf(row: ReportedRow): readonly string[] {
 function offeredText({ offered, samples }: ReportedRow): string {
   if (!offered) return '';
   const missed = (['flotilla', 'etcd'] as const).flatMap((side) => {
-    const [kept, turns] = [offered.keptTurns[side], samples[side].length];
-    return kept < turns ? [`${side} kept up in ${kept} of ${turns} turns`] : [];
+    const [kept, rounds] = [offered.keptRounds[side], samples[side].length];
+    return kept < rounds ? [`${side} kept up in ${kept} of ${rounds} rounds`] : [];
   });
   return [`at ${shortNumber(offered.perSecond)}/s`, ...missed].join(', ');
 }
@@ -111,9 +111,9 @@ function generatorOf({ generatorCpuSeconds }: StoreRow, side: SideName): string 
   return generatorCpuSeconds ? summaryOf(generatorCpuSeconds[side]).median.toFixed(2) : '';
 }
 
-/** Medians over the turns. */
-function costsOf(turns: readonly (readonly Usage[])[]): readonly string[] {
-  const median = (of: (members: readonly Usage[]) => number): number => summaryOf(turns.map(of)).median;
+/** Medians over the rounds. */
+function costsOf(rounds: readonly (readonly Usage[])[]): readonly string[] {
+  const median = (of: (members: readonly Usage[]) => number): number => summaryOf(rounds.map(of)).median;
   const sum = (of: (member: Usage) => number) => (members: readonly Usage[]) =>
     members.reduce((total, member) => total + of(member), 0);
   const leader = (of: (member: Usage) => number) => (members: readonly Usage[]) => (members[0] ? of(members[0]) : NaN);

@@ -1,4 +1,4 @@
-/** Turns: one side after the other, again and again, each checked; what disturbed a turn is said, and the turn repeated. */
+/** Rounds: one side after the other, again and again, each checked; what disturbed a round is said, and the round repeated. */
 import { messageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
@@ -13,125 +13,125 @@ export interface Sample {
   readonly generatorCpuSeconds: number;
 }
 
-export interface TurnsOfBoth {
+export interface RoundsOfBoth {
   readonly runs: number;
   readonly sides: readonly Side[];
   readonly say: (line: string) => void;
 }
 
-/** Beyond these a turn hangs: that is a finding, and must end by itself. */
-const turnPatienceMs = 120_000;
-const freshTurnPatienceMs = 900_000;
+/** Beyond these a round hangs: that is a finding, and must end by itself. */
+const roundTimeoutMs = 120_000;
+const freshRoundTimeoutMs = 900_000;
 
-async function within<T>(patienceMs: number, turn: Promise<T>): Promise<T> {
+async function within<T>(timeoutMs: number, round: Promise<T>): Promise<T> {
   const { promise: late, reject } = deferred<never>();
-  const timer = setTimeout(() => reject(new Error(`no end after ${patienceMs / 1000} s`)), patienceMs);
+  const timer = setTimeout(() => reject(new Error(`no end after ${timeoutMs / 1000} s`)), timeoutMs);
   try {
-    return await Promise.race([turn, late]);
+    return await Promise.race([round, late]);
   } finally {
     clearTimeout(timer);
   }
 }
 
-/** A turn with members of its own. */
-interface FreshTurn {
+/** A round with members of its own. */
+interface FreshRound {
   /** One for each of the rows. */
   readonly values: readonly number[];
   readonly generatorCpuSeconds?: number;
   readonly usage?: readonly Usage[];
 }
 
-export interface FreshTurnOptions {
+export interface FreshRoundOptions {
   readonly rows: readonly Pick<StoreRow, 'name' | 'unit' | 'note'>[];
   readonly runs: number;
   readonly say: (line: string) => void;
-  readonly measure: (scope: Teardown, side: SideName) => Promise<FreshTurn>;
+  readonly measure: (scope: Teardown, side: SideName) => Promise<FreshRound>;
 }
 
-/** Like `inTurns`, where each turn starts and ends its own members. A turn that fails fails the row. */
-export async function inFreshTurns({ rows, runs, say, measure }: FreshTurnOptions): Promise<readonly StoreRow[]> {
-  const turns: Record<SideName, FreshTurn[]> = { flotilla: [], etcd: [] };
+/** Like `inRounds`, where each round starts and ends its own members. A round that fails fails the row. */
+export async function inFreshRounds({ rows, runs, say, measure }: FreshRoundOptions): Promise<readonly StoreRow[]> {
+  const rounds: Record<SideName, FreshRound[]> = { flotilla: [], etcd: [] };
   for (let run = 0; run < runs; run++) {
     for (const side of sideNames) {
-      const turn = await withScope((scope) => within(freshTurnPatienceMs, measure(scope, side)));
-      turns[side].push(turn);
+      const round = await withScope((scope) => within(freshRoundTimeoutMs, measure(scope, side)));
+      rounds[side].push(round);
       say(
-        `${side}: ${rows.map(({ name, unit }, i) => `${name}: ${shortNumber(turn.values[i] ?? NaN)} ${unit}`).join('; ')}`,
+        `${side}: ${rows.map(({ name, unit }, i) => `${name}: ${shortNumber(round.values[i] ?? NaN)} ${unit}`).join('; ')}`,
       );
     }
   }
-  const ofTurns = <T>(take: (turn: FreshTurn) => T): Record<SideName, readonly T[]> => ({
-    flotilla: turns.flotilla.map(take),
-    etcd: turns.etcd.map(take),
+  const ofRounds = <T>(take: (round: FreshRound) => T): Record<SideName, readonly T[]> => ({
+    flotilla: rounds.flotilla.map(take),
+    etcd: rounds.etcd.map(take),
   });
-  const hasCosts = turns.flotilla.some(({ usage }) => usage !== undefined);
+  const hasCosts = rounds.flotilla.some(({ usage }) => usage !== undefined);
   const costs = {
-    usage: ofTurns(({ usage }) => usage ?? []),
-    generatorCpuSeconds: ofTurns(({ generatorCpuSeconds }) => generatorCpuSeconds ?? NaN),
+    usage: ofRounds(({ usage }) => usage ?? []),
+    generatorCpuSeconds: ofRounds(({ generatorCpuSeconds }) => generatorCpuSeconds ?? NaN),
   };
   return rows.map((row, i) => ({
     ...row,
-    samples: ofTurns(({ values }) => values[i] ?? NaN),
+    samples: ofRounds(({ values }) => values[i] ?? NaN),
     ...(i === 0 && hasCosts ? costs : {}),
   }));
 }
 
-export interface TurnOptions extends TurnsOfBoth {
-  /** The rows that one turn measures. */
+export interface RoundOptions extends RoundsOfBoth {
+  /** The rows that one round measures. */
   readonly rows: readonly Pick<StoreRow, 'name' | 'unit' | 'note'>[];
-  /** One turn of load on a side. Throws when anything was not as it must be: then nothing of it counts. */
+  /** One round of load on a side. Throws when anything was not as it must be: then nothing of it counts. */
   readonly load: (side: Side) => Promise<Sample>;
 }
 
-/** Rejected turns of one row, on both sides together, until the row is given up. */
-const patience = 4;
+/** Rejected rounds of one row, on both sides together, until the row is given up. */
+const maxAttempts = 4;
 
-interface Turn extends Sample {
+interface Round extends Sample {
   readonly usage: readonly Usage[];
 }
 
 /**
  * @returns a row for each that was asked for; what the load cost stands in the first
- * @throws Error when too many turns were rejected: the last reason
+ * @throws Error when too many rounds were rejected: the last reason
  */
-export async function inTurns({ rows, runs, sides, say, load }: TurnOptions): Promise<readonly StoreRow[]> {
+export async function inRounds({ rows, runs, sides, say, load }: RoundOptions): Promise<readonly StoreRow[]> {
   const what = rows[0]?.name ?? '';
-  const turns: Record<SideName, Turn[]> = { flotilla: [], etcd: [] };
+  const rounds: Record<SideName, Round[]> = { flotilla: [], etcd: [] };
   let rejected = 0;
-  const acceptedTurn = async (side: Side): Promise<Turn> => {
+  const acceptedRound = async (side: Side): Promise<Round> => {
     for (;;) {
       try {
-        return await oneTurn(side, load);
+        return await oneRound(side, load);
       } catch (error) {
-        say(`${side.name}: ${what}: a turn was rejected: ${messageOf(error)}`);
-        if (++rejected >= patience) throw error;
+        say(`${side.name}: ${what}: a round was rejected: ${messageOf(error)}`);
+        if (++rejected >= maxAttempts) throw error;
       }
     }
   };
   for (let run = 0; run < runs; run++) {
     for (const side of sides) {
-      const turn = await acceptedTurn(side);
-      turns[side.name].push(turn);
-      say(`${side.name}: ${what}: ${turn.values.map(shortNumber).join(', ')} ${rows[0]?.unit}`);
+      const round = await acceptedRound(side);
+      rounds[side.name].push(round);
+      say(`${side.name}: ${what}: ${round.values.map(shortNumber).join(', ')} ${rows[0]?.unit}`);
     }
   }
-  const ofTurns = <T>(take: (turn: Turn) => T): Record<SideName, readonly T[]> => ({
-    flotilla: turns.flotilla.map(take),
-    etcd: turns.etcd.map(take),
+  const ofRounds = <T>(take: (round: Round) => T): Record<SideName, readonly T[]> => ({
+    flotilla: rounds.flotilla.map(take),
+    etcd: rounds.etcd.map(take),
   });
   const costs = {
-    usage: ofTurns(({ usage }) => usage),
-    generatorCpuSeconds: ofTurns(({ generatorCpuSeconds }) => generatorCpuSeconds),
+    usage: ofRounds(({ usage }) => usage),
+    generatorCpuSeconds: ofRounds(({ generatorCpuSeconds }) => generatorCpuSeconds),
   };
   return rows.map((row, i) => ({
     ...row,
-    samples: ofTurns(({ values }) => values[i] ?? NaN),
+    samples: ofRounds(({ values }) => values[i] ?? NaN),
     ...(i === 0 ? costs : {}),
   }));
 }
 
 /** Runs a load with its costs, the leader's first. @throws Error when the leader changed meanwhile */
-export async function meteredTurn<T>(side: Side, load: () => Promise<T>): Promise<Metered<T>> {
+export async function meteredRound<T>(side: Side, load: () => Promise<T>): Promise<Metered<T>> {
   const before = await leaderOf(side);
   const { result, usage } = await metered(side, load);
   const after = await leaderOf(side);
@@ -141,10 +141,10 @@ export async function meteredTurn<T>(side: Side, load: () => Promise<T>): Promis
   return { result, usage: leader ? [leader, ...others] : others };
 }
 
-async function oneTurn(side: Side, load: (side: Side) => Promise<Sample>): Promise<Turn> {
+async function oneRound(side: Side, load: (side: Side) => Promise<Sample>): Promise<Round> {
   const { result, usage } = await within(
-    turnPatienceMs,
-    meteredTurn(side, () => load(side)),
+    roundTimeoutMs,
+    meteredRound(side, () => load(side)),
   );
   return { ...result, usage };
 }

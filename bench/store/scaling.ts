@@ -1,7 +1,7 @@
 /**
  * How puts and linearizable reads grow: with 1, 3, 5 members, 10 to 10,000 clients, 1,000 to 1,000,000 keys and values of 100 B
  * to 1 MB. `node bench/dist/store/scaling.js [--node PATH] [--peer-etcd PATH] [--seconds S] [--out FILE] [axes…]`. Coarse: one
- * short turn of each side at each point, checked like those of the rows; a point that cannot be taken says why. A client is
+ * short round of each side at each point, checked like those of the rows; a point that cannot be taken says why. A client is
  * a connection.
  */
 import { spawnSync } from 'node:child_process';
@@ -70,7 +70,7 @@ const axes: Readonly<Record<string, Axis>> = {
 /** Reads first: as long as nothing was put, all answers are alike, and an error among them shows. */
 const loads = ['linearizable range', 'put'] as const;
 const warmUpSeconds = 1;
-/** So many connections take longer to be opened than a short turn lasts. */
+/** So many connections take longer to be opened than a short round lasts. */
 const manyConnections = 1_000;
 const longerForMany = 5;
 

@@ -5,11 +5,11 @@ import { emptyFrame, hasLeader, paths, rangeFrame } from './messages.ts';
 
 const askAgainMs = 5;
 /** A hang is a finding: it must end by itself. */
-const patienceMs = 120_000;
+const timeoutMs = 120_000;
 
 /** @throws Error when it does not serve in two minutes */
 export async function untilServes(endpoint: string): Promise<void> {
-  const deadline = performance.now() + patienceMs;
+  const deadline = performance.now() + timeoutMs;
   const asker = new Asker(endpoint);
   try {
     while (!(await asker.isServed())) {

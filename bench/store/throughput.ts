@@ -5,9 +5,9 @@
 import { summaryOf } from '../statistics.ts';
 import type { StoreRow } from './row.ts';
 import type { Side } from './sides.ts';
-import { type TurnsOfBoth, inTurns, percentile } from './rounds.ts';
+import { type RoundsOfBoth, inRounds, percentile } from './rounds.ts';
 
-/** The result of one turn of calls. */
+/** The result of one round of calls. */
 export interface Driven {
   readonly perSecond: number;
   /** Milliseconds of each call, ascending; needed only at a rate. */
@@ -15,9 +15,9 @@ export interface Driven {
   readonly generatorCpuSeconds: number;
 }
 
-export interface Driving extends TurnsOfBoth {
+export interface Driving extends RoundsOfBoth {
   readonly name: string;
-  /** One turn, checked: as fast as answers come, or at a rate. */
+  /** One round, checked: as fast as answers come, or at a rate. */
   readonly drive: (side: Side, rate?: number) => Promise<Driven>;
 }
 
@@ -25,9 +25,9 @@ const offeredShare = 0.7;
 /** Less of the offered rate than this was not a measurement at that rate. */
 const keptShare = 0.97;
 
-export async function throughputThenLatency({ name, drive, ...turns }: Driving): Promise<readonly StoreRow[]> {
-  const [throughput] = await inTurns({
-    ...turns,
+export async function throughputThenLatency({ name, drive, ...rounds }: Driving): Promise<readonly StoreRow[]> {
+  const [throughput] = await inRounds({
+    ...rounds,
     rows: [{ name, unit: 'calls/s' }],
     load: async (side) => {
       const { perSecond, generatorCpuSeconds } = await drive(side);
@@ -36,8 +36,8 @@ export async function throughputThenLatency({ name, drive, ...turns }: Driving):
   });
   if (!throughput) throw new Error(`${name} was not measured`);
   const rate = offeredShare * summaryOf(throughput.samples.etcd).median;
-  const [p99, share] = await inTurns({
-    ...turns,
+  const [p99, share] = await inRounds({
+    ...rounds,
     rows: [
       { name: `${name}: p99 at 70 % of etcd`, unit: 'ms' },
       { name: `${name}: share of the offered rate`, unit: '' },
@@ -48,9 +48,9 @@ export async function throughputThenLatency({ name, drive, ...turns }: Driving):
     },
   });
   if (!p99 || !share) throw new Error(`the latency of ${name} was not measured`);
-  const keptTurns = {
+  const keptRounds = {
     flotilla: share.samples.flotilla.filter((kept) => kept >= keptShare).length,
     etcd: share.samples.etcd.filter((kept) => kept >= keptShare).length,
   };
-  return [throughput, { ...p99, offered: { perSecond: rate, keptTurns } }];
+  return [throughput, { ...p99, offered: { perSecond: rate, keptRounds } }];
 }

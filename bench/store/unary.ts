@@ -11,8 +11,8 @@ import { throughputThenLatency } from './throughput.ts';
 export const warmUpSeconds = 6;
 /** When calls come one at a time: what happens seldom, as a heartbeat, is compiled until then, beside the calls. */
 const warmUpSecondsOfOne = 25;
-/** Then it is a matter of chance which processor wakes for what: medians of five turns are a tenth apart. */
-const turnsOfOnePerRun = 3;
+/** Then it is a matter of chance which processor wakes for what: medians of five rounds are a tenth apart. */
+const roundsOfOnePerRun = 3;
 
 export function unaryBenchmark(rows: readonly UnaryRow[]): StoreBenchmark {
   return {
@@ -33,7 +33,7 @@ async function measureRow(scope: Teardown, row: UnaryRow, context: StoreContext)
   for (const side of sides) await generator.load(side, { seconds: isOne ? warmUpSecondsOfOne : warmUpSeconds });
   return throughputThenLatency({
     name: row.name,
-    runs: isOne ? runs * turnsOfOnePerRun : runs,
+    runs: isOne ? runs * roundsOfOnePerRun : runs,
     sides,
     say,
     drive: (side, rate) => generator.load(side, { seconds, ...(rate === undefined ? {} : { rate }) }),

@@ -4,10 +4,10 @@
 import { cpuSecondsOf, peakRssMiB, resetPeakRss, writtenMiB } from '../proc.ts';
 import type { Side } from './sides.ts';
 
-/** The cost of one member over one turn. */
+/** The cost of one member over one round. */
 export interface Usage {
   readonly cpuSeconds: number;
-  /** The highest within the turn. */
+  /** The highest within the round. */
   readonly peakRssMiB: number;
   /** Given to the file system, whether or not it has reached the disk. */
   readonly writtenMiB: number;
@@ -45,7 +45,7 @@ export interface Metered<T> {
   readonly usage: readonly Usage[];
 }
 
-/** Runs a turn of load between two readings. */
+/** Runs a round of load between two readings. */
 export async function metered<T>(side: Side, load: () => Promise<T>): Promise<Metered<T>> {
   const before = await readingOf(side);
   for (const index of side.store.endpoints.keys()) resetPeakRss(side.store.pidOf(index));

@@ -5,7 +5,7 @@
  *
  * The writer keeps a few puts whose events have not all arrived: more would only fill the servers' buffers, which end in the
  * catching-up of slow watches and not in more events. It is the only writer, so each watch must get the revisions one by one;
- * a gap, a repetition or a missing event rejects the turn.
+ * a gap, a repetition or a missing event rejects the round.
  */
 import { messageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -16,7 +16,7 @@ import { FieldReader, paths, putFrame, watchFrame } from './messages.ts';
 import { valueOf } from './preload.ts';
 import type { StoreBenchmark, StoreContext, StoreRow } from './row.ts';
 import { type Side, leaderOf, startSides } from './sides.ts';
-import { inTurns, percentile } from './rounds.ts';
+import { inRounds, percentile } from './rounds.ts';
 
 const watches = 1_000;
 const connectionCount = 10;
@@ -43,7 +43,7 @@ function numberAt(bytes: Buffer, start: number, end: number): number {
   return value;
 }
 
-/** Watches of one turn, and what has come on them. */
+/** Watches of one round, and what has come on them. */
 class Watches {
   created = 0;
   delivered = 0;
@@ -121,7 +121,7 @@ class Watches {
   }
 }
 
-interface WatchedTurn {
+interface WatchedRound {
   readonly eventsPerSecond: number;
   /** Ascending. */
   readonly latenciesMs: Float64Array;
@@ -134,7 +134,7 @@ interface Writing {
   readonly putsPerSecond?: number;
 }
 
-async function watchedTurn(side: Side, streams: number, writing: Writing): Promise<WatchedTurn> {
+async function watchedRound(side: Side, streams: number, writing: Writing): Promise<WatchedRound> {
   const { endpoint } = await leaderOf(side);
   const connections = await Promise.all(Array.from({ length: connectionCount + 1 }, () => connectLean(endpoint)));
   const [writer, ...readers] = connections;
@@ -171,7 +171,7 @@ async function writeAndFollow(
   writer: LeanConnection,
   open: Watches,
   { seconds, putsPerSecond }: Writing,
-): Promise<WatchedTurn> {
+): Promise<WatchedRound> {
   const value = valueOf(valueBytes);
   /** When each key was last sent. */
   const sentMs = new Float64Array(keySpace);
@@ -229,23 +229,23 @@ async function measureShape(
 ): Promise<readonly StoreRow[]> {
   const { runs, seconds, say, commands } = context;
   const sides = await startSides(scope, commands);
-  const turns = { runs, sides, say };
-  for (const side of sides) await watchedTurn(side, streams, { seconds: warmUpSeconds });
-  const throughput = await inTurns({
-    ...turns,
+  const rounds = { runs, sides, say };
+  for (const side of sides) await watchedRound(side, streams, { seconds: warmUpSeconds });
+  const throughput = await inRounds({
+    ...rounds,
     rows: [{ name, unit: 'events/s' }],
     load: async (side) => {
-      const { eventsPerSecond, generatorCpuSeconds } = await watchedTurn(side, streams, { seconds });
+      const { eventsPerSecond, generatorCpuSeconds } = await watchedRound(side, streams, { seconds });
       return { values: [eventsPerSecond], generatorCpuSeconds };
     },
   });
   const note = `at ${modestPutsPerSecond} puts/s`;
   const writing = { seconds: Math.max(seconds, modestSeconds), putsPerSecond: modestPutsPerSecond };
-  const latencies = await inTurns({
-    ...turns,
+  const latencies = await inRounds({
+    ...rounds,
     rows: ['p50', 'p99'].map((which) => ({ name: `${name}: event latency ${which}`, unit: 'ms', note })),
     load: async (side) => {
-      const { latenciesMs, generatorCpuSeconds } = await watchedTurn(side, streams, writing);
+      const { latenciesMs, generatorCpuSeconds } = await watchedRound(side, streams, writing);
       return { values: [percentile(latenciesMs, 0.5), percentile(latenciesMs, 0.99)], generatorCpuSeconds };
     },
   });

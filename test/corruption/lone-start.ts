@@ -1,6 +1,12 @@
 /** Starts a member on a directory while no other member can be reached, and tells what it believes. */
 import { codeOf, createManualClock, messageOf, seededRandomness, silentLogger } from '@flotilla/base';
-import { type MemberWorld, brainSettings, createBrainMetrics, createSystemFiles, startMember } from '@flotilla/brain';
+import {
+  type MemberEnvironment,
+  brainSettings,
+  createBrainMetrics,
+  createSystemFiles,
+  startMember,
+} from '@flotilla/brain';
 import type { MemberPlan } from '@flotilla/brain/test/support/cluster';
 import { type Entry, type RaftOptions, createRaft } from '@flotilla/raft';
 import { hashState } from '@flotilla/store';
@@ -24,7 +30,7 @@ export type LoneStart =
 export async function startAlone(plan: MemberPlan, directory: string): Promise<LoneStart> {
   let found: RaftOptions | undefined;
   const failures: Error[] = [];
-  const world: MemberWorld = {
+  const environment: MemberEnvironment = {
     // Time stands still: nobody campaigns.
     clock: createManualClock(),
     randomness: seededRandomness(1),
@@ -48,7 +54,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
     onFailure: (error) => failures.push(error),
   };
   try {
-    const member = await startMember(brainSettings({ ...plan.options, 'data-dir': directory }), world);
+    const member = await startMember(brainSettings({ ...plan.options, 'data-dir': directory }), environment);
     const { store } = member.machine;
     const told = { appliedIndex: store.appliedIndex, stateHash: hashState(store) };
     await member.close();

@@ -10,7 +10,7 @@ import { type Running, endAfter, endAll, silentLogger, systemClock } from '@flot
 import { discoverMembers } from './cluster/discovery.ts';
 import { settleMembership } from './cluster/joining.ts';
 import { openDisk } from './disk.ts';
-import { createEnding } from './shutdown.ts';
+import { createShutdown } from './shutdown.ts';
 import { createGateway } from './gateway/gateway.ts';
 import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
@@ -23,7 +23,7 @@ import { createServers, serveClients } from './servers.ts';
 import { countCalls } from './services/call-counts.ts';
 import { messageOverheadBytes } from './services/watch.ts';
 import { type BrainStatus, readingsOf, statusOf } from './status.ts';
-import { type BrainOptions, worldOf } from './system-environment.ts';
+import { type BrainOptions, environmentOf } from './system-environment.ts';
 import { openMemberTls } from './tls/member-tls.ts';
 import { askMembers } from './transport/members-query.ts';
 
@@ -31,7 +31,7 @@ import { askMembers } from './transport/members-query.ts';
 const closeGraceMs = 500;
 
 /** How long a joining member waits for the others, which may still be starting too. */
-const joinPatienceMs = 5_000;
+const joinTimeoutMs = 5_000;
 
 export interface Brain extends Running {
   /** The member's URLs for clients: the advertised URLs, with the ports that were really bound. */
@@ -66,16 +66,16 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
     const settings = await settleMembership(await discoverMembers(options.settings, { files, clock, logger }), {
       files,
       ask: (peerUrl) => askMembers(peerUrl, tls.caller),
-      patience: { clock, ms: joinPatienceMs },
+      timeout: { clock, ms: joinTimeoutMs },
     });
-    const ending = createEnding(logger);
-    const world = worldOf(
+    const ending = createShutdown(logger);
+    const environment = environmentOf(
       { ...options, settings },
       { metrics, servers, callerTls: tls.caller, onFailure: (error) => ending.fail(error) },
     );
-    const member = await startMember(settings, world);
+    const member = await startMember(settings, environment);
     const stopping = new AbortController();
-    const handlers = serveClients({ member, stopping: stopping.signal, world, servers });
+    const handlers = serveClients({ member, stopping: stopping.signal, environment, servers });
     const { id: self } = settings.membership.self;
     metrics.identify(self);
     metrics.observe({
@@ -96,7 +96,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
     const requests = clientRequests({ access, gateway, maxMessageBytes, routes, logger });
     ports.serve(routes);
     const { clientUrls } = ports;
-    const ready = publish({ member, world, clientUrls, signal: stopping.signal }).then(() => {
+    const ready = publish({ member, environment, clientUrls, signal: stopping.signal }).then(() => {
       ports.serveClients(requests);
       logger.info('ready to serve client requests', { name: settings.name, clientUrls });
     });

@@ -6,15 +6,15 @@ export { Authentication, type AuthenticationOptions } from './auth/authenticatio
 export { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './auth/guard.ts';
 export { type Brain, startBrain } from './brain.ts';
 export { gatewayRoutes } from './gateway/routes.ts';
-export { type Front, type FrontOptions, openFront } from './http/port-mux.ts';
+export { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
 export { type AutoCompactionRule, startAutoCompaction } from './driver/auto-compaction.ts';
 export { Campaigning } from './driver/campaigning.ts';
-export { CommitNews } from './driver/commit-notifier.ts';
+export { CommitNotifier } from './driver/commit-notifier.ts';
 export { startTicking } from './driver/ticking.ts';
 export { Turns } from './driver/turns.ts';
 export { Departure, type DepartureOptions } from './driver/departure.ts';
 export { ReconfigurationRules, type ReconfigurationRulesOptions } from './driver/reconfiguration-rules.ts';
-export { Roster, type RosterOptions } from './driver/peer-list.ts';
+export { PeerList, type PeerListOptions } from './driver/peer-list.ts';
 export { ForwardedProposals } from './driver/forwarded-proposals.ts';
 export { Proposals } from './driver/proposals.ts';
 export { type KnownCluster, settleMembership } from './cluster/joining.ts';
@@ -23,12 +23,12 @@ export { type ClusterMember, type Membership, memberIdOf } from './cluster/membe
 export { type DataDirectory, type DataDirectoryOptions, openDataDirectory } from './log/data-directory.ts';
 export type { DurableLog, LogBatch } from './log/durable-log.ts';
 export type { FileWrite, Files, OpenFile } from './log/files.ts';
-export { DiskPace } from './log/disk-latency.ts';
+export { DiskLatency } from './log/disk-latency.ts';
 export { Mailbox, mailboxBytes } from './log/mailbox.ts';
 export { createMemoryFiles } from './log/memory-files.ts';
 export { createSystemFiles } from './log/system-files.ts';
 export { type Member, startMember } from './member/member.ts';
-export type { MemberWorld } from './member/environment.ts';
+export type { MemberEnvironment } from './member/environment.ts';
 export { type BrainMetrics, createBrainMetrics } from './metrics.ts';
 export {
   type BrainOptionValues,
@@ -44,7 +44,7 @@ export { authHandlers } from './services/auth.ts';
 export { clusterHandlers } from './services/cluster.ts';
 export { electionHandlers } from './services/election.ts';
 export { kvHandlers } from './services/kv.ts';
-export { refusedByLearners } from './services/learner-rules.ts';
+export { rejectedByLearners } from './services/learner-rules.ts';
 export { leaseHandlers } from './services/lease.ts';
 export { localClient } from './services/local-client.ts';
 export { lockHandlers } from './services/lock.ts';

@@ -2,7 +2,7 @@
 import { Counter, Gauge, type Registry } from '@flotilla/base/metrics';
 
 /** The values at the moment they are read. */
-export interface MemberReadings {
+export interface MemberGauges {
   readonly hasLeader: boolean;
   readonly isLeader: boolean;
   readonly isLearner: boolean;
@@ -43,7 +43,7 @@ const gauge = (name: string, help: string): Row => [name, 'gauge', help];
 const counter = (name: string, help: string): Row => [name, 'counter', help];
 
 /** The metric types are etcd's, even where the name suggests another type. */
-const rows: Readonly<Record<keyof MemberReadings, readonly Row[]>> = {
+const rows: Readonly<Record<keyof MemberGauges, readonly Row[]>> = {
   hasLeader: [gauge('etcd_server_has_leader', 'Whether or not a leader exists. 1 is existence, 0 is not.')],
   isLeader: [gauge('etcd_server_is_leader', 'Whether or not this member is a leader. 1 if is, 0 otherwise.')],
   isLearner: [gauge('etcd_server_is_learner', 'Whether or not this member is a learner. 1 if is, 0 otherwise.')],
@@ -99,9 +99,9 @@ function underBothNames(operation: string, help: string): readonly Row[] {
 }
 
 /** Puts all of them into a registry. */
-export function addReadings(registry: Registry, read: () => MemberReadings): void {
+export function addGauges(registry: Registry, read: () => MemberGauges): void {
   for (const [key, metrics] of Object.entries(rows)) {
-    for (const row of metrics) addReading(registry, row, () => Number(read()[key as keyof MemberReadings]));
+    for (const row of metrics) addReading(registry, row, () => Number(read()[key as keyof MemberGauges]));
   }
 }
 

@@ -5,7 +5,7 @@ import { addAlarmMetric } from './alarm-metric.ts';
 import { addGateMetric } from './feature-gate-metric.ts';
 import type { Gate } from './feature-gates.ts';
 import { GatheredHistogram } from './gathered-histogram.ts';
-import { type MemberReadings, addReadings } from './member-gauges.ts';
+import { type MemberGauges, addGauges } from './member-gauges.ts';
 import { PeerConnections, addKnownPeers } from './peer-metrics.ts';
 import { type RequestMetrics, requestMetrics } from './request-durations.ts';
 import { type Tally, TalliedCounter, talliedGauge } from './tallied-counter.ts';
@@ -48,7 +48,7 @@ export interface BrainMetrics {
 
 export interface MetricSources {
   readonly self: bigint;
-  readonly readings: () => MemberReadings;
+  readonly readings: () => MemberGauges;
   /** Returns the active alarms. */
   readonly alarms: () => readonly Alarm[];
   readonly membership: () => MembershipView;
@@ -211,7 +211,7 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
       );
     },
     observe({ self, readings, alarms, membership }) {
-      addReadings(registry, readings);
+      addGauges(registry, readings);
       addAlarmMetric(registry, alarms);
       addKnownPeers(registry, self, membership);
     },

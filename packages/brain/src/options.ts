@@ -30,7 +30,7 @@ import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } fr
 import { type FeatureGates, parseGates } from './feature-gates.ts';
 import { idleFlags, idleOptionTable } from './idle-options.ts';
 import { tlsOptionTable } from './tls/option-table.ts';
-import { type MemberTlsSettings, type TlsSurroundings, tlsSettings } from './tls/options.ts';
+import { type MemberTlsSettings, type TlsContext, tlsSettings } from './tls/options.ts';
 
 function oneOf(...values: readonly string[]): (value: string) => string | undefined {
   return (value) => (values.includes(value) ? undefined : `"${value}" is none of ${values.join(', ')}`);
@@ -404,7 +404,7 @@ function openProblem(url: string): string | undefined {
 }
 
 /** Members and clients speak TLS where a URL of theirs says so. */
-function tlsOfUrls(values: BrainOptionValues): Pick<TlsSurroundings, 'wanted' | 'hosts'> {
+function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'hosts'> {
   const isSecure = (url: string): boolean => /^(https|unixs):/i.test(url);
   const inCluster = (values['initial-cluster'] ?? '').split(',').map((pair) => pair.slice(pair.indexOf('=') + 1));
   const clientUrls = [...values['listen-client-urls'], ...values['listen-client-http-urls']];

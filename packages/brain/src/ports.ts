@@ -7,7 +7,7 @@ import type { Server } from 'node:net';
 import { resolve } from 'node:path';
 import { addressOf, listenAddressOf, socketOf, withPort } from './cluster/urls.ts';
 import type { ClientRequests } from './http/client-requests.ts';
-import { type Front, type FrontOptions, openFront } from './http/port-mux.ts';
+import { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
 import type { ListenPlace } from './http/listening.ts';
 import type { BrainSettings } from './options.ts';
 import type { Servers } from './servers.ts';
@@ -39,8 +39,8 @@ interface Behind {
 export async function openPorts(settings: BrainSettings, { servers, tls, peerListeners = [] }: Behind): Promise<Ports> {
   const { client, peer } = servers;
   const { listenClientUrls, listenClientHttpUrls, listenPeerUrls, listenMetricsUrls } = settings;
-  const [clients, clientsHttp, peers, metrics]: [Front[], Front[], Front[], Front[]] = [[], [], [], []];
-  const all = (): readonly Front[] => [...peers, ...clients, ...clientsHttp, ...metrics];
+  const [clients, clientsHttp, peers, metrics]: [PortMux[], PortMux[], PortMux[], PortMux[]] = [[], [], [], []];
+  const all = (): readonly PortMux[] => [...peers, ...clients, ...clientsHttp, ...metrics];
   let others: RequestListener | undefined;
   let ofClients: ClientRequests | undefined;
   const onRequest: RequestListener = (request, response) => others?.(request, response);
@@ -55,17 +55,19 @@ export async function openPorts(settings: BrainSettings, { servers, tls, peerLis
   try {
     for (const [i, listen] of listensOf(listenPeerUrls, tls.peers).entries()) {
       const listener = peerListeners[i];
-      peers.push(await openFront({ ...listen, flag: 'listen-peer-urls', listener, grpc: peer, onRequest }));
+      peers.push(await openPortMux({ ...listen, flag: 'listen-peer-urls', listener, grpc: peer, onRequest }));
     }
     for (const listen of listensOf(listenClientUrls, tls.clients)) {
       const flag = 'listen-client-urls';
-      clients.push(await openFront({ ...listen, flag, grpc: client, ...(listenClientHttpUrls.length === 0 && http) }));
+      clients.push(
+        await openPortMux({ ...listen, flag, grpc: client, ...(listenClientHttpUrls.length === 0 && http) }),
+      );
     }
     for (const listen of listensOf(listenClientHttpUrls, tls.clients)) {
-      clientsHttp.push(await openFront({ ...listen, flag: 'listen-client-http-urls', ...http }));
+      clientsHttp.push(await openPortMux({ ...listen, flag: 'listen-client-http-urls', ...http }));
     }
     for (const listen of listensOf(listenMetricsUrls, tls.clients)) {
-      metrics.push(await openFront({ ...listen, flag: 'listen-metrics-urls', onRequest }));
+      metrics.push(await openPortMux({ ...listen, flag: 'listen-metrics-urls', onRequest }));
     }
   } catch (error) {
     await close();
@@ -88,7 +90,7 @@ export async function openPorts(settings: BrainSettings, { servers, tls, peerLis
   };
 }
 
-type Listen = Pick<FrontOptions, 'place' | 'tls' | 'clearTextToo'>;
+type Listen = Pick<PortMuxOptions, 'place' | 'tls' | 'clearTextToo'>;
 
 /** Returns the addresses to listen on, with their schemes. An address that is named with both schemes serves both, as etcd's does. */
 function listensOf(urls: readonly string[], tls: ServerTls | undefined): readonly Listen[] {
@@ -117,7 +119,7 @@ function placeOf(
 }
 
 /** Port 0 in a URL stands for whatever was bound. */
-function boundUrls(urls: readonly string[], fronts: readonly Front[]): readonly string[] {
+function boundUrls(urls: readonly string[], fronts: readonly PortMux[]): readonly string[] {
   return urls.map((url, i) => {
     const front = fronts[i] ?? fronts[0];
     if (socketOf(url) || front?.port === undefined) return url;

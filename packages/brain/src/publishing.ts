@@ -2,7 +2,7 @@
 import { messageOf, sleep } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from './member/member.ts';
-import type { MemberWorld } from './member/environment.ts';
+import type { MemberEnvironment } from './member/environment.ts';
 
 /** A member that could not publish its URLs tries again after this time. */
 const publishRetryMs = 200;
@@ -10,11 +10,11 @@ const publishRetryMs = 200;
 /** Tells the cluster this member's name and client URLs; resolves when that is committed and applied here. */
 export async function publish(given: {
   readonly member: Member;
-  readonly world: MemberWorld;
+  readonly environment: MemberEnvironment;
   readonly clientUrls: readonly string[];
   readonly signal: AbortSignal;
 }): Promise<void> {
-  const { member, world, clientUrls, signal } = given;
+  const { member, environment, clientUrls, signal } = given;
   const { self } = member.settings.membership;
   const body = etcdserverpb.Member.encode({
     ID: fromUnsignedId(self.id),
@@ -27,8 +27,8 @@ export async function publish(given: {
       await member.proposals.submit('memberAttributes', body);
       return;
     } catch (error) {
-      world.logger.debug('the URLs of this member are not published yet', { reason: messageOf(error) });
-      await sleep(world.clock, publishRetryMs, signal);
+      environment.logger.debug('the URLs of this member are not published yet', { reason: messageOf(error) });
+      await sleep(environment.clock, publishRetryMs, signal);
     }
   }
   throw new Error('the member stopped before it was ready');

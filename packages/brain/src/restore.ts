@@ -27,7 +27,7 @@ export async function restoreMember(
 ): Promise<RestoredState> {
   const { dataDir: directory, membership } = settings;
   const contentBytes = await checkSnapshotFile(file);
-  await refusePopulated(directory);
+  await rejectPopulated(directory);
   const identity = { clusterId: membership.clusterId, memberId: membership.self.id };
   const fail = (error: unknown): never => {
     throw error;
@@ -57,7 +57,7 @@ export async function restoreMember(
   return restored;
 }
 
-async function refusePopulated(directory: string): Promise<void> {
+async function rejectPopulated(directory: string): Promise<void> {
   await systemFiles.makeDirectory(directory);
   if ((await systemFiles.list(directory)).length === 0) return;
   throw new OperatingError('DATA_DIRECTORY', `the data directory ${directory} is not empty. Give another --data-dir`);

@@ -19,7 +19,7 @@ import {
 import { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './auth/guard.ts';
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
-import type { MemberWorld } from './member/environment.ts';
+import type { MemberEnvironment } from './member/environment.ts';
 import type { BrainMetrics } from './metrics.ts';
 import type { BrainSettings } from './options.ts';
 import { authHandlers } from './services/auth.ts';
@@ -29,7 +29,7 @@ import { clusterHandlers } from './services/cluster.ts';
 import { electionHandlers } from './services/election.ts';
 import { healthHandlers } from './services/health.ts';
 import { kvHandlers } from './services/kv.ts';
-import { refusedByLearners } from './services/learner-rules.ts';
+import { rejectedByLearners } from './services/learner-rules.ts';
 import { leaseHandlers } from './services/lease.ts';
 import { localClient } from './services/local-client.ts';
 import { lockHandlers } from './services/lock.ts';
@@ -67,26 +67,26 @@ interface Serving {
   readonly member: Member;
   /** Aborted when the member begins to stop. */
   readonly stopping: AbortSignal;
-  readonly world: MemberWorld;
+  readonly environment: MemberEnvironment;
   readonly servers: Servers;
 }
 
 /** Mounts all services for clients. Returns the same handlers for callers that do not use gRPC. */
-export function serveClients({ member, stopping, world, servers }: Serving): HandlerMap {
+export function serveClients({ member, stopping, environment, servers }: Serving): HandlerMap {
   const mounted = new HandlerMap();
   const add = <T extends ServiceTable>(table: T, handlers: Handlers<T>, guards: Guards = {}): void => {
     const readable = readableClients(guarded(member, { table, handlers, guards }));
-    const admitted = refusedByLearners(member, { table, handlers: readable });
+    const admitted = rejectedByLearners(member, { table, handlers: readable });
     servers.client.add(table, admitted);
     mounted.add(table, admitted);
   };
   add(kvService, kvHandlers(member), kvGuards);
-  add(watchService, watchHandlers(member, world.clock));
-  add(leaseService, leaseHandlers(member, world), leaseGuards);
-  add(clusterService, clusterHandlers(member, world), clusterGuards);
+  add(watchService, watchHandlers(member, environment.clock));
+  add(leaseService, leaseHandlers(member, environment), leaseGuards);
+  add(clusterService, clusterHandlers(member, environment), clusterGuards);
   add(maintenanceService, maintenanceHandlers(member), maintenanceGuards);
   add(authService, authHandlers(member));
-  const clientOf = localClient(member, world);
+  const clientOf = localClient(member, environment);
   add(lockService, lockHandlers(member, clientOf));
   add(electionService, electionHandlers(member, clientOf));
   add(healthService, healthHandlers(stopping));

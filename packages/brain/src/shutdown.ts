@@ -1,7 +1,7 @@
 /** Stops a member exactly once: on request, or after a failure. */
 import { type Logger, messageOf } from '@flotilla/base';
 
-export interface Ending {
+export interface Shutdown {
   /** Resolves when the member was closed. Rejects when a failure stopped it, or closing failed. */
   readonly stopped: Promise<void>;
   /** The member can't go on. */
@@ -11,7 +11,7 @@ export interface Ending {
   close(): Promise<void>;
 }
 
-export function createEnding(logger: Logger): Ending {
+export function createShutdown(logger: Logger): Shutdown {
   let settle: { resolve(): void; reject(error: Error): void } = { resolve: () => undefined, reject: () => undefined };
   const stopped = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject };

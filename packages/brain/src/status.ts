@@ -1,6 +1,6 @@
 /** A member's status, for programs that embed it and for its metrics. */
 import type { Member } from './member/member.ts';
-import type { MemberReadings } from './member-gauges.ts';
+import type { MemberGauges } from './member-gauges.ts';
 import { isLearner } from './services/learner-rules.ts';
 
 /** A member's status. */
@@ -33,7 +33,7 @@ export function statusOf({ settings, leadership, raft, machine }: Member): Brain
   };
 }
 
-export function readingsOf(member: Member): MemberReadings {
+export function readingsOf(member: Member): MemberGauges {
   const { settings, leadership, raft, machine, proposals, reads } = member;
   const { store, state, watchHub, counts } = machine;
   return {

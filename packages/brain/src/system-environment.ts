@@ -11,10 +11,10 @@ import {
   withoutGathering,
 } from '@flotilla/base';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
-import { diskRoomOf } from './log/disk-space.ts';
+import { diskSpaceOf } from './log/disk-space.ts';
 import type { Files } from './log/files.ts';
 import { idText } from './log/startup-errors.ts';
-import type { MemberWorld } from './member/environment.ts';
+import type { MemberEnvironment } from './member/environment.ts';
 import type { BrainMetrics } from './metrics.ts';
 import type { BrainSettings } from './options.ts';
 import { type Servers, servePeers } from './servers.ts';
@@ -42,7 +42,7 @@ export interface BrainOptions {
   readonly peerListeners?: readonly Server[];
 }
 
-export function worldOf(
+export function environmentOf(
   options: BrainOptions & { readonly files: Files },
   given: {
     readonly metrics: BrainMetrics;
@@ -50,19 +50,19 @@ export function worldOf(
     readonly callerTls: CallerTls | undefined;
     readonly onFailure: (error: Error) => void;
   },
-): MemberWorld {
+): MemberEnvironment {
   const { settings, logger = silentLogger, openDatabase, openStateDirectory, segmentBytes } = options;
   const { clock = systemClock, randomness = systemRandomness, files } = options;
   const { metrics, servers, callerTls, onFailure } = given;
   const { clusterId, self } = settings.membership;
-  const world: MemberWorld = {
+  const environment: MemberEnvironment = {
     clock,
     randomness,
     logger,
     files,
     metrics,
     onFailure,
-    diskRoom: diskRoomOf(settings.dataDir),
+    diskSpace: diskSpaceOf(settings.dataDir),
     endOfTurn: atTurnEnd,
     soon: withoutGathering,
     startTransport(receiver: PeerReceiver) {
@@ -88,7 +88,7 @@ export function worldOf(
     },
   };
   return {
-    ...world,
+    ...environment,
     ...(openDatabase && { openDatabase }),
     ...(openStateDirectory && { openStateDirectory }),
     ...(segmentBytes !== undefined && { segmentBytes }),

@@ -13,7 +13,7 @@ interface Disk {
 
 const errorOf = (what: string): Error => Object.assign(new Error(`EIO: ${what}`), { code: 'EIO' });
 
-function worldOf(disk: Disk): Omit<BrainOptions, 'settings'> {
+function environmentOf(disk: Disk): Omit<BrainOptions, 'settings'> {
   const files: Files = createSystemFiles();
   return {
     files: {
@@ -59,7 +59,7 @@ async function plannedMember(t: Test): Promise<MemberPlan> {
 }
 
 async function serving(member: MemberPlan, disk: Disk): Promise<Brain> {
-  const brain = await startMember(member, worldOf(disk));
+  const brain = await startMember(member, environmentOf(disk));
   await brain.ready;
   return brain;
 }

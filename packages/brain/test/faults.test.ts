@@ -117,8 +117,8 @@ t.test('without a quorum, calls that ask for a leader are refused and streams th
   })().catch((error: unknown) => error);
   await closeAll(brains.slice(1));
   await until(() => brains[0]?.status().leaderId === 0n);
-  const refused = await client.kv.Put({ key: key('a') }, hasLeader).catch((error: unknown) => error);
-  t.match(refused, { message: 'etcdserver: no leader', status: 14 });
+  const rejected = await client.kv.Put({ key: key('a') }, hasLeader).catch((error: unknown) => error);
+  t.match(rejected, { message: 'etcdserver: no leader', status: 14 });
   t.match(await ended, { message: 'etcdserver: no leader', status: 14 });
   t.equal((await client.kv.Range({ key: key('a'), serializable: true })).kvs.length, 0, 'local reads need nobody');
   const late = await client.kv.Put({ key: key('a') }).catch((error: unknown) => error);

@@ -136,24 +136,24 @@ t.test('TLS, and what its flags say together', (t) => {
 });
 
 t.test('flags of TLS that do not go together are refused', (t) => {
-  const refused = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
-  refused(
+  const rejected = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
+  rejected(
     ['--listen-client-urls=https://127.0.0.1:1'],
     /--cert-file and --key-file must be given for TLS on client URLs/,
   );
-  refused(client.slice(0, 2), /^--key-file must be given/);
-  refused(['--listen-metrics-urls=https://127.0.0.1:1'], /--cert-file and --key-file must be given/);
-  refused([...client, '--client-cert-auth'], /--client-cert-auth needs --trusted-ca-file/);
-  refused(peer.slice(0, 4), /--peer-trusted-ca-file is needed with https peer URLs/);
-  refused(
+  rejected(client.slice(0, 2), /^--key-file must be given/);
+  rejected(['--listen-metrics-urls=https://127.0.0.1:1'], /--cert-file and --key-file must be given/);
+  rejected([...client, '--client-cert-auth'], /--client-cert-auth needs --trusted-ca-file/);
+  rejected(peer.slice(0, 4), /--peer-trusted-ca-file is needed with https peer URLs/);
+  rejected(
     ['--initial-cluster=default=http://localhost:2380,b=https://b:1'],
     /--peer-cert-file and --peer-key-file must/,
   );
-  refused([...peer, '--peer-cert-allowed-cn=a', '--peer-cert-allowed-hostname=b'], /exclude each other/);
-  refused([...client, '--cipher-suites=TLS_ECDHE_RSA_WITH_RC4_128_SHA'], /unexpected TLS cipher suite "TLS_ECDHE_RSA/);
-  refused([...client, '--tls-min-version=TLS1.1'], /"TLS1.1" is neither TLS1.2 nor TLS1.3/);
-  refused([...client, '--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], /is below --tls-min-version/);
-  refused(
+  rejected([...peer, '--peer-cert-allowed-cn=a', '--peer-cert-allowed-hostname=b'], /exclude each other/);
+  rejected([...client, '--cipher-suites=TLS_ECDHE_RSA_WITH_RC4_128_SHA'], /unexpected TLS cipher suite "TLS_ECDHE_RSA/);
+  rejected([...client, '--tls-min-version=TLS1.1'], /"TLS1.1" is neither TLS1.2 nor TLS1.3/);
+  rejected([...client, '--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], /is below --tls-min-version/);
+  rejected(
     [...client, '--tls-min-version=TLS1.3', '--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA'],
     /--cipher-suites chooses suites of TLS 1\.2/,
   );
@@ -183,10 +183,10 @@ t.test('certificates that a member makes for itself', (t) => {
   t.strictSame(given.idleAutoTls, ['client', 'peer'], 'certificates that are given count for more');
   t.equal(given.clientTls?.selfSigned, undefined);
   t.strictSame(parse('--auto-tls', '--peer-auto-tls').idleTlsFlags, ['auto-tls', 'peer-auto-tls']);
-  const refused = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
-  refused([clientUrls, '--auto-tls', '--self-signed-cert-validity=0'], /must be greater than 0/);
-  refused([clientUrls, '--auto-tls', '--key-file=k'], /^--cert-file must be given/);
-  refused(
+  const rejected = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
+  rejected([clientUrls, '--auto-tls', '--self-signed-cert-validity=0'], /must be greater than 0/);
+  rejected([clientUrls, '--auto-tls', '--key-file=k'], /^--cert-file must be given/);
+  rejected(
     [...peerUrls, '--peer-auto-tls', '--peer-trusted-ca-file=a', '--peer-cert-allowed-cn=a'],
     /--peer-auto-tls verifies no .* --peer-trusted-ca-file, --peer-cert-allowed-cn would have no effect/,
   );
@@ -202,13 +202,13 @@ t.test('URLs of clients may be Unix sockets, those of members not', (t) => {
     advertiseClientUrls: urls,
     clientTls: { selfSigned: { hosts: ['localhost'] } },
   });
-  const refused = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
-  refused(argv, /--cert-file and --key-file must be given/);
-  refused(['--listen-client-urls=unix://'], /"unix:\/\/" names no file/);
-  refused(['--listen-client-urls=unix://a?b'], /must not have a query/);
-  refused(['--listen-client-urls=ftp://a:1'], /http:\/\/, https:\/\/, unix:\/\/ or unixs:\/\//);
-  refused(['--listen-peer-urls=unix://localhost:2380'], /must begin with http:\/\/ or https:\/\//);
-  refused(
+  const rejected = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
+  rejected(argv, /--cert-file and --key-file must be given/);
+  rejected(['--listen-client-urls=unix://'], /"unix:\/\/" names no file/);
+  rejected(['--listen-client-urls=unix://a?b'], /must not have a query/);
+  rejected(['--listen-client-urls=ftp://a:1'], /http:\/\/, https:\/\/, unix:\/\/ or unixs:\/\//);
+  rejected(['--listen-peer-urls=unix://localhost:2380'], /must begin with http:\/\/ or https:\/\//);
+  rejected(
     ['--listen-client-urls=unix:///run/x', '--listen-client-http-urls=unix:/run/x'],
     /is where --listen-client-urls listens/,
   );

@@ -14,7 +14,7 @@ import { daemonSetController } from './daemon-set/index.ts';
 import { deploymentController } from './deployment/index.ts';
 import { deviceTaintEvictionController } from './device-taint-eviction/index.ts';
 import { disruptionController } from './disruption/index.ts';
-import { earlierNames } from './legacy-names.ts';
+import { legacyNames } from './legacy-names.ts';
 import { endpointSliceController } from './endpoint-slice/index.ts';
 import { endpointSliceMirroringController } from './endpoint-slice-mirroring/index.ts';
 import { endpointsController } from './endpoints/index.ts';
@@ -102,26 +102,26 @@ export const allControllers: readonly ControllerDefinition[] = [
 const runsByDefault = ({ isOffByDefault = false }: ControllerDefinition): boolean => !isOffByDefault;
 
 /** Replaces earlier names of controllers with their current names. */
-function today(words: readonly string[]): readonly string[] {
-  return words.map((word) => {
+function today(specs: readonly string[]): readonly string[] {
+  return specs.map((word) => {
     const [sign, name] = word.startsWith('-') ? ['-', word.slice(1)] : ['', word];
-    return sign + (earlierNames.get(name) ?? name);
+    return sign + (legacyNames.get(name) ?? name);
   });
 }
 
 /**
- * The controllers that `--controllers` asks for, in its words: `*` stands for all that run by default, `foo` adds one, `-foo` leaves one out.
+ * The controllers that `--controllers` asks for, in its syntax: `*` stands for all that run by default, `foo` adds one, `-foo` leaves one out.
  * A name that no controller has is left to `unknownControllers`.
  */
-export function chosenControllers(words: readonly string[]): readonly ControllerDefinition[] {
-  const wanted = today(words);
+export function chosenControllers(specs: readonly string[]): readonly ControllerDefinition[] {
+  const wanted = today(specs);
   return allControllers.filter((controller) => {
     if (wanted.includes(`-${controller.name}`)) return false;
     return wanted.includes(controller.name) || (wanted.includes('*') && runsByDefault(controller));
   });
 }
 
-export function unknownControllers(words: readonly string[]): readonly string[] {
+export function unknownControllers(specs: readonly string[]): readonly string[] {
   const names = new Set(['*', ...allControllers.flatMap(({ name }) => [name, `-${name}`])]);
-  return words.filter((word) => !today([word]).every((name) => names.has(name)));
+  return specs.filter((word) => !today([word]).every((name) => names.has(name)));
 }

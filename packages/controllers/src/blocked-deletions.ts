@@ -19,7 +19,7 @@ import { type Requeue, type ResourceType, isConflict, isLeaderFenced, isNotFound
 import { createBoundedMap } from '@flotilla/base';
 import type { ControllerContext } from './controller.ts';
 
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 const pauseMs = 60_000;
 const maxRemembered = 4096;
 const maxNamed = 3;
@@ -60,7 +60,7 @@ export function blockedDeletions(context: ControllerContext): BlockedDeletions {
       const last = told.get(uid);
       if (last?.message !== message) {
         const nowMs = clock.wallMs();
-        const dueMs = last ? last.atMs + pauseMs : Date.parse(deletionTimestamp) + patienceMs;
+        const dueMs = last ? last.atMs + pauseMs : Date.parse(deletionTimestamp) + timeoutMs;
         if (nowMs < dueMs) return { requeueAfterMs: dueMs - nowMs };
         told.set(uid, { message, atMs: nowMs });
         recorder.record(dying, { type: 'Warning', reason: type, message });

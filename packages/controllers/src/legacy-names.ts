@@ -1,5 +1,5 @@
 /** Names that controllers had before Kubernetes 1.28: `--controllers` takes them too, as kubeadm writes them. */
-export const earlierNames: ReadonlyMap<string, string> = new Map([
+export const legacyNames: ReadonlyMap<string, string> = new Map([
   ['attachdetach', 'persistentvolume-attach-detach-controller'],
   ['bootstrapsigner', 'bootstrap-signer-controller'],
   ['clusterrole-aggregation', 'clusterrole-aggregation-controller'],

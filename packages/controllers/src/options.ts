@@ -10,8 +10,8 @@ export const defaults = {
 } as const;
 
 /** Returns a check that refuses any value other than these words. */
-function oneOf(words: readonly string[]): (value: string) => string | undefined {
-  return (value) => (words.includes(value) ? undefined : `"${value}" is none of ${words.join(', ')}`);
+function oneOf(names: readonly string[]): (value: string) => string | undefined {
+  return (value) => (names.includes(value) ? undefined : `"${value}" is none of ${names.join(', ')}`);
 }
 
 export const controllersOptions = {

@@ -60,10 +60,10 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     certificateLifeMs: options.certificateLifeMs ?? defaults.certificateLifeMs,
   };
   const group = createTaskGroup();
-  const words = options.controllers ?? ['*'];
-  const [unknown] = unknownControllers(words);
+  const names = options.controllers ?? ['*'];
+  const [unknown] = unknownControllers(names);
   if (unknown !== undefined) throw new OperatingError('INVALID_OPTIONS', `"${unknown}" is no controller`);
-  const controllers = chosenControllers(words);
+  const controllers = chosenControllers(names);
   if (controllers.length === 0)
     throw new OperatingError('INVALID_OPTIONS', 'no controller is chosen: name one, or "*" for all');
   const types = new Map(controllers.flatMap(({ reads }) => reads).map((type) => [wordOf(type), type]));

@@ -17,14 +17,14 @@ import {
   statefulSets,
 } from '@flotilla/api';
 import t from 'tap';
-import { createWorld } from './support/histories/environment.ts';
+import { createEnvironment } from './support/histories/environment.ts';
 
 const reads = new Set(['get', 'list', 'watch']);
 
 t.test('nothing is written in a cluster at rest but heartbeats', async (t) => {
-  const world = await createWorld({ seed: 1, controllers: ['*'], nodes: 10, leaseDurationSeconds: 40 });
-  t.teardown(() => world.close());
-  const { client, clock, load, server } = world;
+  const environment = await createEnvironment({ seed: 1, controllers: ['*'], nodes: 10, leaseDurationSeconds: 40 });
+  t.teardown(() => environment.close());
+  const { client, clock, load, server } = environment;
   const at = (name: string) => ({ namespace: 'default', name });
   const selected = (app: string) => ({
     selector: { matchLabels: { app } },

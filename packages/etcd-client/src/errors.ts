@@ -60,7 +60,7 @@ const undecided: ReadonlySet<StatusCode> = new Set([
 ]);
 
 /** Texts of undecided statuses that a server only gives before it proposes anything. */
-const refusedBeforeProposal: ReadonlySet<string> = new Set([
+const rejectedBeforeProposal: ReadonlySet<string> = new Set([
   'etcdserver: no leader',
   'etcdserver: too many requests',
   'etcdserver: corrupt cluster',
@@ -69,7 +69,7 @@ const refusedBeforeProposal: ReadonlySet<string> = new Set([
 
 /** Whether a write that failed with this error may still have been carried out, or may be later. */
 export function mayHaveHappened(error: RpcError): boolean {
-  return undecided.has(error.status) && !refusedBeforeProposal.has(error.message) && !error.wasNeverSent;
+  return undecided.has(error.status) && !rejectedBeforeProposal.has(error.message) && !error.wasNeverSent;
 }
 
 /** The operating error for a failed call that changed nothing, or was a read. */

@@ -3,7 +3,7 @@ import type { Clock } from '@flotilla/base';
 import type { Caller, UnaryCall } from './caller.ts';
 import type { Endpoints } from './endpoints.ts';
 import { LeaderFollowing, type Written } from './leader-following.ts';
-import { gatherWrites } from './write-batching.ts';
+import { batchWrites } from './write-batching.ts';
 
 /** A plain `Caller` is one too. */
 export interface Writer {
@@ -11,7 +11,7 @@ export interface Writer {
 }
 
 export function heavyWriter(caller: Caller, endpoints: Endpoints, clock: Clock): Writer {
-  const gathered = gatherWrites(clock);
+  const gathered = batchWrites(clock);
   if (endpoints.all.length === 1) return { call: (call) => gathered(() => caller.call(call)) };
   const following = new LeaderFollowing(endpoints, clock);
   return {

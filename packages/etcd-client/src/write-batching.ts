@@ -15,7 +15,7 @@ const waitMaxMs = 10;
 /** Sends a write, now or soon. */
 export type SendWrite = <Res>(send: () => Promise<Res>) => Promise<Res>;
 
-export function gatherWrites(clock: Clock): SendWrite {
+export function batchWrites(clock: Clock): SendWrite {
   let unanswered = 0;
   let waiting: (() => void)[] = [];
   let timer: Timer | undefined;

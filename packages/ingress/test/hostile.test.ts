@@ -40,7 +40,7 @@ interface BenchOptions extends Pick<IngressOptions, 'network' | 'clock'> {
 /** Only the paths below `/public` of any host lead to the pod. */
 async function open(t: Test, options: BenchOptions = {}): Promise<Bench> {
   const { pod = echo, family = 'IPv4', addresses = ['127.0.0.1'], ...more } = options;
-  const { externalName, serviceRange = '127.96.0.0/16', ...surroundings } = more;
+  const { externalName, serviceRange = '127.96.0.0/16', ...context } = more;
   const server = createServer(pod).listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.teardown(() => server.close().closeAllConnections());
@@ -75,7 +75,7 @@ async function open(t: Test, options: BenchOptions = {}): Promise<Bench> {
     spec: { ingressClassName: 'ours', rules: [{ http: { paths } }] },
   });
   const place = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
-  const ingress = await startIngress({ client, ...place, ...surroundings, logger: silentLogger });
+  const ingress = await startIngress({ client, ...place, ...context, logger: silentLogger });
   while (!ingress.ports) await new Promise((resolve) => setTimeout(resolve, 5));
   const { http, https } = ingress.ports;
   const session = connectHttp2(`https://127.0.0.1:${https}`, { rejectUnauthorized: false });

@@ -19,7 +19,7 @@ import { noNode } from './entry.ts';
 export const maxMembers = 1024;
 
 /** The configuration after a change, or why there is none. */
-export type NextConfig = { readonly config: Config } | { readonly refused: string };
+export type NextConfig = { readonly config: Config } | { readonly rejected: string };
 
 /** A mutable copy of the configuration, used while a change is applied. */
 interface Draft {
@@ -35,7 +35,7 @@ interface Draft {
  */
 export function nextConfig(config: Config, change: ConfChange): NextConfig {
   if (change.kind === 'leave') return leave(config);
-  if (isJoint(config)) return { refused: 'a joint configuration must be left first' };
+  if (isJoint(config)) return { rejected: 'a joint configuration must be left first' };
   const joint = change.transition !== 'auto' || change.members.length > 1;
   return joint ? enter(config, change) : simple(config, change.members);
 }
@@ -76,7 +76,7 @@ function enter(config: Config, { transition, members }: Extract<ConfChange, { ki
 }
 
 function leave(config: Config): NextConfig {
-  if (!isJoint(config)) return { refused: 'there is no joint configuration to leave' };
+  if (!isJoint(config)) return { rejected: 'there is no joint configuration to leave' };
   const draft = draftOf(config, []);
   for (const id of draft.learnersNext) draft.learners.add(id);
   draft.learnersNext.clear();
@@ -103,8 +103,8 @@ function draftOf(config: Config, votersOutgoing: readonly NodeId[]): Draft {
 }
 
 function finished(draft: Draft, { autoLeave }: { autoLeave: boolean }): NextConfig {
-  if (draft.voters.size === 0) return { refused: 'the last voter stays' };
-  if (draft.voters.size + draft.learners.size > maxMembers) return { refused: `there may be ${maxMembers} members` };
+  if (draft.voters.size === 0) return { rejected: 'the last voter stays' };
+  if (draft.voters.size + draft.learners.size > maxMembers) return { rejected: `there may be ${maxMembers} members` };
   const config: Config = {
     voters: rising(draft.voters),
     votersOutgoing: rising(draft.votersOutgoing),

@@ -32,7 +32,7 @@ export function proposeConfChange(member: Member, change: ConfChange): ConfChang
   if (member.role !== 'leader') return 'notLeader';
   if (member.transferee !== noNode) return 'dropped';
   if (!confChangeFits(member)) return 'pending';
-  if ('refused' in nextConfig(member.config, change)) return 'invalid';
+  if ('rejected' in nextConfig(member.config, change)) return 'invalid';
   appendConfChange(member, encodeConfChange(change));
   return 'accepted';
 }
@@ -53,7 +53,7 @@ export function confChangePending(member: Member): boolean {
 }
 
 /** Applies a conf change entry. The change takes effect unless the state machine refused it. */
-export function applyConfChange(member: Member, entry: Entry, { refused }: { refused: boolean }): void {
+export function applyConfChange(member: Member, entry: Entry, { rejected }: { rejected: boolean }): void {
   const { log, config, configs } = member;
   invariant(entry.type === 'confChange', `entry ${entry.index} is no conf change`);
   // A snapshot already includes this change.
@@ -61,8 +61,8 @@ export function applyConfChange(member: Member, entry: Entry, { refused }: { ref
   invariant(entry.index === log.confChangeAfter(configIndex(member)), 'conf changes are applied in order, each once');
   invariant(member.role === 'follower' || member.role === 'leader', 'nobody campaigns before it has applied these');
   log.appliedTo(entry.index);
-  const next = refused ? { config } : nextConfig(config, decodeConfChange(entry.data));
-  invariant('config' in next, `conf change ${entry.index} does not fit: ${'refused' in next ? next.refused : ''}`);
+  const next = rejected ? { config } : nextConfig(config, decodeConfChange(entry.data));
+  invariant('config' in next, `conf change ${entry.index} does not fit: ${'rejected' in next ? next.rejected : ''}`);
   configs.push({ index: entry.index, config: next.config });
   member.config = next.config;
   if (member.role === 'leader') leadUnder(member);

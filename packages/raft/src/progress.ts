@@ -93,7 +93,7 @@ export class Progress {
    * ignored. So is a rejection of entries that the member had confirmed: it lost its disk, and immediate retries would
    * never end.
    */
-  refused({ index, hint }: { index: number; hint: number }): void {
+  rejected({ index, hint }: { index: number; hint: number }): void {
     this.#answered = true;
     if (index <= this.match) return;
     if (this.state === 'replicate') {

@@ -64,15 +64,15 @@ function majorityIndex<Voter>(voters: readonly Voter[], indexOf: (voter: Voter) 
 function majorityVote(voters: readonly NodeId[], voteOf: (id: NodeId) => boolean | undefined): VoteResult {
   if (voters.length === 0) return 'won';
   let granted = 0;
-  let refused = 0;
+  let rejected = 0;
   for (const voter of voters) {
     const vote = voteOf(voter);
     if (vote === true) granted++;
-    if (vote === false) refused++;
+    if (vote === false) rejected++;
   }
   const needed = majority(voters.length);
   if (granted >= needed) return 'won';
-  return voters.length - refused < needed ? 'lost' : 'pending';
+  return voters.length - rejected < needed ? 'lost' : 'pending';
 }
 
 function majority(count: number): number {

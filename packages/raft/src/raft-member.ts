@@ -213,12 +213,12 @@ class RaftMember implements Raft {
   }
 
   applyConfChange(entry: Entry): Config {
-    applyConfChange(this.#member, entry, { refused: false });
+    applyConfChange(this.#member, entry, { rejected: false });
     return this.#member.config;
   }
 
-  refuseConfChange(entry: Entry): Config {
-    applyConfChange(this.#member, entry, { refused: true });
+  rejectConfChange(entry: Entry): Config {
+    applyConfChange(this.#member, entry, { rejected: true });
     return this.#member.config;
   }
 

@@ -106,6 +106,6 @@ export interface Raft {
   /**
    * Like `applyConfChange`, for a change that the state machine refuses. Every member must refuse it. Nothing changes.
    */
-  refuseConfChange(entry: Entry): Config;
+  rejectConfChange(entry: Entry): Config;
   status(): RaftStatus;
 }

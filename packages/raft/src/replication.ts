@@ -67,7 +67,7 @@ export function handleAppendResponse(member: Member, message: AppendResponse): v
   if (peer === undefined) return;
   peer.recentActive = true;
   if (message.rejected) {
-    peer.refused({ index: message.index, hint: agreementBound(member, message) });
+    peer.rejected({ index: message.index, hint: agreementBound(member, message) });
     return;
   }
   invariant(message.index <= member.log.lastIndex, 'a member confirmed more than this log holds');

@@ -10,7 +10,7 @@ import fc from 'fast-check';
 import t from 'tap';
 import { change, leave, voter } from './support/solo.ts';
 
-const refused = { code: 'CONF_CHANGE_FORMAT' };
+const rejected = { code: 'CONF_CHANGE_FORMAT' };
 
 const plainObjects = { noNullPrototype: true };
 const conf: fc.Arbitrary<ConfChange> = fc.oneof(
@@ -83,7 +83,7 @@ t.test('what does not fit the format is not encoded', (t) => {
     change('auto', voter(2n ** 64n)),
     { ...leave, context: new Uint8Array(maxContextBytes + 1) },
   ] as ConfChange[]) {
-    t.throws(() => encodeConfChange(one), refused);
+    t.throws(() => encodeConfChange(one), rejected);
   }
   t.doesNotThrow(() => encodeConfChange(change('auto', ...many.slice(1))));
   t.doesNotThrow(() => encodeConfChange({ ...leave, context: new Uint8Array(maxContextBytes) }));
@@ -92,22 +92,22 @@ t.test('what does not fit the format is not encoded', (t) => {
 
 t.test('anything else than a change is an error, never a change', (t) => {
   const bytes = encodeConfChange(change('auto', voter(5n)));
-  for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfChange(bytes.slice(0, size)), refused);
+  for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfChange(bytes.slice(0, size)), rejected);
   const altered = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
   t.throws(() => decodeConfChange(altered(0, 2)), /format 2 is not known to this version/);
-  t.throws(() => decodeConfChange(altered(1, 4)), refused, 'an unknown transition');
-  t.throws(() => decodeConfChange(altered(1, 0)), refused, 'a leave with members');
-  t.throws(() => decodeConfChange(altered(8, 4)), refused, 'an unknown part');
-  t.throws(() => decodeConfChange(altered(9, 0)), refused, 'nobody');
-  t.throws(() => decodeConfChange(altered(4, 1)), refused, 'a context that is not there');
-  t.throws(() => decodeConfChange(altered(3, 255)), refused, 'more members than a change may name');
+  t.throws(() => decodeConfChange(altered(1, 4)), rejected, 'an unknown transition');
+  t.throws(() => decodeConfChange(altered(1, 0)), rejected, 'a leave with members');
+  t.throws(() => decodeConfChange(altered(8, 4)), rejected, 'an unknown part');
+  t.throws(() => decodeConfChange(altered(9, 0)), rejected, 'nobody');
+  t.throws(() => decodeConfChange(altered(4, 1)), rejected, 'a context that is not there');
+  t.throws(() => decodeConfChange(altered(3, 255)), rejected, 'more members than a change may name');
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), fc.boolean(), (noise, versioned) => {
       if (versioned) noise[0] = 1;
       try {
         t.strictSame(encodeConfChange(decodeConfChange(noise)), noise);
       } catch (error) {
-        t.match(error, refused);
+        t.match(error, rejected);
       }
     }),
     { numRuns: 1000 },

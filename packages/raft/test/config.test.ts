@@ -13,7 +13,7 @@ function plain(voters: bigint[], learners: bigint[] = []): Config {
 function after(config: Config, ...changes: ConfChange[]): Config {
   return changes.reduce((before, one) => {
     const next = nextConfig(before, one);
-    if ('refused' in next) throw new Error(next.refused);
+    if ('rejected' in next) throw new Error(next.rejected);
     return next.config;
   }, config);
 }
@@ -92,10 +92,10 @@ t.test('what makes no sense is refused, and says why', (t) => {
     [plain([1n, 2n]), change('auto', remove(1n), remove(2n)), 'the last voter stays'],
     [plain([1n], [2n]), change('auto', learner(1n)), 'the last voter stays'],
   ] as const) {
-    t.strictSame(nextConfig(config, one), { refused: reason });
+    t.strictSame(nextConfig(config, one), { rejected: reason });
   }
   const ids = Array.from({ length: 1024 }, (_, i) => BigInt(i + 1));
-  t.match(nextConfig(plain(ids), change('auto', voter(5000n))), { refused: 'there may be 1024 members' });
+  t.match(nextConfig(plain(ids), change('auto', voter(5000n))), { rejected: 'there may be 1024 members' });
   t.end();
 });
 
@@ -128,8 +128,8 @@ t.test('in and out of a joint configuration everybody is what the change says', 
     fc.property(starts, lists, (config, list) => {
       const wanted = model(config, list);
       const joint = nextConfig(config, change('explicit', ...list));
-      if (wanted.voters.length === 0) return 'refused' in joint;
-      if ('refused' in joint) return false;
+      if (wanted.voters.length === 0) return 'rejected' in joint;
+      if ('rejected' in joint) return false;
       t.strictSame(joint.config.votersOutgoing, config.voters);
       t.ok(isJoint(joint.config));
       t.strictSame(after(joint.config, leave), wanted);
@@ -163,11 +163,11 @@ t.test('a configuration comes out of its bytes as it went in', (t) => {
 
 t.test('bytes that are no configuration are an error, never a configuration', (t) => {
   const bytes = encodeConfig(after(plain([1n, 2n]), change('explicit', learner(2n), voter(3n))));
-  const refused = { code: 'CONFIG_FORMAT' };
-  for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfig(bytes.slice(0, size)), refused);
-  t.throws(() => decodeConfig(Uint8Array.of(...bytes, 0)), refused, 'nothing follows');
+  const rejected = { code: 'CONFIG_FORMAT' };
+  for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfig(bytes.slice(0, size)), rejected);
+  t.throws(() => decodeConfig(Uint8Array.of(...bytes, 0)), rejected, 'nothing follows');
   t.throws(() => decodeConfig(Uint8Array.of(2, ...bytes.slice(1))), /format 2 is not known to this version/);
-  t.throws(() => decodeConfig(Uint8Array.of(1, 2, ...bytes.slice(2))), refused, 'an unknown flag');
+  t.throws(() => decodeConfig(Uint8Array.of(1, 2, ...bytes.slice(2))), rejected, 'an unknown flag');
   for (const config of [
     { ...plain([1n]), votersOutgoing: [1n], learners: [1n] },
     plain([1n, 1n]),
@@ -178,14 +178,14 @@ t.test('bytes that are no configuration are an error, never a configuration', (t
     { ...plain([1n]), votersOutgoing: [2n], learnersNext: [3n] },
   ]) {
     t.type(configProblem(config), 'string');
-    t.throws(() => decodeConfig(encodeConfig(config)), { ...refused, message: /makes no sense/ });
+    t.throws(() => decodeConfig(encodeConfig(config)), { ...rejected, message: /makes no sense/ });
   }
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       try {
         t.strictSame(encodeConfig(decodeConfig(noise)), noise);
       } catch (error) {
-        t.match(error, refused);
+        t.match(error, rejected);
       }
     }),
     { numRuns: 500 },

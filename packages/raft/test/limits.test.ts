@@ -4,7 +4,7 @@ import t from 'tap';
 import { confirm, data, entry, leader, log, ofType, settle, solo, three } from './support/solo.ts';
 
 const append = { type: 'append', from: 2n, to: 1n, term: 1, prevIndex: 0, prevTerm: 0, commit: 0 } as const;
-const refusal = { type: 'appendResponse', from: 2n, to: 1n, term: 1, rejected: true } as const;
+const rejection = { type: 'appendResponse', from: 2n, to: 1n, term: 1, rejected: true } as const;
 
 /** The follower `from` answers a heartbeat. */
 function answered(from: bigint): Message {
@@ -111,7 +111,7 @@ t.test('a member that refuses what it had confirmed is not probed again at once'
   confirm(raft, { from: 2n, index: 1 });
   raft.reportUnreachable(2n);
   t.equal(ofType(settle(raft).sent, 'append').filter(({ to }) => to === 2n).length, 1);
-  raft.step({ ...refusal, index: 1, hintIndex: 0, hintTerm: 0 });
+  raft.step({ ...rejection, index: 1, hintIndex: 0, hintTerm: 0 });
   t.equal(raft.hasReady(), false);
   for (let interval = 0; interval < 3; interval++) {
     raft.tick();

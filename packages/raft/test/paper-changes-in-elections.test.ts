@@ -88,10 +88,10 @@ t.test('a refused vote says what is committed, and a candidate that learns of a 
     raft.campaign();
     settle(raft);
     const type = preVote ? 'preVoteResponse' : 'voteResponse';
-    const refusal = { type, from: 3n, to: 1n, term: raft.term, granted: false } as const;
-    raft.step({ ...refusal, committed: { index: 2, term: 9 } });
+    const rejection = { type, from: 3n, to: 1n, term: raft.term, granted: false } as const;
+    raft.step({ ...rejection, committed: { index: 2, term: 9 } });
     t.equal(raft.commit, 0, 'of another log it learns nothing');
-    raft.step({ ...refusal, committed: { index: 2, term: 1 } });
+    raft.step({ ...rejection, committed: { index: 2, term: 1 } });
     t.match(raft.status(), { commit: 2, role: 'follower' });
     settle(raft);
     t.strictSame(raft.status().config.voters, [1n, 2n]);

@@ -75,7 +75,7 @@ t.test('5.2: a follower that hears nobody raises its term, votes for itself and 
 t.test(
   '5.2: a candidate with a majority of the votes leads; with fewer it waits; refused by a majority it gives up',
   (t) => {
-    for (const [grants, refusals, role] of [
+    for (const [grants, rejections, role] of [
       [0, 0, 'candidate'],
       [1, 0, 'candidate'],
       [2, 0, 'leader'],
@@ -87,10 +87,10 @@ t.test(
       raft.campaign();
       settle(raft);
       const voters = [2n, 3n, 4n, 5n];
-      for (const [i, from] of voters.slice(0, grants + refusals).entries()) {
+      for (const [i, from] of voters.slice(0, grants + rejections).entries()) {
         raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: i < grants });
       }
-      t.equal(raft.role, role, `${grants} grants, ${refusals} refusals`);
+      t.equal(raft.role, role, `${grants} grants, ${rejections} refusals`);
     }
     t.end();
   },

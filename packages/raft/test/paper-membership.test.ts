@@ -163,7 +163,7 @@ t.test('a change that the state machine refuses has no effect, and makes room fo
   settle(raft);
   confirm(raft, { from: 2n, index: 2 });
   const [applied] = raft.ready()?.committed ?? [];
-  if (applied !== undefined) t.strictSame(raft.refuseConfChange(applied), three);
+  if (applied !== undefined) t.strictSame(raft.rejectConfChange(applied), three);
   t.match(raft.status(), { applied: 2, confChangePending: false, config: three });
   t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'accepted');
   t.end();
@@ -407,7 +407,7 @@ t.test('4.3: in a joint configuration an entry needs a majority of each half', (
 });
 
 t.test('4.3: in a joint configuration a candidate needs a majority of each half, and asks both', (t) => {
-  for (const [grants, refusals, role] of [
+  for (const [grants, rejections, role] of [
     [[2n, 3n], [], 'candidate'],
     [[4n, 5n], [], 'candidate'],
     [[3n, 4n], [], 'leader'],
@@ -421,8 +421,8 @@ t.test('4.3: in a joint configuration a candidate needs a majority of each half,
       [2n, 3n, 4n, 5n],
     );
     for (const from of grants) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
-    for (const from of refusals) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: false });
-    t.equal(raft.role, role, `${grants.join()} granted, ${refusals.join()} refused`);
+    for (const from of rejections) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: false });
+    t.equal(raft.role, role, `${grants.join()} granted, ${rejections.join()} refused`);
   }
   t.end();
 });

@@ -169,12 +169,12 @@ t.test('a late confirmation of entries does not count for those that took their 
 
 t.test('5.3: a leader tries again further back until the logs agree, then sends the rest', (t) => {
   const raft = leader({ entries: log(1, 3, 3, 3, 5, 5) });
-  const refusal = { type: 'appendResponse', from: 2n, to: 1n, term: 6, rejected: true } as const;
-  raft.step({ ...refusal, index: 6, hintIndex: 6, hintTerm: 2 });
+  const rejection = { type: 'appendResponse', from: 2n, to: 1n, term: 6, rejected: true } as const;
+  raft.step({ ...rejection, index: 6, hintIndex: 6, hintTerm: 2 });
   const [probe] = ofType(settle(raft).sent, 'append');
   t.match(probe, { prevIndex: 1, prevTerm: 1 }, 'one step for the whole of terms 3 and 5');
   t.equal(probe?.entries.length, 6);
-  raft.step({ ...refusal, index: 6, hintIndex: 0, hintTerm: 0 });
+  raft.step({ ...rejection, index: 6, hintIndex: 0, hintTerm: 0 });
   t.equal(settle(raft).sent.length, 0, 'a refusal that comes twice is ignored');
   t.end();
 });

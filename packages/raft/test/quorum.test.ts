@@ -88,7 +88,7 @@ t.test('whatever is changed, every quorum before shares a voter with every quoru
       let config: Config = { voters, votersOutgoing: [], learners: [] };
       for (const one of list) {
         const next = nextConfig(config, one);
-        if ('refused' in next) continue;
+        if ('rejected' in next) continue;
         taken++;
         t.equal(configProblem(next.config), undefined);
         const after = quorums(next.config);

@@ -101,7 +101,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     const node = nodes.placeOf(key) ?? '';
     queue.remove(key);
     nominate(pod, undefined);
-    if (nodes.removePod(key)) queue.notify({ type: 'podRemoved', pod, node, promised: nominations.podsOn(node) });
+    if (nodes.removePod(key)) queue.notify({ type: 'podRemoved', pod, node, nominated: nominations.podsOn(node) });
   };
   const nodeChanged = ({ metadata }: Node, events: readonly ClusterEvent[]): void => {
     for (const event of events) queue.notify(event);

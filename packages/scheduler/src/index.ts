@@ -34,7 +34,7 @@ export {
   maxNodeScore,
 } from './framework/plugin.ts';
 export { type Profile, type WeightedPlugin, createProfile } from './framework/profile.ts';
-export type { Diagnosis, Refusal, Rejection } from './framework/rejection.ts';
+export type { Diagnosis, PluginRejection, Rejection } from './framework/rejection.ts';
 export { type CycleResult, type CyclesInput, SchedulingCycles } from './framework/scheduling-cycle.ts';
 export { leanPod } from './nodes/lean-pod.ts';
 export { NodeTable } from './nodes/node-table.ts';

@@ -55,7 +55,7 @@ type Uid = string | undefined;
 
 export function createPodReports(options: PodReportsOptions): PodReports {
   const { recorder, signal } = options;
-  const write = refusalWriter(options);
+  const write = rejectionWriter(options);
   /** The pod that has waited longest comes first. */
   const waiting = new Map<Uid, { readonly pod: Pod; readonly report: UnschedulableReport }>();
   const writing = new Map<Uid, Promise<void>>();
@@ -97,7 +97,7 @@ export function createPodReports(options: PodReportsOptions): PodReports {
 }
 
 /** Makes the function that writes one refusal: the event, and the status unless the status says the same already. */
-function refusalWriter({ client, podCache, recorder, clock, logger, signal }: PodReportsOptions) {
+function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: PodReportsOptions) {
   const answers = createBoundedMap<Uid, Pod>(answersKept);
   const revisionOf = (pod: Pod): number => Number(pod.metadata.resourceVersion);
   /** @returns undefined for a pod that is gone, or was given a node by somebody else */
@@ -107,8 +107,8 @@ function refusalWriter({ client, podCache, recorder, clock, logger, signal }: Po
     const answer = answers.get(pod.metadata.uid);
     return answer && revisionOf(answer) > revisionOf(cached) ? answer : cached;
   };
-  return async (refused: Pod, report: UnschedulableReport): Promise<void> => {
-    const pod = newestOf(refused);
+  return async (rejected: Pod, report: UnschedulableReport): Promise<void> => {
+    const pod = newestOf(rejected);
     if (!pod) return;
     const message = report.hint === undefined ? report.message : `${report.message} ${report.hint}`;
     recorder.record(pod, { type: 'Warning', reason: 'FailedScheduling', message });

@@ -171,10 +171,10 @@ class Term {
     }
     const placement: Placement = { pod, node: result.node };
     this.#view.assume(pod, result.node);
-    const refused = scheduled.binding.reserve(placement, stopwatch);
-    if (refused === undefined) return this.#inBackground(this.#bind(attempt, placement));
+    const rejected = scheduled.binding.reserve(placement, stopwatch);
+    if (rejected === undefined) return this.#inBackground(this.#bind(attempt, placement));
     this.#attempted('unschedulable', attempt);
-    this.#giveUp(queued, placement, refused);
+    this.#giveUp(queued, placement, rejected);
   }
 
   /** Lets the plugins make room for a pod that fits nowhere, and sends it back to the queue. */
@@ -194,22 +194,22 @@ class Term {
     }
     // The pod returns to the queue only now. Otherwise the end of its own nomination would wake it.
     this.#queue.rejected(queued, diagnosis.rejectedBy);
-    const nowPromised = this.#nominations.nodeOf(key);
+    const nowNominated = this.#nominations.nodeOf(key);
     this.#inBackground(
       this.#options.reports.unschedulable(pod, {
         message: result?.outcome === 'helpless' ? `${diagnosis.message} ${result.message}` : diagnosis.message,
         hint: nearestMiss(pod, this.#nodes, diagnosis),
-        promisedNode: nowPromised === promisedNode ? undefined : (nowPromised ?? null),
+        promisedNode: nowNominated === promisedNode ? undefined : (nowNominated ?? null),
       }),
     );
   }
 
   async #makeRoom(
     key: string,
-    { makeRoom, node }: Extract<PostFilterResult, { readonly outcome: 'nominate' }>,
+    { freeCapacity, node }: Extract<PostFilterResult, { readonly outcome: 'nominate' }>,
   ): Promise<void> {
     try {
-      await makeRoom(this.#signal);
+      await freeCapacity(this.#signal);
     } catch (error) {
       if (isLeaderFenced(error) || error instanceof AssertionFailure) throw error;
       if (this.#signal.aborted) return;

@@ -69,9 +69,9 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   const informers = createInformerFactory(client, { clock, randomness, logger });
   const podCache = informers.informer(pods, { transform: leanPod });
   for (const kind of schedulingKinds) informers.informer(kind);
-  const surroundings = { plans, configuration, metrics: options.metrics, informers, clock, randomness, logger };
+  const dependencies = { plans, configuration, metrics: options.metrics, informers, clock, randomness, logger };
   // Some faults of a profile show only in its plugins. A standby must not find them at the moment when it is needed.
-  for (const plan of plans) composeProfile(plan, pluginContext(client, surroundings));
+  for (const plan of plans) composeProfile(plan, pluginContext(client, dependencies));
 
   const group = createTaskGroup();
   informers.start(group);
@@ -80,7 +80,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   if (election === undefined) {
     // A term listens to its signal in many places.
     setMaxListeners(0, group.signal);
-    group.run('scheduling', (signal) => lead({ client, fence: undefined, electedRevision: 0, signal }, surroundings));
+    group.run('scheduling', (signal) => lead({ client, fence: undefined, electedRevision: 0, signal }, dependencies));
     return { ...running, isLeader: true };
   }
   const elector = createLeaderElector({
@@ -91,7 +91,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     clock,
     randomness,
     logger,
-    onStartedLeading: (term) => lead(term, surroundings),
+    onStartedLeading: (term) => lead(term, dependencies),
   });
   group.run('leader election', async (signal) => {
     // Campaign only with full caches: a leader that is still listing would block a scheduler that is ready.
@@ -107,7 +107,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   };
 }
 
-interface Surroundings {
+interface Dependencies {
   readonly plans: readonly ProfilePlan[];
   readonly configuration: SchedulerConfiguration;
   readonly metrics: SchedulerMetrics | undefined;
@@ -117,7 +117,7 @@ interface Surroundings {
   readonly logger: Logger;
 }
 
-function pluginContext(client: ApiClient, { informers, clock, randomness, logger }: Surroundings): PluginContext {
+function pluginContext(client: ApiClient, { informers, clock, randomness, logger }: Dependencies): PluginContext {
   const recorder = createEventRecorder({ client, component: 'default-scheduler', clock, randomness, logger });
   return {
     client,
@@ -137,10 +137,10 @@ function pluginContext(client: ApiClient, { informers, clock, randomness, logger
   };
 }
 
-async function lead({ client, electedRevision, signal }: LeaderTerm, surroundings: Surroundings): Promise<void> {
-  const { plans, configuration, metrics, informers, clock, randomness, logger } = surroundings;
+async function lead({ client, electedRevision, signal }: LeaderTerm, dependencies: Dependencies): Promise<void> {
+  const { plans, configuration, metrics, informers, clock, randomness, logger } = dependencies;
   await informers.waitForRevision(electedRevision, signal);
-  const context = pluginContext(client, surroundings);
+  const context = pluginContext(client, dependencies);
   const { recorder } = context;
   const profiles = plans.map((plan) => composeProfile(plan, context));
   const reports = createPodReports({ client, podCache: informers.informer(pods), recorder, clock, logger, signal });

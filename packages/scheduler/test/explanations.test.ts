@@ -24,7 +24,7 @@ t.test('an explanation counts the pods that were promised a node', (t) => {
   const urgent = { ...pod('urgent', { cpu: '4', priority: 10 }), status: { nominatedNodeName: 'a' } };
   const snapshot = snapshotOf([node('a'), urgent]);
   const explain = (one: Pod) => explainPod(one, tableOf(snapshot), standardProfile([]), nominationsOf(snapshot));
-  t.match(explain(quarter), [{ outcome: 'refuses', refusal: { plugin: 'NodeResourcesFit' } }]);
+  t.match(explain(quarter), [{ outcome: 'rejects', rejection: { plugin: 'NodeResourcesFit' } }]);
   t.match(explain(urgent), [{ outcome: 'fits' }]);
   t.end();
 });

@@ -126,7 +126,7 @@ t.test('NodeResourcesFit: the end of a victim wakes no pod for room that was pro
   const table = tableOf(snapshotOf([node('a', { cpu: '4' })]));
   const fit = standardProfile([]).plugins.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
   const preemptor = pod('preemptor', { cpu: '3', priority: 10 });
-  const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', promised: [preemptor] } as const;
+  const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', nominated: [preemptor] } as const;
   const wakes = (waiting: Pod): boolean | undefined => fit?.events?.podRemoved?.(waiting, event, table);
   t.equal(wakes(preemptor), true);
   t.equal(wakes(pod('equal', { cpu: '3', priority: 10 })), false);

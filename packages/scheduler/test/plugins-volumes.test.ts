@@ -18,7 +18,7 @@ import { testRows } from './support/plugin-rows.ts';
 
 const disk = (readOnly: boolean): Volume => ({ name: 'disk', gcePersistentDisk: { pdName: 'one', readOnly } });
 const oldZone = 'failure-domain.beta.kubernetes.io/zone';
-const relabelled = [
+const relabeled = [
   node('new', { labels: { [zone]: 'north' } }),
   node('old', { labels: { [oldZone]: 'north' } }),
   node('moved', { labels: { [zone]: 'north', [oldZone]: 'south' } }),
@@ -35,14 +35,14 @@ testRows([
   {
     rule: 'a volume with the old label goes by the new label of a node only where the old one is missing',
     plugin: 'VolumeZone',
-    cluster: [...relabelled, ...storage('data', { labels: { [oldZone]: 'north' } })],
+    cluster: [...relabeled, ...storage('data', { labels: { [oldZone]: 'north' } })],
     pod: pod('new', { volumes: [claimed('data')] }),
     answers: { new: true, old: true, moved: false },
   },
   {
     rule: 'a volume with the new label never goes by the old label of a node',
     plugin: 'VolumeZone',
-    cluster: [...relabelled, ...storage('data', { labels: { [zone]: 'north' } })],
+    cluster: [...relabeled, ...storage('data', { labels: { [zone]: 'north' } })],
     pod: pod('new', { volumes: [claimed('data')] }),
     answers: { new: true, old: false, moved: true },
   },

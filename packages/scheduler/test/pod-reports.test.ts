@@ -93,9 +93,9 @@ function heldReports() {
     logger: silentLogger,
     signal: new AbortController().signal,
   } as unknown as PodReportsOptions);
-  const refuse = (name: string): void =>
+  const reject = (name: string): void =>
     void reports.unschedulable(pod(name), { message: 'no room', hint: undefined, promisedNode: undefined });
-  return { patched, refuse, ends };
+  return { patched, reject, ends };
 }
 
 async function afterMicrotasks(count: number, act: () => void): Promise<void> {
@@ -106,16 +106,16 @@ async function afterMicrotasks(count: number, act: () => void): Promise<void> {
 t.test('a refusal that others have skipped is written, whenever two writes end and a new refusal comes', async (t) => {
   for (let endsAt = 0; endsAt < 4; endsAt++) {
     for (let comesAt = 0; comesAt < 10; comesAt++) {
-      const { patched, refuse, ends } = heldReports();
-      for (let i = 0; i < 16; i++) refuse(`p${i}`);
-      refuse('p0');
-      for (let i = 1; i < 19; i++) refuse(`q${i}`);
+      const { patched, reject, ends } = heldReports();
+      for (let i = 0; i < 16; i++) reject(`p${i}`);
+      reject('p0');
+      for (let i = 1; i < 19; i++) reject(`q${i}`);
       // Each write but that of `p0` ends. Its successor skips `p0`, whose first write is still on its way.
       for (let i = 1; i < 16; i++) ends.get(`p${i}`)?.();
       await turn();
       ends.get('q1')?.();
       void afterMicrotasks(endsAt, () => ends.get('p0')?.());
-      void afterMicrotasks(comesAt, () => refuse('late'));
+      void afterMicrotasks(comesAt, () => reject('late'));
       for (let round = 0; round < 5; round++) {
         await turn();
         for (const end of ends.values()) end();

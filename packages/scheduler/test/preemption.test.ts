@@ -26,7 +26,7 @@ async function twoFullNodes(t: Test) {
       await client.resource(pods).create(pod('urgent', { cpu: '3', priority: 10 }));
       await run(500);
     },
-    promised: async () => (await get('urgent')).status?.nominatedNodeName,
+    nominated: async () => (await get('urgent')).status?.nominatedNodeName,
     ending: () => endingPods(client),
   };
 }
@@ -100,7 +100,7 @@ for (const [rule, holders, victims] of orders) {
 }
 
 t.test('a pod that is tried again while its victim is being evicted takes no second victim', async (t) => {
-  const { client, run, hold, preempt, promised, ending } = await twoFullNodes(t);
+  const { client, run, hold, preempt, nominated, ending } = await twoFullNodes(t);
   const release = hold(({ verb, ref }) => verb === 'delete' && ref.name === 'on-a');
   await preempt();
   await client.resource(pods).create(pod('on-c', { nodeName: 'c', cpu: '3' }));
@@ -109,7 +109,7 @@ t.test('a pod that is tried again while its victim is being evicted takes no sec
   await run(200);
   release();
   await run(200);
-  t.same([await promised(), await ending()], ['a', ['on-a']]);
+  t.same([await nominated(), await ending()], ['a', ['on-a']]);
 });
 
 t.test('a pod whose eviction failed preempts again after its back-off', async (t) => {
@@ -123,27 +123,27 @@ t.test('a pod whose eviction failed preempts again after its back-off', async (t
 
 for (const fate of ['deleted', 'cordoned']) {
   t.test(`a pod whose promised node is ${fate} makes room on another`, async (t) => {
-    const { client, run, preempt, promised } = await twoFullNodes(t);
+    const { client, run, preempt, nominated } = await twoFullNodes(t);
     await preempt();
-    t.equal(await promised(), 'a');
+    t.equal(await nominated(), 'a');
     if (fate === 'deleted') await client.resource(nodes).delete({ name: 'a' });
     else await client.resource(nodes).patch({ name: 'a' }, merge({ spec: { unschedulable: true } }));
     await run(1000);
-    t.equal(await promised(), 'b');
+    t.equal(await nominated(), 'b');
   });
 }
 
 for (const isStuck of [false, true]) {
   const beside = isStuck ? ', beside a pod whose deletion never ends' : '';
   t.test(`a pod whose promised room was taken makes room on another node${beside}`, async (t) => {
-    const { client, run, preempt, promised } = await twoFullNodes(t);
+    const { client, run, preempt, nominated } = await twoFullNodes(t);
     await client.resource(pods).create(pod('bystander', { nodeName: 'a' }));
     if (isStuck) await client.resource(pods).delete(named('bystander'));
     await preempt();
-    t.equal(await promised(), 'a');
+    t.equal(await nominated(), 'a');
     await client.resource(pods).create(pod('thief', { nodeName: 'a', cpu: '3', priority: 20 }));
     await client.resource(pods).delete(named('on-a'), { gracePeriodSeconds: 0 });
     await run(1000);
-    t.equal(await promised(), 'b');
+    t.equal(await nominated(), 'b');
   });
 }

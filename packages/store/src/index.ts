@@ -6,7 +6,7 @@ export type { StoredHash } from './persistence/stored-hash.ts';
 export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';
 export { permissionsOf } from './auth/apply-auth.ts';
 export { type AuthObserver, type AuthView, type Caller, type Role, type User, root } from './auth/auth-state.ts';
-export { refusedLeaseKeys } from './auth/request-access.ts';
+export { rejectedLeaseKeys } from './auth/request-access.ts';
 export {
   type AuthEntryType,
   type Entry,
@@ -32,10 +32,10 @@ export {
   decodeMemberAdd,
   encodeMemberAdd,
 } from './membership.ts';
-export type { Answer, Outcome, Refusal } from './outcome.ts';
+export type { Answer, Outcome, Rejection } from './outcome.ts';
 export { type MemoryDatabases, type StoredBatch, createMemoryDatabases } from './persistence/memory-database.ts';
-export type { StateRoom } from './persistence/retrying-database.ts';
-export { isNoRoom, spent } from './persistence/disk-full.ts';
+export type { DiskSpacePolicy } from './persistence/retrying-database.ts';
+export { isDiskFull, spent } from './persistence/disk-full.ts';
 export { type OpenDiskDatabaseOptions, openDiskDatabase } from './persistence/disk-database.ts';
 export type {
   OpenDatabase,

@@ -9,13 +9,13 @@ export interface Answer<R> {
   readonly revision: number;
 }
 
-export interface Refusal {
+export interface Rejection {
   readonly ok: false;
   readonly error: StoreError;
 }
 
-export type Outcome<R> = Answer<R> | Refusal;
+export type Outcome<R> = Answer<R> | Rejection;
 
-export function refuse(code: StoreErrorCode): Refusal {
+export function reject(code: StoreErrorCode): Rejection {
   return { ok: false, error: { code } };
 }

@@ -7,8 +7,8 @@ import { clampInteger, etcdserverpb, fromId, fromUnsignedId, toId } from '@floti
 import { type AlarmChange, AlarmTable, applyAlarm, forbiddenBy } from './alarms.ts';
 import { applyAuth, authenticate } from './auth/apply-auth.ts';
 import { type AuthChanges, AuthState, type Caller } from './auth/auth-state.ts';
-import { refusedEntry } from './auth/entry-access.ts';
-import { type Access, refusedRange, refusedTxn } from './auth/request-access.ts';
+import { rejectedEntry } from './auth/entry-access.ts';
+import { type Access, rejectedRange, rejectedTxn } from './auth/request-access.ts';
 import { type AuthEntryType, type EntryType, decodeEntry } from './entry.ts';
 import type { StoreErrorCode } from './errors.ts';
 import { decodeLeaseCheckpoint } from './leases/lease-checkpoint.ts';
@@ -20,10 +20,10 @@ import type { PageArchive } from './mvcc/history.ts';
 import { type CompactionObserver, Keyspace } from './mvcc/keyspace.ts';
 import { type RangeResponse, type ReadView, range } from './mvcc/range.ts';
 import { type SliceLimits, type SlicedRange, slicedRange } from './mvcc/sliced-range.ts';
-import { type TxnResponse, applyReadOnlyTxn, applyTxn, refusedSinglePut } from './mvcc/txn.ts';
+import { type TxnResponse, applyReadOnlyTxn, applyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
-import { type Outcome, refuse } from './outcome.ts';
+import { type Outcome, reject } from './outcome.ts';
 import { maxLeaseTtlSeconds } from './request-checks.ts';
 import { decodePut, decodeTxn } from './request-decoding.ts';
 import type { Applied, CommittedEntry, EntryResponse, Store } from './store.ts';
@@ -137,11 +137,11 @@ export class StateMachine implements Store {
   applyConfChange({ index, term, data }: CommittedEntry, settle: (isAccepted: boolean) => Uint8Array): Applied {
     this.#checkNext(index, term);
     const entry = data.length > 0 ? decodeEntry(data) : undefined;
-    const refused = entry && this.membership.change(entry.type, entry.body);
-    this.membership.configure(settle(refused === undefined));
+    const rejected = entry && this.membership.change(entry.type, entry.body);
+    this.membership.configure(settle(rejected === undefined));
     this.#appliedTo(index, term);
     this.#tellFollowers(this.revision);
-    const outcome = refused ? refuse(refused) : this.#answer({});
+    const outcome = rejected ? reject(rejected) : this.#answer({});
     return { type: entry?.type ?? 'noop', requestId: entry?.requestId ?? 0, outcome };
   }
 
@@ -157,10 +157,10 @@ export class StateMachine implements Store {
   }
 
   range(request: etcdserverpb.RangeRequest.$Properties, caller?: Caller): Outcome<RangeResponse> {
-    const refused = this.auth.enabled
-      ? this.#refusedRead(caller, (access) => refusedRange(access, request))
+    const rejected = this.auth.enabled
+      ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
-    return refused ? refuse(refused) : range(this.#readView(), request);
+    return rejected ? reject(rejected) : range(this.#readView(), request);
   }
 
   encodedRange(
@@ -168,10 +168,10 @@ export class StateMachine implements Store {
     headerOf: EncodedHeader,
     caller?: Caller,
   ): Outcome<Uint8Array> {
-    const refused = this.auth.enabled
-      ? this.#refusedRead(caller, (access) => refusedRange(access, request))
+    const rejected = this.auth.enabled
+      ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
-    return refused ? refuse(refused) : encodedRange(this.#readView(), request, headerOf);
+    return rejected ? reject(rejected) : encodedRange(this.#readView(), request, headerOf);
   }
 
   *slicedRange(
@@ -179,17 +179,19 @@ export class StateMachine implements Store {
     headerOf: EncodedHeader,
     { caller, limits }: { readonly caller?: Caller | undefined; readonly limits?: SliceLimits } = {},
   ): SlicedRange {
-    const refused = this.auth.enabled
-      ? this.#refusedRead(caller, (access) => refusedRange(access, request))
+    const rejected = this.auth.enabled
+      ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
-    if (refused) return refuse(refused);
+    if (rejected) return reject(rejected);
     this.#countRange();
     return yield* slicedRange(() => this.#view(), request, headerOf, limits);
   }
 
   readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<TxnResponse> {
-    const refused = this.auth.enabled ? this.#refusedRead(caller, (access) => refusedTxn(access, request)) : undefined;
-    return refused ? refuse(refused) : applyReadOnlyTxn(this.#view(), request);
+    const rejected = this.auth.enabled
+      ? this.#refusedRead(caller, (access) => rejectedTxn(access, request))
+      : undefined;
+    return rejected ? reject(rejected) : applyReadOnlyTxn(this.#view(), request);
   }
 
   /** A caller that knows of a later auth revision than this member is refused like one that knows an old one. */
@@ -197,8 +199,8 @@ export class StateMachine implements Store {
     caller: Caller | undefined,
     check: (access: Access) => StoreErrorCode | undefined,
   ): StoreErrorCode | undefined {
-    const refused = check({ auth: this.auth, leases: this.leases, caller });
-    return refused ?? (caller && caller.authRevision !== this.auth.revision ? 'authRevisionOld' : undefined);
+    const rejected = check({ auth: this.auth, leases: this.leases, caller });
+    return rejected ?? (caller && caller.authRevision !== this.auth.revision ? 'authRevisionOld' : undefined);
   }
 
   #view(): ReadView {
@@ -225,15 +227,15 @@ export class StateMachine implements Store {
     }
     const { type, requestId, caller, body } = decodeEntry(data);
     const { auth, leases } = this;
-    const refused = auth.enabled ? refusedEntry({ auth, leases, caller }, type, body) : undefined;
-    const outcome = refused ? refuse(refused) : this.#applyBody(type, body, entry);
+    const rejected = auth.enabled ? rejectedEntry({ auth, leases, caller }, type, body) : undefined;
+    const outcome = rejected ? reject(rejected) : this.#applyBody(type, body, entry);
     this.#appliedTo(index, term);
     return { type, requestId, outcome };
   }
 
   #applyBody(type: EntryType, body: Uint8Array, { index, term }: CommittedEntry): Outcome<EntryResponse> {
     const forbidden = forbiddenBy(this.alarms, type, body);
-    if (forbidden) return refuse(forbidden);
+    if (forbidden) return reject(forbidden);
     switch (type) {
       case 'put':
         return this.#put(decodePut(body));
@@ -268,10 +270,10 @@ export class StateMachine implements Store {
 
   #put(request: etcdserverpb.PutRequest.$Properties): Outcome<EntryResponse> {
     const view = this.#view();
-    const refused = refusedSinglePut(view, request);
-    if (refused) {
+    const rejected = rejectedSinglePut(view, request);
+    if (rejected) {
       this.counts.endRun();
-      return refuse(refused);
+      return reject(rejected);
     }
     const txn = new WriteTxn(view);
     const response = txn.put(request);
@@ -295,8 +297,8 @@ export class StateMachine implements Store {
   }
 
   #compact(revision: number): Outcome<EntryResponse> {
-    if (revision <= this.compactRevision) return refuse('compacted');
-    if (revision > this.revision) return refuse('futureRevision');
+    if (revision <= this.compactRevision) return reject('compacted');
+    if (revision > this.revision) return reject('futureRevision');
     const from = this.compactRevision;
     this.#compactRevision = revision;
     if (this.#compactsAtOnce) startCompaction(this.keyspace, { from, to: revision }).step(() => true);
@@ -307,9 +309,9 @@ export class StateMachine implements Store {
 
   #grant(request: etcdserverpb.LeaseGrantRequest): Outcome<EntryResponse> {
     const lease = wholeLease({ id: toId(request.ID), ttlSeconds: clampInteger(request.TTL) });
-    if (lease.id === 0n) return refuse('leaseNotFound');
-    if (lease.ttlSeconds > maxLeaseTtlSeconds) return refuse('leaseTtlTooLarge');
-    if (this.leaseTable.get(lease.id)) return refuse('leaseExists');
+    if (lease.id === 0n) return reject('leaseNotFound');
+    if (lease.ttlSeconds > maxLeaseTtlSeconds) return reject('leaseTtlTooLarge');
+    if (this.leaseTable.get(lease.id)) return reject('leaseExists');
     this.leaseTable.grant(lease);
     this.#changedLeases.push([lease.id, lease]);
     return this.#answer({ ID: fromId(lease.id), TTL: lease.ttlSeconds });
@@ -317,7 +319,7 @@ export class StateMachine implements Store {
 
   #revoke(id: bigint): Outcome<EntryResponse> {
     const lease = this.leaseTable.get(id);
-    if (!lease) return refuse('leaseNotFound');
+    if (!lease) return reject('leaseNotFound');
     return this.#write((txn) => {
       txn.deleteAttached(lease);
       this.leaseTable.remove(lease);
@@ -329,7 +331,7 @@ export class StateMachine implements Store {
   /** A checkpoint counts only in the term of the leader that proposed it. Leases that have ended meanwhile stay ended. */
   #checkpointLeases(body: Uint8Array, term: number): Outcome<EntryResponse> {
     const checkpoint = decodeLeaseCheckpoint(body);
-    if (checkpoint.term !== term) return refuse('notPrimaryLessor');
+    if (checkpoint.term !== term) return reject('notPrimaryLessor');
     for (const { id, remainingMs } of checkpoint.leases) {
       const lease = this.leaseTable.get(id);
       if (!lease) continue;
@@ -347,14 +349,14 @@ export class StateMachine implements Store {
   }
 
   #changeAuth(type: AuthEntryType, body: Uint8Array): Outcome<EntryResponse> {
-    const refused = applyAuth(this.auth, type, body);
-    return refused ? refuse(refused) : this.#answer({});
+    const rejected = applyAuth(this.auth, type, body);
+    return rejected ? reject(rejected) : this.#answer({});
   }
 
   #authenticate(request: etcdserverpb.InternalAuthenticateRequest, index: number): Outcome<EntryResponse> {
     const session = { user: request.name, tokenPrefix: request.simple_token };
     const given = authenticate(this.auth, session, index);
-    return typeof given === 'string' ? refuse(given) : this.#answer(given);
+    return typeof given === 'string' ? reject(given) : this.#answer(given);
   }
 
   #answer<R>(response: R): Outcome<R> {

@@ -58,7 +58,7 @@ function change(store: Store, data: Uint8Array): Applied {
   );
 }
 
-function refusal(store: Store, data: Uint8Array): string {
+function rejection(store: Store, data: Uint8Array): string {
   const before = textOfMembers(store.membership);
   const { outcome } = change(store, data);
   if (outcome.ok) return 'accepted';
@@ -84,22 +84,25 @@ t.test('a cluster begins with the members of its flags', async (t) => {
 
 t.test('members are added, promoted, moved and removed, each as etcd allows it', async (t) => {
   const { store, state } = await createPlace().open();
-  t.equal(refusal(store, add({ id: 3n, isLearner: true })), 'accepted');
+  t.equal(rejection(store, add({ id: 3n, isLearner: true })), 'accepted');
   t.equal(textOfMembers(store.membership), '1@http://a:1 2@http://b:1 3@http://m3:1?');
-  t.equal(refusal(store, add({ id: 4n, isLearner: true })), 'etcdserver: too many learner members in cluster');
-  t.equal(refusal(store, add({ id: 2n })), 'etcdserver: member ID already exist');
-  t.equal(refusal(store, add({ id: 4n, urls: ['http://x:1', 'http://a:1'] })), 'etcdserver: Peer URLs already exists');
-  t.equal(refusal(store, promote(2)), 'etcdserver: can only promote a learner member');
-  t.equal(refusal(store, promote(9)), 'etcdserver: member not found');
-  t.equal(refusal(store, promote(3)), 'accepted');
-  t.equal(refusal(store, update(9, 'http://x:1')), 'etcdserver: member not found');
-  t.equal(refusal(store, update(1, 'http://b:1')), 'etcdserver: Peer URLs already exists');
-  t.equal(refusal(store, update(1, 'http://a:1', 'http://a:2')), 'accepted');
-  t.equal(refusal(store, remove(9)), 'etcdserver: member not found');
-  t.equal(refusal(store, remove(2)), 'accepted');
-  t.equal(refusal(store, remove(2)), 'etcdserver: member not found');
+  t.equal(rejection(store, add({ id: 4n, isLearner: true })), 'etcdserver: too many learner members in cluster');
+  t.equal(rejection(store, add({ id: 2n })), 'etcdserver: member ID already exist');
+  t.equal(
+    rejection(store, add({ id: 4n, urls: ['http://x:1', 'http://a:1'] })),
+    'etcdserver: Peer URLs already exists',
+  );
+  t.equal(rejection(store, promote(2)), 'etcdserver: can only promote a learner member');
+  t.equal(rejection(store, promote(9)), 'etcdserver: member not found');
+  t.equal(rejection(store, promote(3)), 'accepted');
+  t.equal(rejection(store, update(9, 'http://x:1')), 'etcdserver: member not found');
+  t.equal(rejection(store, update(1, 'http://b:1')), 'etcdserver: Peer URLs already exists');
+  t.equal(rejection(store, update(1, 'http://a:1', 'http://a:2')), 'accepted');
+  t.equal(rejection(store, remove(9)), 'etcdserver: member not found');
+  t.equal(rejection(store, remove(2)), 'accepted');
+  t.equal(rejection(store, remove(2)), 'etcdserver: member not found');
   t.equal(textOfMembers(store.membership), '1@http://a:1+http://a:2 3@http://m3:1 -2');
-  t.equal(refusal(store, add({ id: 2n })), 'etcdserver: member not found', 'an id that was removed never returns');
+  t.equal(rejection(store, add({ id: 2n })), 'etcdserver: member not found', 'an id that was removed never returns');
   await state.close();
 });
 

@@ -53,8 +53,8 @@ export function guarded<T extends ServiceTable>(
     const caller = await authentication.callerOf(context);
     const { state } = authentication;
     if (!state.enabled) return;
-    const refused = access === 'root' ? state.refusedAdmin(caller) : caller ? undefined : 'userNameEmpty';
-    if (refused) throw toRpcError(refused);
+    const rejected = access === 'root' ? state.rejectedAdmin(caller) : caller ? undefined : 'userNameEmpty';
+    if (rejected) throw toRpcError(rejected);
   };
 
   const result: Record<string, unknown> = { ...handlers };

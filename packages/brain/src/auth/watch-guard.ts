@@ -18,12 +18,12 @@ export function guardWatch(
   let waiting = 0;
   let last: Promise<void> = Promise.resolve();
 
-  const refusalOf = async ({ key, range_end }: CreateRequest): Promise<string | undefined> => {
+  const rejectionOf = async ({ key, range_end }: CreateRequest): Promise<string | undefined> => {
     try {
       const caller = await authentication.callerOf(context);
       const keys = { key: key?.length ? key : Buffer.of(0), range_end: range_end ?? null };
-      const refused = authentication.state.refusedKeys(caller, keys, 'read');
-      return refused && statusText(toRpcError(refused));
+      const rejected = authentication.state.rejectedKeys(caller, keys, 'read');
+      return rejected && statusText(toRpcError(rejected));
     } catch (error) {
       if (error instanceof RpcError) return statusText(error);
       throw error;
@@ -31,7 +31,7 @@ export function guardWatch(
   };
   const receive = async (request: WatchRequest): Promise<void> => {
     const create = request.create_request;
-    stream.receive(request, create ? await refusalOf(create) : undefined);
+    stream.receive(request, create ? await rejectionOf(create) : undefined);
   };
   const fail = (error: unknown): void => stream.close(error instanceof Error ? error : toRpcError('serverStopped'));
 

@@ -38,7 +38,7 @@ import type { BrainSettings } from '../options.ts';
 export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {
   const { dataDir, membership } = settings;
   const owner = await directoryOwner(files, dataDir);
-  if (!owner) throw refused(`${dataDir} holds no member's data`);
+  if (!owner) throw rejected(`${dataDir} holds no member's data`);
   const self = { ...membership.self, id: owner.memberId };
   return { ...settings, membership: { clusterId: owner.clusterId, members: [self], self, isInitial: false } };
 }
@@ -66,8 +66,8 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
   const first = entries.findIndex(({ index }) => index > store.appliedIndex);
   if (first >= 0) applyAll(store, entries.slice(first));
   const { members, removed } = store.membership;
-  if (removed.has(self)) throw refused(`the member ${idText(self)} in ${directory} was removed from its cluster`);
-  if (!members.has(self)) throw refused(`the member ${idText(self)} in ${directory} has never got the cluster's data`);
+  if (removed.has(self)) throw rejected(`the member ${idText(self)} in ${directory} was removed from its cluster`);
+  if (!members.has(self)) throw rejected(`the member ${idText(self)} in ${directory} has never got the cluster's data`);
   const others = [...members.keys()].filter((id) => id !== self);
   const term = hardState.term + 1;
   const last = log.synced.index;
@@ -107,7 +107,7 @@ function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChan
   const changes = [...(isVoter(config, self) ? [] : [promotion()]), ...others.map(removal)];
   const { voters, votersOutgoing, learners } = changes.reduce(following, config);
   const isAlone = voters.length === 1 && voters[0] === self && votersOutgoing.length + learners.length === 0;
-  if (!isAlone) throw refused('the members in its data are not those of its configuration');
+  if (!isAlone) throw rejected('the members in its data are not those of its configuration');
   return changes;
 }
 
@@ -128,17 +128,17 @@ function applyAll(store: Store, entries: readonly Entry[]): void {
 
 function following(config: Config, change: ConfChange): Config {
   const next = nextConfig(config, change);
-  assert('config' in next, `a conf change of the log does not fit: ${'refused' in next ? next.refused : ''}`);
+  assert('config' in next, `a conf change of the log does not fit: ${'rejected' in next ? next.rejected : ''}`);
   return next.config;
 }
 
 /** @throws OperatingError `FORCE_REFUSED` */
 function configOf({ membership }: Store): Config {
-  if (!membership.config) throw refused('the member has never got the data of its cluster');
+  if (!membership.config) throw rejected('the member has never got the data of its cluster');
   return decodeConfig(membership.config);
 }
 
-function refused(why: string): OperatingError {
+function rejected(why: string): OperatingError {
   return new OperatingError(
     'FORCE_REFUSED',
     `--force-new-cluster makes a new cluster from the data of a member of a dead one, and ${why}. Give the --data-dir of a ` +

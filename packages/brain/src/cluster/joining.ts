@@ -41,7 +41,7 @@ export interface JoiningOptions {
   /** Asks whoever listens at a peer URL. */
   readonly ask: (peerUrl: string) => Promise<KnownCluster>;
   /** How long to keep asking while no other member knows this one. Default: the others are asked once. */
-  readonly patience?: { readonly clock: Clock; readonly ms: number };
+  readonly timeout?: { readonly clock: Clock; readonly ms: number };
 }
 
 /** The pause before the others are asked again. */
@@ -67,15 +67,15 @@ export async function settleMembership(settings: BrainSettings, options: Joining
  * All members may be starting at the same time: then the others do not answer, or have not applied their logs yet. So
  * they are asked again for a while.
  */
-async function join(flags: Membership, { ask, patience }: JoiningOptions): Promise<Membership> {
+async function join(flags: Membership, { ask, timeout }: JoiningOptions): Promise<Membership> {
   const urls = flags.members.filter(({ id }) => id !== flags.self.id).flatMap(({ peerUrls }) => peerUrls);
   if (urls.length === 0) throw joinFailed('it names no other member');
-  const sinceMs = patience?.clock.monotonicMs() ?? 0;
+  const sinceMs = timeout?.clock.monotonicMs() ?? 0;
   for (;;) {
     const found = await askEach(flags, urls, ask);
     if (typeof found !== 'string') return found;
-    if (!patience || patience.clock.monotonicMs() - sinceMs >= patience.ms) throw joinFailed(found);
-    await new Promise<void>((resolve) => void patience.clock.after(pauseMs, resolve));
+    if (!timeout || timeout.clock.monotonicMs() - sinceMs >= timeout.ms) throw joinFailed(found);
+    await new Promise<void>((resolve) => void timeout.clock.after(pauseMs, resolve));
   }
 }
 

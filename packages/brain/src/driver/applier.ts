@@ -23,7 +23,7 @@ const slowApplyMs = 100;
 
 export interface ApplierOptions {
   readonly machine: StateMachine;
-  readonly raft: Pick<Raft, 'applied' | 'syncedIndex' | 'applyConfChange' | 'refuseConfChange'>;
+  readonly raft: Pick<Raft, 'applied' | 'syncedIndex' | 'applyConfChange' | 'rejectConfChange'>;
   readonly proposals: Proposals;
   readonly reconfiguration: Reconfiguration;
   readonly reads: Reads;
@@ -122,7 +122,7 @@ export class Applier {
     const { machine, raft, reconfiguration, onReconfigured } = this.#options;
     const { context } = decodeConfChange(entry.data);
     const applied = machine.store.applyConfChange({ ...entry, data: context }, (isAccepted) =>
-      encodeConfig(isAccepted ? raft.applyConfChange(entry) : raft.refuseConfChange(entry)),
+      encodeConfig(isAccepted ? raft.applyConfChange(entry) : raft.rejectConfChange(entry)),
     );
     this.#reached(entry.term);
     onReconfigured();

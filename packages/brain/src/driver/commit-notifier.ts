@@ -17,7 +17,7 @@ const defaultDelayMs = 2;
 /** After a member has forwarded a request, it gets its news without delay for this long. */
 const interestMs = 100;
 
-export interface CommitNewsOptions {
+export interface CommitNotifierOptions {
   readonly clock: Clock;
   /** How long news wait, milliseconds. Default: 2. */
   readonly delayMs?: number | undefined;
@@ -25,13 +25,13 @@ export interface CommitNewsOptions {
   readonly release: (messages: readonly Message[]) => void;
 }
 
-export class CommitNews {
-  readonly #options: CommitNewsOptions;
+export class CommitNotifier {
+  readonly #options: CommitNotifierOptions;
   readonly #held = new Map<NodeId, Message>();
   readonly #interestedUntilMs = new Map<NodeId, number>();
   #timer: Timer | undefined;
 
-  constructor(options: CommitNewsOptions) {
+  constructor(options: CommitNotifierOptions) {
     this.#options = options;
   }
 

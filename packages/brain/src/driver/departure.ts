@@ -10,7 +10,7 @@ import { type NodeId, type Raft, isVoter, members } from '@flotilla/raft';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
-import type { Roster } from './peer-list.ts';
+import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** A member without a vote asks once in so many election timeouts. */
@@ -21,7 +21,7 @@ export interface DepartureOptions {
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'config'>;
   /** Lists the other members even before the state does, and says which may be told that they were removed. */
-  readonly roster: Pick<Roster, 'others' | 'mayDismiss'>;
+  readonly peerList: Pick<PeerList, 'others' | 'mayDismiss'>;
   readonly transport: PeerTransport;
   readonly leadership: Leadership;
   readonly clock: Clock;
@@ -55,14 +55,14 @@ export class Departure {
     const nowMs = clock.monotonicMs();
     if (this.#hasLeft || nowMs - this.#askedMs < electionTimeoutMs / 2 || !this.#hasReasonToAsk(nowMs)) return;
     this.#askedMs = nowMs;
-    const { raft, roster } = this.#options;
+    const { raft, peerList } = this.#options;
     const known = members(raft.config);
-    for (const id of known.length > 0 ? known : roster.others) void this.#ask(id);
+    for (const id of known.length > 0 ? known : peerList.others) void this.#ask(id);
   }
 
   /** Answers whether the asking member was removed, as far as this member can confirm it as a voter. */
   answer(from: NodeId): Uint8Array {
-    return encodeValue({ isRemoved: this.#options.roster.mayDismiss(from) });
+    return encodeValue({ isRemoved: this.#options.peerList.mayDismiss(from) });
   }
 
   #hasReasonToAsk(nowMs: number): boolean {

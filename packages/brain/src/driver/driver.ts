@@ -9,7 +9,7 @@ import type { Message, Raft, Ready } from '@flotilla/raft';
 import type { Lag } from '../member/environment.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Applier } from './applier.ts';
-import { CommitNews } from './commit-notifier.ts';
+import { CommitNotifier } from './commit-notifier.ts';
 import { ForwardedProposals } from './forwarded-proposals.ts';
 import type { Leadership } from './leadership.ts';
 import type { LogWriter } from './log-writer.ts';
@@ -45,13 +45,13 @@ export class Driver {
   #inbox: Message[] = [];
   #outbox: Message[] = [];
   readonly #turns: Turns;
-  readonly #news: CommitNews;
+  readonly #news: CommitNotifier;
   readonly #forwarded = new ForwardedProposals();
 
   constructor(options: DriverOptions) {
     this.#options = options;
     const release = (messages: readonly Message[]): void => this.#guarded(({ transport }) => transport.send(messages));
-    this.#news = new CommitNews({ clock: options.clock, delayMs: options.lag?.newsMs, release });
+    this.#news = new CommitNotifier({ clock: options.clock, delayMs: options.lag?.newsMs, release });
     const { endOfTurn, soon } = options;
     const turn = (): void => this.#guarded((parts) => this.#turn(parts));
     this.#turns = new Turns({ endOfTurn, soon, isCalm: () => this.#isCalm(), turn });

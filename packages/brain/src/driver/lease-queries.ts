@@ -10,7 +10,7 @@ import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
 
-export interface LeaseQuestion {
+export interface LeaseQuery {
   readonly kind: 'renew' | 'timeToLive';
   readonly id: bigint;
 }
@@ -25,12 +25,12 @@ export interface LeaseAnswer {
 const mostAtOnce = 2048;
 
 interface Waiting {
-  readonly question: LeaseQuestion;
+  readonly question: LeaseQuery;
   resolve(answer: LeaseAnswer): void;
   reject(error: unknown): void;
 }
 
-export class LeaseQuestions {
+export class LeaseQueries {
   readonly #transport: Pick<PeerTransport, 'ask'>;
   readonly #leadership: Leadership;
   #waiting: Waiting[] = [];
@@ -45,7 +45,7 @@ export class LeaseQuestions {
   }
 
   /** @throws RpcError or Error when the leader does not answer: ask again. */
-  ask(question: LeaseQuestion): Promise<LeaseAnswer> {
+  ask(question: LeaseQuery): Promise<LeaseAnswer> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ question, resolve, reject });
       if (!this.#asking) void this.#askAll();
@@ -78,7 +78,7 @@ export class LeaseQuestions {
     this.#asking = false;
   }
 
-  async #askLeader(questions: readonly LeaseQuestion[]): Promise<readonly LeaseAnswer[]> {
+  async #askLeader(questions: readonly LeaseQuery[]): Promise<readonly LeaseAnswer[]> {
     const { leader } = this.#leadership;
     return decodeAnswers(await this.#transport.ask(leader, encodeQuestions(questions), this.#leader.signal));
   }
@@ -89,21 +89,21 @@ interface PlainQuestion {
   readonly id: unknown;
 }
 
-const plain = ({ kind, id }: LeaseQuestion): PlainQuestion => ({ kind, id: id.toString() });
+const plain = ({ kind, id }: LeaseQuery): PlainQuestion => ({ kind, id: id.toString() });
 
-function encodeQuestions([first, ...more]: readonly LeaseQuestion[]): Uint8Array {
+function encodeQuestions([first, ...more]: readonly LeaseQuery[]): Uint8Array {
   if (!first) throw new Error('there is nothing to ask');
   return encodeValue(more.length === 0 ? plain(first) : { ...plain(first), more: more.map(plain) });
 }
 
 /** @throws RpcError for bytes that are no question. */
-export function decodeQuestions(bytes: Uint8Array): readonly LeaseQuestion[] {
+export function decodeQueries(bytes: Uint8Array): readonly LeaseQuery[] {
   const { more = [], ...first } = decodeValue(bytes);
   if (!Array.isArray(more) || more.length >= mostAtOnce) throw unknownQuestion();
   return [first, ...(more as readonly unknown[])].map(questionOf);
 }
 
-function questionOf(value: unknown): LeaseQuestion {
+function questionOf(value: unknown): LeaseQuery {
   const { kind, id } = (value ?? {}) as PlainQuestion;
   if ((kind !== 'renew' && kind !== 'timeToLive') || typeof id !== 'string' || !/^-?\d{1,20}$/.test(id)) {
     throw unknownQuestion();

@@ -10,13 +10,7 @@ import type { LeaseMetrics } from '../metrics.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
 import type { LeaseCheckpoints } from './lease-checkpoints.ts';
-import {
-  type LeaseAnswer,
-  type LeaseQuestion,
-  LeaseQuestions,
-  decodeQuestions,
-  encodeAnswers,
-} from './lease-queries.ts';
+import { type LeaseAnswer, type LeaseQuery, LeaseQueries, decodeQueries, encodeAnswers } from './lease-queries.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -47,12 +41,12 @@ type Caller = Pick<CallContext, 'signal'>;
 
 export class Leases {
   readonly #options: LeasesOptions;
-  readonly #questions: LeaseQuestions;
+  readonly #questions: LeaseQueries;
   #revoking = false;
 
   constructor(options: LeasesOptions) {
     this.#options = options;
-    this.#questions = new LeaseQuestions(options);
+    this.#questions = new LeaseQueries(options);
   }
 
   /** Revokes expired leases and writes the checkpoints that are due. Call it at each tick. */
@@ -91,10 +85,10 @@ export class Leases {
 
   /** Answers another member's questions, if this one leads. */
   async answer(questions: Uint8Array): Promise<Uint8Array> {
-    return encodeAnswers(await Promise.all(decodeQuestions(questions).map((one) => this.#answerAsLeader(one))));
+    return encodeAnswers(await Promise.all(decodeQueries(questions).map((one) => this.#answerAsLeader(one))));
   }
 
-  async #ask(question: LeaseQuestion, caller: Caller): Promise<LeaseAnswer> {
+  async #ask(question: LeaseQuery, caller: Caller): Promise<LeaseAnswer> {
     const { leadership, clock, requestTimeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
     for (;;) {
@@ -111,7 +105,7 @@ export class Leases {
     }
   }
 
-  async #answerAsLeader({ kind, id }: LeaseQuestion): Promise<LeaseAnswer> {
+  async #answerAsLeader({ kind, id }: LeaseQuery): Promise<LeaseAnswer> {
     const { reads, machine, metrics } = this.#options;
     await reads.confirm();
     const { lessor, store } = machine;

@@ -16,7 +16,7 @@ import type { StateMachine } from './state-machine.ts';
 /** The most callers that are kept although the state does not know them. Further ones get no connection back. */
 const maxStrangers = 16;
 
-export interface RosterOptions {
+export interface PeerListOptions {
   readonly membership: Membership;
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'config'>;
@@ -26,8 +26,8 @@ export interface RosterOptions {
   readonly electionTimeoutMs: number;
 }
 
-export class Roster {
-  readonly #options: RosterOptions;
+export class PeerList {
+  readonly #options: PeerListOptions;
   #peers = new Map<NodeId, Peer>();
   readonly #strangers = new Map<NodeId, Peer>();
   /** Removed members → until when they are kept. */
@@ -39,7 +39,7 @@ export class Roster {
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(options: RosterOptions) {
+  constructor(options: PeerListOptions) {
     this.#options = options;
   }
 

@@ -6,24 +6,24 @@ import type { CorruptionChecks } from '../corruption/corruption-checks.ts';
 import type { Departure } from './departure.ts';
 import type { Leases } from './leases.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
-import type { Roster } from './peer-list.ts';
+import type { PeerList } from './peer-list.ts';
 
 export interface Answering {
   readonly leases: Leases;
   readonly reconfiguration: Reconfiguration;
   readonly departure: Departure;
   readonly corruption: CorruptionChecks;
-  readonly roster: Roster;
+  readonly peerList: PeerList;
 }
 
-export async function answerQuestion(
-  { leases, reconfiguration, departure, corruption, roster }: Answering,
+export async function answerQuery(
+  { leases, reconfiguration, departure, corruption, peerList }: Answering,
   { from, question }: { readonly from: NodeId; readonly question: Uint8Array },
 ): Promise<Uint8Array> {
   const kind = kindOf(question);
   if (kind === 'isRemoved') return departure.answer(from);
   // A leader knows all members, so a caller that it does not know may not ask anything.
-  if (roster.isStranger(from)) {
+  if (peerList.isStranger(from)) {
     throw new RpcError(StatusCode.FAILED_PRECONDITION, `no member ${from.toString(16)} is known here`);
   }
   if (kind === 'confChange') return reconfiguration.answer(question);

@@ -40,7 +40,7 @@ export interface ProposalsOptions {
   readonly schedule: () => void;
   /** Entries that are committed and not applied. */
   readonly applyLag: () => number;
-  readonly quota: Pick<SpaceQuota, 'hasRoomFor' | 'alarm'>;
+  readonly quota: Pick<SpaceQuota, 'hasSpaceFor' | 'alarm'>;
   readonly durations: Pick<RequestDurations, 'add'>;
   /** Returns the error code for a proposal that started at `startedMs` and timed out. */
   readonly timeoutReason: (startedMs: number) => StoreErrorCode;
@@ -92,19 +92,19 @@ export class Proposals {
    * @throws RpcError (as a rejection) when it is refused, lost or too late: then it may or may not have happened.
    */
   submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
-    return this.#options.quota.hasRoomFor(type, body) ? this.#submit(type, body, caller) : this.#refuseWithoutRoom();
+    return this.#options.quota.hasSpaceFor(type, body) ? this.#submit(type, body, caller) : this.#refuseWithoutSpace();
   }
 
   /** Raises the alarm first: a refused client may look for the alarm. */
-  async #refuseWithoutRoom(): Promise<never> {
+  async #refuseWithoutSpace(): Promise<never> {
     await this.#submit('alarm', this.#options.quota.alarm);
     throw toRpcError('noSpace');
   }
 
   #submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
     return new Promise((resolve, reject) => {
-      const refusal = this.#refusal(body, caller);
-      if (refusal) return reject(toRpcError(refusal));
+      const rejection = this.#rejection(body, caller);
+      if (rejection) return reject(toRpcError(rejection));
       const counter = ++this.#counter;
       const data = encodeEntry({ type, source: this.#source, requestId: counter, caller, body });
       const startedMs = this.#options.clock.monotonicMs();
@@ -114,7 +114,7 @@ export class Proposals {
     });
   }
 
-  #refusal(body: Uint8Array, caller: Caller | undefined): StoreErrorCode | undefined {
+  #rejection(body: Uint8Array, caller: Caller | undefined): StoreErrorCode | undefined {
     const { maxRequestBytes, applyLag } = this.#options;
     if (body.length > maxRequestBytes) return 'requestTooLarge';
     if (caller && Buffer.byteLength(caller.name) > maxCallerNameBytes) return 'requestTooLarge';

@@ -8,7 +8,7 @@ import type { NodeId, RaftStatus } from '@flotilla/raft';
 import type { MemberRecord, StoreErrorCode } from '@flotilla/store';
 import { etcdserverpb, toId } from '@flotilla/wire';
 import type { BrainSettings } from '../options.ts';
-import type { Roster } from './peer-list.ts';
+import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** A member that could be reached for this long is healthy. */
@@ -19,7 +19,7 @@ const readyShare = 0.9;
 export interface ReconfigurationRulesOptions {
   readonly settings: BrainSettings;
   readonly machine: StateMachine;
-  readonly roster: Pick<Roster, 'aliveSinceMs'>;
+  readonly peerList: Pick<PeerList, 'aliveSinceMs'>;
   readonly clock: Clock;
 }
 
@@ -30,7 +30,7 @@ export class ReconfigurationRules {
     this.#options = options;
   }
 
-  refusedAdd({ isLearner }: { readonly isLearner: boolean }): StoreErrorCode | undefined {
+  rejectedAdd({ isLearner }: { readonly isLearner: boolean }): StoreErrorCode | undefined {
     if (!this.#isStrict) return undefined;
     const voters = this.#voters;
     const started = startedCount(voters);
@@ -42,19 +42,19 @@ export class ReconfigurationRules {
     return isEnough ? undefined : 'unhealthy';
   }
 
-  refusedRemoval(id: NodeId): StoreErrorCode | undefined {
-    const { machine, roster, settings } = this.#options;
+  rejectedRemoval(id: NodeId): StoreErrorCode | undefined {
+    const { machine, peerList, settings } = this.#options;
     if (!this.#isStrict || machine.store.membership.members.get(id)?.isLearner === true) return undefined;
     const voters = this.#voters;
     const rest = new Map([...voters].filter(([voter]) => voter !== id));
     if (startedCount(rest) < majority(rest.size)) return 'notEnoughStartedMembers';
     // Removing a member that can't be reached takes nothing from the working quorum.
-    if (id !== settings.membership.self.id && roster.aliveSinceMs(id) === undefined) return undefined;
+    if (id !== settings.membership.self.id && peerList.aliveSinceMs(id) === undefined) return undefined;
     return this.#healthyCount(voters) - 1 < 1 + Math.floor((voters.size - 1) / 2) ? 'unhealthy' : undefined;
   }
 
   /** Says why a promotion is refused. Call it on the leader. @param body the body of the promoting entry */
-  refusedPromotion({ id: leader, progress }: RaftStatus, body: Uint8Array): StoreErrorCode | undefined {
+  rejectedPromotion({ id: leader, progress }: RaftStatus, body: Uint8Array): StoreErrorCode | undefined {
     const id = BigInt.asUintN(64, toId(etcdserverpb.MemberPromoteRequest.decode(body).ID));
     const match = progress.get(id)?.match;
     if (match !== undefined && match < (progress.get(leader)?.match ?? 0) * readyShare) return 'learnerNotReady';
@@ -74,10 +74,10 @@ export class ReconfigurationRules {
   }
 
   #healthyCount(voters: ReadonlyMap<NodeId, MemberRecord>): number {
-    const { settings, roster, clock } = this.#options;
+    const { settings, peerList, clock } = this.#options;
     const sinceMs = clock.monotonicMs() - healthMs;
     const isHealthy = (id: NodeId): boolean =>
-      id === settings.membership.self.id || (roster.aliveSinceMs(id) ?? Infinity) < sinceMs;
+      id === settings.membership.self.id || (peerList.aliveSinceMs(id) ?? Infinity) < sinceMs;
     return [...voters.keys()].filter(isHealthy).length;
   }
 }

@@ -111,8 +111,8 @@ export class Reconfiguration {
     applied.catch((error: unknown) => error);
     try {
       const change: ConfChange = { kind: 'change', transition: 'auto', members: [member], context };
-      const refused = await this.#deliver(change, requestId);
-      if (refused) throw toRpcError(refused);
+      const rejected = await this.#deliver(change, requestId);
+      if (rejected) throw toRpcError(rejected);
       return await applied;
     } finally {
       timer.cancel();
@@ -190,9 +190,9 @@ export class Reconfiguration {
     }
   }
 
-  #countPromotion(refused: StoreErrorCode | undefined): void {
+  #countPromotion(rejected: StoreErrorCode | undefined): void {
     const { learnerPromotions, failedLearnerPromotions } = this.#options.metrics;
-    if (refused) failedLearnerPromotions.tally({ Reason: textOf(refused) }).add(1);
+    if (rejected) failedLearnerPromotions.tally({ Reason: textOf(rejected) }).add(1);
     else learnerPromotions.add(1);
   }
 
@@ -200,10 +200,10 @@ export class Reconfiguration {
     const { raft, rules, schedule } = this.#options;
     if (raft.role !== 'leader') return 'later';
     const { type, body } = decodeEntry(change.context);
-    const refused = type === 'memberPromote' ? rules.refusedPromotion(raft.status(), body) : undefined;
-    if (refused) {
-      this.#countPromotion(refused);
-      return refused;
+    const rejected = type === 'memberPromote' ? rules.rejectedPromotion(raft.status(), body) : undefined;
+    if (rejected) {
+      this.#countPromotion(rejected);
+      return rejected;
     }
     switch (raft.proposeConfChange(change)) {
       case 'accepted':

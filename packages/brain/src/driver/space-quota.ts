@@ -16,12 +16,12 @@ export class SpaceQuota {
     this.#machine = machine;
   }
 
-  hasRoomFor(type: EntryType, body: Uint8Array): boolean {
+  hasSpaceFor(type: EntryType, body: Uint8Array): boolean {
     const { quotaBytes, maxTxnOps } = this.#settings;
-    const roomBytes = quotaBytes - this.#machine.state.sizeInUseBytes;
-    if (costAtMost(body, maxTxnOps) < roomBytes) return true;
+    const spaceBytes = quotaBytes - this.#machine.state.sizeInUseBytes;
+    if (costAtMost(body, maxTxnOps) < spaceBytes) return true;
     const bytes = costOf(type, body);
-    return bytes === 0 || bytes < roomBytes;
+    return bytes === 0 || bytes < spaceBytes;
   }
 
   /** The body of the entry that raises the alarm. */

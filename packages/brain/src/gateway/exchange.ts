@@ -30,7 +30,7 @@ export interface Reply {
   /** The end, after one last piece if there is any. */
   end(text?: string): void;
   /** Refuses the request. Its rest is not read, and the connection ends. */
-  refuse(status: number, text: string): void;
+  reject(status: number, text: string): void;
   /** Breaks off an answer that has begun. */
   destroy(): void;
 }
@@ -114,7 +114,7 @@ class HttpReply implements Reply {
     this.#response.end(text);
   }
 
-  refuse(status: number, text: string): void {
+  reject(status: number, text: string): void {
     // The connection can't be used again.
     this.#response.writeHead(status, { ...headers, connection: 'close' }).end(text);
   }

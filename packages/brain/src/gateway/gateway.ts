@@ -169,5 +169,5 @@ function stream(
 
 function fail(reply: Reply, error: unknown): void {
   if (reply.begun) return reply.destroy();
-  reply.refuse(httpStatusOf(error), JSON.stringify(errorBodyOf(error)));
+  reply.reject(httpStatusOf(error), JSON.stringify(errorBodyOf(error)));
 }

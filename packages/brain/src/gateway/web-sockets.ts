@@ -128,13 +128,13 @@ class WebSocketReply implements Reply {
   line(text: string): boolean {
     this.begun = true;
     this.#webSocket.send(text, () => {
-      if (this.#hasRoom) this.#wake();
+      if (this.#hasSpace) this.#wake();
     });
-    return this.#hasRoom;
+    return this.#hasSpace;
   }
 
   drained(): Promise<void> {
-    if (this.#hasRoom) return Promise.resolve();
+    if (this.#hasSpace) return Promise.resolve();
     return new Promise((resolve) => {
       this.#waiters.push(resolve);
     });
@@ -145,7 +145,7 @@ class WebSocketReply implements Reply {
     this.#close();
   }
 
-  refuse(_status: number, text: string): void {
+  reject(_status: number, text: string): void {
     this.end(text);
   }
 
@@ -153,7 +153,7 @@ class WebSocketReply implements Reply {
     this.#webSocket.terminate();
   }
 
-  get #hasRoom(): boolean {
+  get #hasSpace(): boolean {
     return this.#webSocket.readyState !== WebSocket.OPEN || this.#webSocket.bufferedAmount <= maxWaitingBytes;
   }
 

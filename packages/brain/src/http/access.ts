@@ -11,7 +11,7 @@ import { isGatewayPath } from '../gateway/gateway.ts';
 import type { BrainSettings } from '../options.ts';
 
 /** The answer to a request that is refused. */
-export interface Refusal {
+export interface Rejection {
   readonly status: number;
   readonly text: string;
 }
@@ -34,15 +34,15 @@ export class Access {
   }
 
   /** Why a request is not served; undefined for one that is. */
-  refusalOf(request: IncomingMessage): Refusal | undefined {
+  rejectionOf(request: IncomingMessage): Rejection | undefined {
     const { socket, headers, url } = request;
     const isSecure = isTlsSocket(socket);
-    const refusal = isSecure ? undefined : this.#refusalOfHost(headers);
-    if (refusal || !isGatewayPath(url)) return refusal;
-    return this.#refusalOfPage(headers) ?? (isSecure ? this.#refusalOfCertificate(socket) : undefined);
+    const rejection = isSecure ? undefined : this.#rejectionOfHost(headers);
+    if (rejection || !isGatewayPath(url)) return rejection;
+    return this.#rejectionOfPage(headers) ?? (isSecure ? this.#rejectionOfCertificate(socket) : undefined);
   }
 
-  #refusalOfHost(headers: IncomingHttpHeaders): Refusal | undefined {
+  #rejectionOfHost(headers: IncomingHttpHeaders): Rejection | undefined {
     if (this.#hosts.has('*')) return undefined;
     const host = hostOf(headers.host ?? '');
     if (this.#hosts.has(host)) return undefined;
@@ -55,9 +55,9 @@ export class Access {
    * even if the page cannot read the answer. Browsers name the page's origin in each such call; those too old to do so
    * can send only forms.
    */
-  #refusalOfPage({ origin, 'content-type': type = '' }: IncomingHttpHeaders): Refusal | undefined {
+  #rejectionOfPage({ origin, 'content-type': type = '' }: IncomingHttpHeaders): Rejection | undefined {
     if (this.#origins.has('*')) return undefined;
-    if (origin === undefined) return formTypes.test(type) ? { status: 415, text: formRefusal } : undefined;
+    if (origin === undefined) return formTypes.test(type) ? { status: 415, text: formRejection } : undefined;
     if (this.#origins.has(origin)) return undefined;
     const text = `pages of ${JSON.stringify(origin)} may not call the gateway: name the origin in --cors to let them\n`;
     return { status: 403, text };
@@ -76,7 +76,7 @@ export class Access {
    * The gateway ignores the user in a certificate and would act anonymously. Refuse, so that the client notices at
    * once.
    */
-  #refusalOfCertificate(socket: TLSSocket): Refusal | undefined {
+  #rejectionOfCertificate(socket: TLSSocket): Rejection | undefined {
     if (!this.#certificatesAreUsers() || !socket.authorized) return undefined;
     const certificate = shownCertificate(socket);
     if (!certificate?.commonName) return undefined;
@@ -89,7 +89,7 @@ export class Access {
  * (fetch), `application/x-www-form-urlencoded` (curl; the braces and quotes of a form would be escaped there).
  */
 const formTypes = /^\s*(text\/plain|multipart\/form-data\b.*)\s*$/i;
-const formRefusal = 'a body of this type may come from a form on any web page: send application/json\n';
+const formRejection = 'a body of this type may come from a form on any web page: send application/json\n';
 
 /** etcd's text. */
 const ignoredCommonName =

@@ -5,7 +5,7 @@ import { type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
 import { HttpExchange } from '../gateway/exchange.ts';
 import { type Gateway, isGatewayPath, textBytesOf } from '../gateway/gateway.ts';
 import { createWebSockets } from '../gateway/web-sockets.ts';
-import type { Access, Refusal } from './access.ts';
+import type { Access, Rejection } from './access.ts';
 
 export interface ClientRequestsOptions {
   readonly access: Access;
@@ -27,13 +27,13 @@ export function clientRequests(options: ClientRequestsOptions): ClientRequests {
   const webSockets = createWebSockets({ maxTextBytes: textBytesOf(maxMessageBytes), answer: gateway });
 
   const warn = limitedWarnings(logger, systemClock);
-  const refused = (request: IncomingMessage, response: ServerResponse, { status, text }: Refusal): void => {
+  const rejected = (request: IncomingMessage, response: ServerResponse, { status, text }: Rejection): void => {
     warn('an HTTP request was refused', { host: request.headers.host, path: request.url, status });
     response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', connection: 'close' }).end(text);
   };
   const onRequest = (request: IncomingMessage, response: ServerResponse & { req: IncomingMessage }): void => {
-    const refusal = access.refusalOf(request);
-    if (refusal) return refused(request, response, refusal);
+    const rejection = access.rejectionOf(request);
+    if (rejection) return rejected(request, response, rejection);
     access.allowOrigin(request, response);
     if (request.method === 'OPTIONS') response.writeHead(200).end();
     else if (isGatewayPath(request.url)) gateway(new HttpExchange(request, response));
@@ -42,7 +42,7 @@ export function clientRequests(options: ClientRequestsOptions): ClientRequests {
   return {
     onRequest,
     onUpgrade(request, socket, head) {
-      if (!asksForWebSocket(request) || !isGatewayPath(request.url) || access.refusalOf(request)) return false;
+      if (!asksForWebSocket(request) || !isGatewayPath(request.url) || access.rejectionOf(request)) return false;
       socket.on('error', () => socket.destroy());
       webSockets(request, socket, head);
       return true;

@@ -58,10 +58,10 @@ export function readinessChecks(member: Member): readonly HealthCheck[] {
 
 /** etcd has no such check, so it is there only when it fails. */
 export function diskChecks(member: Member): readonly HealthCheck[] {
-  if (!member.waitsForRoom) return [];
+  if (!member.waitsForSpace) return [];
   return [
     {
-      name: 'disk_room',
+      name: 'disk_space',
       run() {
         throw new Error(fullDisk);
       },
@@ -102,7 +102,7 @@ export async function healthProblem(
     if (!excludedAlarms.has(name)) return `ALARM ${name}`;
   }
   if (serializable) return '';
-  if (member.waitsForRoom) return `DISK FULL: ${fullDisk}`;
+  if (member.waitsForSpace) return `DISK FULL: ${fullDisk}`;
   if (!leadership.known) return 'RAFT NO LEADER';
   try {
     await reads.confirm();

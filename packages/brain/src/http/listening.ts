@@ -45,13 +45,13 @@ function bound(server: net.Server, where: net.Server | ListenPlace): Promise<voi
  */
 async function removeStale(path: string): Promise<void> {
   try {
-    if ((await lstat(path)).isSocket() && (await isRefused(path))) await unlink(path);
+    if ((await lstat(path)).isSocket() && (await isRejected(path))) await unlink(path);
   } catch (error) {
     if (codeOf(error) !== 'ENOENT') throw error;
   }
 }
 
-function isRefused(path: string): Promise<boolean> {
+function isRejected(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect({ path });
     const answer = (refused: boolean): void => {

@@ -17,7 +17,7 @@ const helloBytes = 3;
 /** The first byte of a TLS handshake (RFC 8446, section 5.1). */
 const handshakeType = 22;
 
-export interface FrontOptions extends ListenOptions {
+export interface PortMuxOptions extends ListenOptions {
   /** With it, clients must speak TLS; absent: clear text. */
   readonly tls?: ServerTls | undefined;
   /** Clear text is served beside TLS. */
@@ -30,7 +30,7 @@ export interface FrontOptions extends ListenOptions {
   readonly onUpgrade?: UpgradeListener;
 }
 
-export interface Front {
+export interface PortMux {
   /** The port that was bound; undefined for a Unix socket. */
   readonly port: number | undefined;
   /** Starts to serve connections, including those that were accepted earlier. */
@@ -40,7 +40,7 @@ export interface Front {
 }
 
 /** @throws OperatingError when the address can't be bound, with what to do. */
-export async function openFront(options: FrontOptions): Promise<Front> {
+export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
   const { grpc, onRequest, onUpgrade, tls, clearTextToo = false } = options;
   const httpServer = http.createServer(onRequest);
   // No limit on the number of headers: their total size is limited, and declining an upgrade needs all of them.

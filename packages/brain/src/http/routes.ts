@@ -50,7 +50,7 @@ export function createRoutes({ member, metrics, logger }: RoutesOptions): Reques
     respond(routes, request)
       .catch((error: unknown) => {
         logger.error('an HTTP request failed', { path: request.url, err: error });
-        return refusal(500, messageOf(error));
+        return rejection(500, messageOf(error));
       })
       .then((reply) => send(response, reply, { headOnly: request.method === 'HEAD' }))
       .catch((error: unknown) => response.destroy(error instanceof Error ? error : undefined));
@@ -63,10 +63,10 @@ async function respond(routes: ReadonlyMap<string, Route>, request: IncomingMess
     ? new URL(request.url ?? '/', 'http://member')
     : undefined;
   const route = url && routes.get(url.pathname);
-  if (!url || !route) return refusal(404, '404 page not found');
+  if (!url || !route) return rejection(404, '404 page not found');
   // Metrics are served for any HTTP method, as other exporters do.
   if (request.method !== 'GET' && url.pathname !== metricsPath) {
-    return { ...refusal(405, 'Method Not Allowed'), headers: { ...plain, allow: 'GET' } };
+    return { ...rejection(405, 'Method Not Allowed'), headers: { ...plain, allow: 'GET' } };
   }
   return await route(url);
 }
@@ -93,7 +93,7 @@ function text(status: number, body: string, headers?: Reply['headers']): Reply {
 }
 
 /** As every server in Go refuses: with a line of text. */
-function refusal(status: number, body: string): Reply {
+function rejection(status: number, body: string): Reply {
   return text(status, `${body}\n`, plain);
 }
 
@@ -103,7 +103,7 @@ async function health(member: Member, url: URL, { successes, failures }: HealthM
   const reason = await healthProblem(member, { serializable, excludedAlarms });
   (reason === '' ? successes : failures).add(1);
   const answer = (isHealthy: boolean): string => JSON.stringify({ health: String(isHealthy), reason });
-  return reason === '' ? text(200, answer(true)) : refusal(503, answer(false));
+  return reason === '' ? text(200, answer(true)) : rejection(503, answer(false));
 }
 
 /**
@@ -123,7 +123,7 @@ function checkRoutes(
   };
   const run = async (chosen: readonly HealthCheck[], url: URL): Promise<Reply> => {
     const { healthy, report } = await runChecks(chosen, onResult);
-    if (!healthy) return refusal(503, report);
+    if (!healthy) return rejection(503, report);
     return text(200, url.searchParams.has('verbose') ? `${report}ok\n` : 'ok\n', plain);
   };
   return [

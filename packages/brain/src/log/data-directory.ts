@@ -12,7 +12,7 @@ import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
 import { type MemberIdentity, missing } from './startup-errors.ts';
-import { refuseRemoved } from './removal.ts';
+import { rejectRemoved } from './removal.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 
 export interface DataDirectoryOptions<State> {
@@ -51,7 +51,7 @@ const stateName = 'state';
 /** @throws OperatingError when the directory is damaged, incomplete, of another member, or of one that was removed. */
 export async function openDataDirectory<State>(options: DataDirectoryOptions<State>): Promise<DataDirectory<State>> {
   await makeDirectory(options.files, options.directory);
-  await refuseRemoved(options.files, options.directory, options.identity.memberId);
+  await rejectRemoved(options.files, options.directory, options.identity.memberId);
   const { witness, isNew } = await openOrCreate(options);
   try {
     return isNew ? await makeBeside(options, witness) : await openBeside(options, witness);

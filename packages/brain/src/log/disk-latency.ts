@@ -7,7 +7,7 @@ const provingWrites = 16;
 /** A write that took this long hung, milliseconds. */
 const hungMs = 10;
 
-export class DiskPace {
+export class DiskLatency {
   #toProve = provingWrites;
   #averageMs = fastMs;
 

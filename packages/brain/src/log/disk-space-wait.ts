@@ -5,13 +5,13 @@
  * apart).
  */
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
-import { isNoRoom } from '@flotilla/store';
+import { isDiskFull } from '@flotilla/store';
 
 /** The first pause between two tries. It doubles each time. */
 const firstPauseMs = 50;
 const usualLongestPauseMs = 500;
 
-export interface RoomWaitOptions {
+export interface DiskSpaceWaitOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly directory: string;
@@ -23,14 +23,14 @@ export interface RoomWaitOptions {
   readonly isLow?: () => boolean | Promise<boolean>;
 }
 
-export class RoomWait {
-  readonly #options: RoomWaitOptions;
+export class DiskSpaceWait {
+  readonly #options: DiskSpaceWaitOptions;
   /** Writes that wait. */
   #waiting = 0;
   #hasGivenUp = false;
   readonly #wakers = new Set<() => void>();
 
-  constructor(options: RoomWaitOptions) {
+  constructor(options: DiskSpaceWaitOptions) {
     this.#options = options;
   }
 
@@ -54,7 +54,7 @@ export class RoomWait {
       logger.error(`no room on the disk: ${who} waits, and goes on once there is; make room`, fields);
     }
     try {
-      const result = await this.#untilRoom(failed, write);
+      const result = await this.#untilSpace(failed, write);
       // Other writers that wait can go on too.
       this.#wakeAll();
       logger.warn('there is room on the disk again', { directory, waitedMs: clock.monotonicMs() - beganMs });
@@ -64,7 +64,7 @@ export class RoomWait {
     }
   }
 
-  async #untilRoom<T>(failed: unknown, write: () => Promise<T>): Promise<T> {
+  async #untilSpace<T>(failed: unknown, write: () => Promise<T>): Promise<T> {
     const { longestPauseMs = usualLongestPauseMs } = this.#options;
     let pauseMs = firstPauseMs;
     for (let error = failed; ;) {
@@ -85,7 +85,7 @@ export class RoomWait {
   }
 
   #isWorthAWait(error: unknown): boolean {
-    return !this.#hasGivenUp && isNoRoom(error);
+    return !this.#hasGivenUp && isDiskFull(error);
   }
 
   #isLow(): boolean | Promise<boolean> {

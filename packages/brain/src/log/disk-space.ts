@@ -1,13 +1,13 @@
 /** How much room the disk of a directory has. */
 import { statfs } from 'node:fs/promises';
-import type { DiskRoom } from '../member/environment.ts';
+import type { DiskSpace } from '../member/environment.ts';
 
 /** The space that the state's database may need at once, with the log beside it. A small disk keeps a part of itself free. */
 const reserveBytes = 64 * 1024 * 1024;
 const reservePart = 1 / 16;
 
 /** Checks the free space of the real disk at each call. If it cannot be measured, it counts as enough. */
-export function diskRoomOf(directory: string): DiskRoom {
+export function diskSpaceOf(directory: string): DiskSpace {
   const ask = async (): Promise<boolean> => {
     const { bsize, blocks, bfree, bavail } = await statfs(directory);
     const free = bsize * (process.getuid?.() === 0 ? bfree : bavail);

@@ -24,7 +24,7 @@ import type { Files, OpenFile } from './files.ts';
 import { type LogRecord, runsOfOneTerm } from './record.ts';
 import type { RecoveredLog, SegmentExtent } from './recovery.ts';
 import type { MemberIdentity } from './startup-errors.ts';
-import { RoomWait } from './disk-space-wait.ts';
+import { DiskSpaceWait } from './disk-space-wait.ts';
 import { BatchBuffer, SegmentWriter } from './segment-writer.ts';
 import { encodeSegmentStart, recordsOffset, segmentName } from './segment.ts';
 import type { Witness, WitnessState } from './witness.ts';
@@ -68,7 +68,7 @@ export interface DurableLog {
   readonly hardState: HardState;
   readonly segmentCount: number;
   /** A write has found no room on the disk, and is tried again and again. */
-  readonly waitsForRoom: boolean;
+  readonly waitsForSpace: boolean;
   /** From now on a write that finds no room fails, including a write that is already waiting. */
   giveUpWaiting(): void;
   /** Appends a batch. Its entries replace any existing ones from their first index on. One call at a time. */
@@ -112,7 +112,7 @@ class SegmentedLog implements DurableLog {
   readonly #buffer = new BatchBuffer();
   readonly #segmentBytes: number;
   readonly #witnessLagMs: number;
-  readonly #room: RoomWait;
+  readonly #diskSpace: DiskSpaceWait;
   #writer: SegmentWriter;
   #hardState: HardState;
   #last: EntryId;
@@ -128,7 +128,7 @@ class SegmentedLog implements DurableLog {
   constructor({ recovered, ...options }: DurableLogOptions, file: OpenFile) {
     const { segmentBytes = defaultSegmentBytes, witnessLagMs = defaultWitnessLagMs } = options;
     this.#options = options;
-    this.#room = new RoomWait({ ...options, who: 'the log' });
+    this.#diskSpace = new DiskSpaceWait({ ...options, who: 'the log' });
     this.#segments = [...recovered.segments];
     this.#segmentBytes = segmentBytes;
     this.#witnessLagMs = witnessLagMs;
@@ -151,12 +151,12 @@ class SegmentedLog implements DurableLog {
     return this.#segments.length;
   }
 
-  get waitsForRoom(): boolean {
-    return this.#room.isWaiting;
+  get waitsForSpace(): boolean {
+    return this.#diskSpace.isWaiting;
   }
 
   giveUpWaiting(): void {
-    this.#room.giveUp();
+    this.#diskSpace.giveUp();
   }
 
   async append(batch: LogBatch): Promise<void> {
@@ -315,7 +315,7 @@ class SegmentedLog implements DurableLog {
     const { bytes } = writer;
     const batch = writer.layOut(records);
     const done = (): void => onSync?.(clock.monotonicMs() - began, writer.bytes - bytes);
-    const repeat = (error: unknown): Promise<void> => this.#room.repeat(error, () => writer.write(batch));
+    const repeat = (error: unknown): Promise<void> => this.#diskSpace.repeat(error, () => writer.write(batch));
     try {
       if (!mayBlock || !writer.writeNow(batch)) return writer.write(batch).catch(repeat).then(done);
     } catch (error) {
@@ -332,7 +332,7 @@ class SegmentedLog implements DurableLog {
   async #beginSegment({ restart }: { readonly restart: boolean }): Promise<void> {
     const { files, directory, identity } = this.#options;
     const number = (this.#segments.at(-1)?.number ?? 0) + 1;
-    const file = await this.#patiently(() => files.open(join(directory, segmentName(number)), 'create'));
+    const file = await this.#retryOnDiskFull(() => files.open(join(directory, segmentName(number)), 'create'));
     const { previousCrc, previousBatch } = this.#writer.last;
     const { writes, crc } = encodeSegmentStart(identity, {
       number,
@@ -342,7 +342,7 @@ class SegmentedLog implements DurableLog {
       previousCrc,
       previousBatch,
     });
-    await this.#patiently(() => file.write(writes));
+    await this.#retryOnDiskFull(() => file.write(writes));
     await files.syncDirectory(directory);
     await this.#writer.close();
     const tail = {
@@ -359,11 +359,11 @@ class SegmentedLog implements DurableLog {
     await this.#write([{ kind: 'hardState', ...this.#hardState }]);
   }
 
-  async #patiently<T>(write: () => Promise<T>): Promise<T> {
+  async #retryOnDiskFull<T>(write: () => Promise<T>): Promise<T> {
     try {
       return await write();
     } catch (error) {
-      return await this.#room.repeat(error, write);
+      return await this.#diskSpace.repeat(error, write);
     }
   }
 
@@ -418,7 +418,7 @@ class SegmentedLog implements DurableLog {
       mark: this.#synced,
       segment: this.#segments.at(-1)?.number ?? 0,
     };
-    this.#witnessWrite = this.#patiently(() => this.#options.witness.write(next)).finally(() => {
+    this.#witnessWrite = this.#retryOnDiskFull(() => this.#options.witness.write(next)).finally(() => {
       this.#witnessWrite = undefined;
     });
     await this.#witnessWrite;

@@ -33,7 +33,7 @@ export async function recordRemoval(files: Files, directory: string, memberId: b
 }
 
 /** @throws OperatingError `MEMBER_REMOVED` */
-export async function refuseRemoved(files: Files, directory: string, memberId: bigint): Promise<void> {
+export async function rejectRemoved(files: Files, directory: string, memberId: bigint): Promise<void> {
   if (await isRemoved(files, directory)) throw removedError(directory, memberId);
 }
 

@@ -14,18 +14,18 @@ export function idText(id: bigint): string {
   return id.toString(16);
 }
 
-const wayOut =
+const remedy =
   'Nothing was changed. If the other members are healthy, replace this member: remove it from the cluster, move its data ' +
   'directory away and add it again; otherwise restore the directory from a backup';
 
 /** Something that was durable is damaged or gone. */
 export function corrupt(path: string, offset: number, what: string): OperatingError {
-  return new OperatingError('DATA_CORRUPT', `${path}, offset ${offset}: ${what}. ${wayOut}`);
+  return new OperatingError('DATA_CORRUPT', `${path}, offset ${offset}: ${what}. ${remedy}`);
 }
 
 /** A file that must be there is not. */
 export function missing(path: string, why: string): OperatingError {
-  return new OperatingError('DATA_MISSING', `${path} is missing: ${why}. ${wayOut}`);
+  return new OperatingError('DATA_MISSING', `${path} is missing: ${why}. ${remedy}`);
 }
 
 /** The error for a directory of another member or cluster. */

@@ -10,7 +10,7 @@ import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from
 import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { codeOf } from '@flotilla/base';
-import { DiskPace } from './disk-latency.ts';
+import { DiskLatency } from './disk-latency.ts';
 import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';
@@ -30,7 +30,7 @@ export function createSystemFiles(options: SystemFilesOptions = {}): Files {
   // Beside this file, in the bundle too.
   const { thread = new URL('./file-thread.js', import.meta.url), syncs = true } = options;
   const requests = new FileRequests(thread);
-  const pace = new DiskPace();
+  const pace = new DiskLatency();
   return {
     async makeDirectory(path) {
       mkdirSync(path, { recursive: true, mode: 0o700 });
@@ -88,7 +88,7 @@ function openUnlessMissing(path: string): number | undefined {
 
 function openFile(
   fd: number,
-  { requests, pace, syncs }: { readonly requests: FileRequests; readonly pace: DiskPace; readonly syncs: boolean },
+  { requests, pace, syncs }: { readonly requests: FileRequests; readonly pace: DiskLatency; readonly syncs: boolean },
 ): OpenFile {
   return {
     async write(writes) {

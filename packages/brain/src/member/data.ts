@@ -1,7 +1,7 @@
 /** Starts a member from its disk: opens the files, fits log and state together, and makes raft and the state machine of them. */
 import { OperatingError, messageOf } from '@flotilla/base';
 import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft';
-import { type OpenedState, isNoRoom, openDiskDatabase, openState } from '@flotilla/store';
+import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/store';
 import { StateMachine } from '../driver/state-machine.ts';
 import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
 import { type FittingLog, forceNewCluster } from '../cluster/force-new-cluster.ts';
@@ -9,7 +9,7 @@ import { initialMembershipOf } from '../cluster/membership.ts';
 import { corrupt, missing } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../options.ts';
 import { HeldState } from './held-state.ts';
-import type { MemberWorld } from './environment.ts';
+import type { MemberEnvironment } from './environment.ts';
 
 /**
  * Between two slices of a compaction (a few hundred versions, some tenths of a millisecond of work), so that requests hardly notice
@@ -28,17 +28,17 @@ export interface OpenedData {
   readonly heldState: HeldState;
 }
 
-const enoughRoom = { isLow: () => false };
+const enoughSpace = { isLow: () => false };
 
 /** Opens the data directory, or makes it. */
 export async function openData(
   settings: BrainSettings,
-  world: MemberWorld,
+  environment: MemberEnvironment,
   fail: (error: unknown) => void,
 ): Promise<OpenedData> {
-  const { files, clock, logger, openStateDirectory, segmentBytes, lag, metrics, diskRoom = enoughRoom } = world;
-  const heldState = new HeldState({ room: diskRoom, clock, logger, directory: settings.dataDir });
-  const openDatabase = heldState.holding(world.openDatabase ?? openDiskDatabase);
+  const { files, clock, logger, openStateDirectory, segmentBytes, lag, metrics, diskSpace = enoughSpace } = environment;
+  const heldState = new HeldState({ diskSpace, clock, logger, directory: settings.dataDir });
+  const openDatabase = heldState.holding(environment.openDatabase ?? openDiskDatabase);
   const identity = { clusterId: settings.membership.clusterId, memberId: settings.membership.self.id };
   let opened: OpenedState | undefined;
   try {
@@ -65,7 +65,7 @@ export async function openData(
           },
           ...(lag && { lagMs: lag.stateMs }),
           openDatabase,
-          room: heldState.room,
+          diskSpace: heldState.diskSpace,
           ...(openStateDirectory && { openDirectory: openStateDirectory }),
         });
         return opened;
@@ -87,7 +87,7 @@ export async function openData(
 
 /** Turns the system's error about a full disk at the start into a clear message. */
 function clearly(directory: string, error: unknown): unknown {
-  if (error instanceof OperatingError || !isNoRoom(error)) return error;
+  if (error instanceof OperatingError || !isDiskFull(error)) return error;
   return new OperatingError(
     'DATA_NO_ROOM',
     `no room on the disk for ${directory} (${messageOf(error)}): make room, then start again`,
@@ -98,12 +98,12 @@ function clearly(directory: string, error: unknown): unknown {
 /** Fits log and state together, and starts state machine and raft from them. */
 export async function recover(
   settings: BrainSettings,
-  world: MemberWorld,
+  environment: MemberEnvironment,
   { data, opened, fail }: Omit<OpenedData, 'heldState'> & { readonly fail: (error: unknown) => void },
 ): Promise<{ readonly machine: StateMachine; readonly raft: Raft }> {
   const { log } = data;
   const { store, state } = opened;
-  const { clock, randomness, endOfTurn, metrics, logger } = world;
+  const { clock, randomness, endOfTurn, metrics, logger } = environment;
   const { watchProgressIntervalMs, authTokenTtlMs, membership, dataDir: directory } = settings;
   const fitting = await fitTogether(directory, { data, opened });
   const recovered = settings.forceNewCluster
@@ -117,7 +117,7 @@ export async function recover(
   const lastIndex = entries.at(-1)?.index ?? base.index;
   const known = store.membership.config;
   const config = known ? decodeConfig(known) : newcomer;
-  const raft = (world.createRaft ?? createRaft)({
+  const raft = (environment.createRaft ?? createRaft)({
     id: membership.self.id,
     config,
     electionTimeoutTicks: settings.electionTicks,
@@ -146,18 +146,20 @@ async function fitTogether(directory: string, { data, opened }: Omit<OpenedData,
   const { log, recovered } = data;
   const { base, entries, hardState } = recovered;
   const { appliedIndex, appliedTerm } = opened.store;
-  const refusal = (what: string): Error => corrupt(directory, 0, what);
+  const rejection = (what: string): Error => corrupt(directory, 0, what);
   if (appliedIndex < base.index) {
-    throw refusal(`the log begins after entry ${base.index}, but the state ends with ${appliedIndex}`);
+    throw rejection(`the log begins after entry ${base.index}, but the state ends with ${appliedIndex}`);
   }
   const applied = entries[appliedIndex - base.index - 1];
   if (applied && applied.term !== appliedTerm) {
-    throw refusal(`the state holds entry ${appliedIndex} of term ${appliedTerm}, the log one of term ${applied.term}`);
+    throw rejection(
+      `the state holds entry ${appliedIndex} of term ${appliedTerm}, the log one of term ${applied.term}`,
+    );
   }
   if (appliedIndex <= log.synced.index) return { base, entries, hardState };
   // Only a snapshot gets ahead of the log, and it was announced there.
   if (recovered.installing?.index !== appliedIndex) {
-    throw refusal(`the state holds entry ${appliedIndex}, but the log ends with ${log.synced.index}`);
+    throw rejection(`the state holds entry ${appliedIndex}, but the log ends with ${log.synced.index}`);
   }
   const position = { index: appliedIndex, term: appliedTerm };
   await log.restart(position);

@@ -7,7 +7,7 @@ import type { BrainMetrics } from '../metrics.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 
 /** The room on a disk. */
-export interface DiskRoom {
+export interface DiskSpace {
   /** Whether the free space is less than the state's database may need to finish its work. */
   isLow(): boolean | Promise<boolean>;
 }
@@ -21,7 +21,7 @@ export interface Lag {
 }
 
 /** The world outside, as far as a member touches it. */
-export interface MemberWorld {
+export interface MemberEnvironment {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -37,7 +37,7 @@ export interface MemberWorld {
   /** Default: Raft's core. The simulator gives a core that it can observe. */
   readonly createRaft?: (options: RaftOptions) => Raft;
   /** The free space of the disk with the data directory. Default: always enough. */
-  readonly diskRoom?: DiskRoom;
+  readonly diskSpace?: DiskSpace;
   /** Runs `callback` at the end of this turn of the event loop. */
   readonly endOfTurn: (callback: () => void) => void;
   /** Runs `callback` as soon as the current callback has returned. */

@@ -5,16 +5,16 @@
  * batch fails anyway, the batch waits here for a retry. The log holds every change that waits here.
  */
 import type { Clock, Logger } from '@flotilla/base';
-import type { OpenDatabase, StateDatabase, StateRoom } from '@flotilla/store';
-import { RoomWait } from '../log/disk-space-wait.ts';
-import type { DiskRoom } from './environment.ts';
+import type { OpenDatabase, StateDatabase, DiskSpacePolicy } from '@flotilla/store';
+import { DiskSpaceWait } from '../log/disk-space-wait.ts';
+import type { DiskSpace } from './environment.ts';
 
 const lookMs = 250;
 /** Each try may open the whole state anew. */
 const longestPauseMs = 4000;
 
 export interface HeldStateOptions {
-  readonly room: DiskRoom;
+  readonly diskSpace: DiskSpace;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The directory of the member's data. */
@@ -23,22 +23,22 @@ export interface HeldStateOptions {
 
 export class HeldState {
   readonly #options: HeldStateOptions;
-  readonly #caught: RoomWait;
+  readonly #caught: DiskSpaceWait;
   #isOver = false;
 
   constructor(options: HeldStateOptions) {
     this.#options = options;
     const isLow = (): boolean | Promise<boolean> => this.#isLow();
-    this.#caught = new RoomWait({ ...options, who: 'the applied state', longestPauseMs, isLow });
+    this.#caught = new DiskSpaceWait({ ...options, who: 'the applied state', longestPauseMs, isLow });
   }
 
   /** A write of the state waits here when the disk is full. */
-  get room(): StateRoom {
+  get diskSpace(): DiskSpacePolicy {
     return this.#caught;
   }
 
   /** A write of the state has found no room, and is to be done again. */
-  get waitsForRoom(): boolean {
+  get waitsForSpace(): boolean {
     return this.#caught.isWaiting;
   }
 
@@ -60,7 +60,7 @@ export class HeldState {
         batch: (changes, how) => {
           const isLow = this.#isLow();
           if (isLow === false) return database.batch(changes, how);
-          return this.#untilRoom(isLow).then(() => database.batch(changes, how));
+          return this.#untilSpace(isLow).then(() => database.batch(changes, how));
         },
       };
       return held;
@@ -68,10 +68,10 @@ export class HeldState {
   }
 
   #isLow(): boolean | Promise<boolean> {
-    return !this.#isOver && this.#options.room.isLow();
+    return !this.#isOver && this.#options.diskSpace.isLow();
   }
 
-  async #untilRoom(isLow: boolean | Promise<boolean>): Promise<void> {
+  async #untilSpace(isLow: boolean | Promise<boolean>): Promise<void> {
     const { clock, logger } = this.#options;
     if (!(await isLow)) return;
     logger.warn('little room on the disk: the applied state is kept in memory and log until there is more; make room');

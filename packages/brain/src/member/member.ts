@@ -25,8 +25,8 @@ import type { BrainMetrics } from '../metrics.ts';
 import type { BrainSettings } from '../options.ts';
 import { openData, recover } from './data.ts';
 import { createFailure } from './failure.ts';
-import { type Foundation, type MemberParts, createParts } from './parts.ts';
-import type { MemberWorld } from './environment.ts';
+import { type MemberCore, type MemberParts, createParts } from './parts.ts';
+import type { MemberEnvironment } from './environment.ts';
 
 /** A running member, as its services see it. */
 export interface Member {
@@ -46,7 +46,7 @@ export interface Member {
   /** A received snapshot is becoming the state. */
   readonly installsSnapshot: boolean;
   /** The log or the applied state has found no room on the disk, and waits for it. */
-  readonly waitsForRoom: boolean;
+  readonly waitsForSpace: boolean;
   readonly metrics: BrainMetrics;
   /** Lets another member lead, if this one does and another can. */
   handOver(): Promise<void>;
@@ -54,14 +54,14 @@ export interface Member {
   close(): Promise<void>;
 }
 
-export async function startMember(settings: BrainSettings, world: MemberWorld): Promise<Member> {
-  const failure = createFailure(world);
+export async function startMember(settings: BrainSettings, environment: MemberEnvironment): Promise<Member> {
+  const failure = createFailure(environment);
   const jwtKeys = settings.authToken.kind === 'jwt' ? loadJwtKeys(settings.authToken) : undefined;
-  const { data, opened, heldState } = await openData(settings, world, failure.fail);
+  const { data, opened, heldState } = await openData(settings, environment, failure.fail);
   let running: Running;
   try {
-    const { machine, raft } = await recover(settings, world, { data, opened, fail: failure.fail });
-    running = run({ settings, world, log: data.log, heldState, machine, raft, failure }, jwtKeys);
+    const { machine, raft } = await recover(settings, environment, { data, opened, fail: failure.fail });
+    running = run({ settings, environment, log: data.log, heldState, machine, raft, failure }, jwtKeys);
   } catch (error) {
     return await endAfter(error, [() => opened.state.close(), () => data.log.close()]);
   }
@@ -80,16 +80,16 @@ interface Running {
   readonly parts: MemberParts;
 }
 
-function run(foundation: Foundation, jwtKeys: JwtKeys | undefined): Running {
-  const { settings, world, machine, raft } = foundation;
-  const parts = createParts(foundation);
+function run(core: MemberCore, jwtKeys: JwtKeys | undefined): Running {
+  const { settings, environment, machine, raft } = core;
+  const parts = createParts(core);
   const { leadership, handover, electionTimeoutMs } = parts;
-  const authentication = createAuthentication(foundation, parts, jwtKeys);
-  followLeadership(foundation, parts);
-  parts.roster.refresh();
-  const ticking = tick(foundation, parts);
+  const authentication = createAuthentication(core, parts, jwtKeys);
+  followLeadership(core, parts);
+  parts.peerList.refresh();
+  const ticking = tick(core, parts);
   parts.driver.start({ ...parts, raft, ticking });
-  const autoCompaction = compactAutomatically(foundation, parts);
+  const autoCompaction = compactAutomatically(core, parts);
   parts.campaigning.consider();
   parts.compaction.applied(machine.store.appliedIndex);
 
@@ -97,7 +97,7 @@ function run(foundation: Foundation, jwtKeys: JwtKeys | undefined): Running {
   const close = async (): Promise<void> => {
     ticking.stop();
     autoCompaction?.cancel();
-    await endAll([() => authentication.passwords.close(), () => stop(foundation, parts)]);
+    await endAll([() => authentication.passwords.close(), () => stop(core, parts)]);
   };
   const member: Member = {
     settings,
@@ -113,16 +113,16 @@ function run(foundation: Foundation, jwtKeys: JwtKeys | undefined): Running {
     authentication,
     requestTimeoutMs: parts.requestTimeoutMs,
     electionTimeoutMs,
-    metrics: world.metrics,
+    metrics: environment.metrics,
     get installsSnapshot() {
       return parts.applier.isPaused;
     },
-    get waitsForRoom() {
-      return foundation.log.waitsForRoom || foundation.heldState.waitsForRoom;
+    get waitsForSpace() {
+      return core.log.waitsForSpace || core.heldState.waitsForSpace;
     },
     async handOver() {
       const result = await handover.away(electionTimeoutMs);
-      if (result === 'timedOut') world.logger.warn('leadership was not handed over in time');
+      if (result === 'timedOut') environment.logger.warn('leadership was not handed over in time');
     },
     close: () => (closing ??= close()),
   };
@@ -130,12 +130,12 @@ function run(foundation: Foundation, jwtKeys: JwtKeys | undefined): Running {
 }
 
 function createAuthentication(
-  { settings, world, machine }: Foundation,
+  { settings, environment, machine }: MemberCore,
   { proposals, reads }: MemberParts,
   jwtKeys: JwtKeys | undefined,
 ): Authentication {
   const { authToken, bcryptCost, clientCertAuth } = settings;
-  const { clock, randomness } = world;
+  const { clock, randomness } = environment;
   const tokens =
     authToken.kind === 'jwt' && jwtKeys
       ? jwtTokens(authToken, { keys: jwtKeys, clock })
@@ -143,27 +143,30 @@ function createAuthentication(
   return new Authentication({ machine, tokens, passwords: new Passwords(bcryptCost), clientCertAuth });
 }
 
-function followLeadership({ world, raft }: Foundation, { leadership, leases, campaigning, roster }: MemberParts): void {
+function followLeadership(
+  { environment, raft }: MemberCore,
+  { leadership, leases, campaigning, peerList }: MemberParts,
+): void {
   leadership.subscribe(() => {
     const fields = { leader: idText(leadership.leader), term: raft.term };
     const news = leadership.leads ? 'this member leads' : leadership.known ? 'a leader is known' : 'no leader';
-    world.logger.info(news, fields);
+    environment.logger.info(news, fields);
     leases.consider(raft.term);
     campaigning.consider();
-    roster.refresh();
+    peerList.refresh();
   });
 }
 
-function tick({ settings, world, raft }: Foundation, parts: MemberParts): Ticking {
-  const { clock } = world;
+function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): Ticking {
+  const { clock } = environment;
   const { proposals, reads, leases, handover, campaigning, departure, driver } = parts;
   return startTicking({
     clock,
     raft,
     tickMs: settings.heartbeatMs,
     electionTicks: settings.electionTicks,
-    afterPoll: world.endOfTurn,
-    onLateHeartbeats: () => world.metrics.heartbeatFailures.add(parts.roster.others.length),
+    afterPoll: environment.endOfTurn,
+    onLateHeartbeats: () => environment.metrics.heartbeatFailures.add(parts.peerList.others.length),
     onTick() {
       const nowMs = clock.monotonicMs();
       proposals.expire(nowMs);
@@ -178,10 +181,10 @@ function tick({ settings, world, raft }: Foundation, parts: MemberParts): Tickin
 }
 
 function compactAutomatically(
-  { settings, world, machine, failure }: Foundation,
+  { settings, environment, machine, failure }: MemberCore,
   { leadership, proposals }: MemberParts,
 ): Timer | undefined {
-  const { clock, logger } = world;
+  const { clock, logger } = environment;
   if (!settings.autoCompaction) return undefined;
   return startAutoCompaction({
     rule: settings.autoCompaction,
@@ -198,13 +201,13 @@ function compactAutomatically(
 }
 
 /** Stops in three steps: refuse new work, end the running work, close the files. */
-async function stop({ machine, log, heldState, failure }: Foundation, parts: MemberParts): Promise<void> {
+async function stop({ machine, log, heldState, failure }: MemberCore, parts: MemberParts): Promise<void> {
   failure.silence();
   log.giveUpWaiting();
   heldState.release();
   parts.campaigning.stop();
   parts.leases.stop();
-  parts.roster.stop();
+  parts.peerList.stop();
   parts.reconfiguration.failAll('serverStopped');
   parts.proposals.failAll('serverStopped');
   parts.reads.failAll('serverStopped');

@@ -16,11 +16,11 @@ import { LeaseCheckpoints } from '../driver/lease-checkpoints.ts';
 import { Leases } from '../driver/leases.ts';
 import { LogWriter } from '../driver/log-writer.ts';
 import { Proposals } from '../driver/proposals.ts';
-import { answerQuestion } from '../driver/peer-queries.ts';
+import { answerQuery } from '../driver/peer-queries.ts';
 import { Reads } from '../driver/reads.ts';
 import { ReconfigurationRules } from '../driver/reconfiguration-rules.ts';
 import { Reconfiguration } from '../driver/reconfiguration.ts';
-import { Roster } from '../driver/peer-list.ts';
+import { PeerList } from '../driver/peer-list.ts';
 import { SnapshotReceiver, SnapshotSender } from '../driver/snapshots.ts';
 import { SpaceQuota } from '../driver/space-quota.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
@@ -32,12 +32,12 @@ import { rolledBackText } from '../transport/rollback.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 import type { Failure } from './failure.ts';
 import type { HeldState } from './held-state.ts';
-import type { MemberWorld } from './environment.ts';
+import type { MemberEnvironment } from './environment.ts';
 
 /** The foundation under all parts of a member: the content of its disk, and the world around it. */
-export interface Foundation {
+export interface MemberCore {
   readonly settings: BrainSettings;
-  readonly world: MemberWorld;
+  readonly environment: MemberEnvironment;
   readonly log: DurableLog;
   readonly heldState: HeldState;
   readonly machine: StateMachine;
@@ -51,7 +51,7 @@ export interface MemberParts {
   readonly leadership: Leadership;
   readonly proposals: Proposals;
   readonly reads: Reads;
-  readonly roster: Roster;
+  readonly peerList: PeerList;
   readonly reconfiguration: Reconfiguration;
   readonly rules: ReconfigurationRules;
   readonly departure: Departure;
@@ -70,25 +70,25 @@ export interface MemberParts {
   readonly electionTimeoutMs: number;
 }
 
-export function createParts(foundation: Foundation): MemberParts {
-  const { settings, world, machine, raft, failure } = foundation;
-  const { clock, randomness, logger } = world;
+export function createParts(core: MemberCore): MemberParts {
+  const { settings, environment, machine, raft, failure } = core;
+  const { clock, randomness, logger } = environment;
   const self = settings.membership.self.id;
   const electionTimeoutMs = settings.electionTicks * settings.heartbeatMs;
   const requestTimeoutMs = 5000 + 2 * electionTimeoutMs;
   const tasks = createTaskGroup();
-  const driver = new Driver({ ...world, onFailure: failure.fail });
+  const driver = new Driver({ ...environment, onFailure: failure.fail });
   const { schedule, hurry } = driver;
   const leadership = new Leadership({ clock, self });
   const snapshotReceiver = new SnapshotReceiver({ machine, logger, receive: (messages) => driver.receive(messages) });
   // The transport and the parts refer to each other. No message arrives before this turn ends, and by then all parts
   // exist.
-  const transport = world.startTransport(receiverOf(foundation, () => parts));
+  const transport = environment.startTransport(receiverOf(core, () => parts));
   const connected = (id: NodeId): boolean => transport.connected(id);
   const campaigning = new Campaigning({ raft, clock, randomness, connected, schedule });
   const reasonOf = (startedMs: number) => timeoutReason({ startedMs, leadership, electionTimeoutMs, self, connected });
   const waits = { schedule, requestTimeoutMs, timeoutReason: reasonOf };
-  const { proposals, reads } = createRequests(foundation, { ...waits, hurry });
+  const { proposals, reads } = createRequests(core, { ...waits, hurry });
   const tickMs = settings.heartbeatMs;
   const around = {
     clock,
@@ -100,17 +100,17 @@ export function createParts(foundation: Foundation): MemberParts {
     onFailure: failure.fail,
   };
   const shared = { self, raft, machine, leadership, proposals, reads, transport, ...waits, ...around };
-  const roster = new Roster({ ...shared, membership: settings.membership });
-  const rules = new ReconfigurationRules({ settings, machine, roster, clock });
-  const reconfiguration = new Reconfiguration({ ...shared, rules, metrics: world.metrics });
-  const departure = new Departure({ ...shared, roster, leave: () => leaveForGood(foundation) });
+  const peerList = new PeerList({ ...shared, membership: settings.membership });
+  const rules = new ReconfigurationRules({ settings, machine, peerList, clock });
+  const reconfiguration = new Reconfiguration({ ...shared, rules, metrics: environment.metrics });
+  const departure = new Departure({ ...shared, peerList, leave: () => leaveForGood(core) });
   const checkpoints = new LeaseCheckpoints({ ...shared, term: () => raft.term });
-  const leases = new Leases({ ...shared, checkpoints, metrics: world.metrics.leases });
-  const corruption = new CorruptionChecks({ ...shared, others: () => roster.others });
+  const leases = new Leases({ ...shared, checkpoints, metrics: environment.metrics.leases });
+  const corruption = new CorruptionChecks({ ...shared, others: () => peerList.others });
   const snapshotSender = new SnapshotSender({ ...shared, catchUpEntries: settings.catchUpEntries });
-  const compaction = createCompaction(foundation, snapshotSender);
-  const applier = createApplier(foundation, { proposals, reconfiguration, reads, roster, leases, compaction });
-  const writer = createWriter(foundation, { driver, applier, compaction, roster, snapshotReceiver });
+  const compaction = createCompaction(core, snapshotSender);
+  const applier = createApplier(core, { proposals, reconfiguration, reads, peerList, leases, compaction });
+  const writer = createWriter(core, { driver, applier, compaction, peerList, snapshotReceiver });
   const handover = new Handover({ ...shared, writer, checkpoints, connected });
   const parts: MemberParts = {
     driver,
@@ -118,7 +118,7 @@ export function createParts(foundation: Foundation): MemberParts {
     leadership,
     proposals,
     reads,
-    roster,
+    peerList,
     reconfiguration,
     rules,
     departure,
@@ -139,30 +139,30 @@ export function createParts(foundation: Foundation): MemberParts {
 }
 
 /** A member that was removed writes it down, so that it can't come back, and stops. */
-function leaveForGood({ settings, world, heldState, failure }: Foundation): void {
+function leaveForGood({ settings, environment, heldState, failure }: MemberCore): void {
   const { dataDir, membership } = settings;
   const { id } = membership.self;
-  const record = (): Promise<void> => recordRemoval(world.files, dataDir, id);
+  const record = (): Promise<void> => recordRemoval(environment.files, dataDir, id);
   record()
-    .catch((error: unknown) => heldState.room.repeat(error, record))
+    .catch((error: unknown) => heldState.diskSpace.repeat(error, record))
     .then(() => failure.fail(removedError(dataDir, id)), failure.fail);
 }
 
 /** Returns the handlers for what the network delivers. */
-function receiverOf({ raft, log, machine, failure }: Foundation, parts: () => MemberParts): PeerReceiver {
+function receiverOf({ raft, log, machine, failure }: MemberCore, parts: () => MemberParts): PeerReceiver {
   return {
     lastSyncedIndex: () => log.synced.index,
-    peerUrls: () => parts().roster.peerUrls,
-    members: () => (machine.store.membership.config ? parts().roster.members : []),
+    peerUrls: () => parts().peerList.peerUrls,
+    members: () => (machine.store.membership.config ? parts().peerList.members : []),
     isChanging: () => raft.status().confChangePending,
-    standing: (peer) => parts().roster.standing(peer),
-    receive: (messages) => parts().driver.receive(parts().roster.taken(messages)),
+    standing: (peer) => parts().peerList.standing(peer),
+    receive: (messages) => parts().driver.receive(parts().peerList.taken(messages)),
     unreachable(id) {
       raft.reportUnreachable(id);
     },
     dead: (id) => parts().campaigning.peerDied(id),
     alive(id) {
-      parts().roster.alive(id);
+      parts().peerList.alive(id);
       parts().campaigning.consider();
       parts().driver.schedule();
     },
@@ -170,18 +170,18 @@ function receiverOf({ raft, log, machine, failure }: Foundation, parts: () => Me
     expelled: (reason) => failure.fail(new OperatingError('DISK_ROLLED_BACK', reason)),
     removed: () => parts().departure.leave(),
     receiveSnapshot: (transfer) => parts().snapshotReceiver.receive(transfer),
-    answer: (from, question) => answerQuestion(parts(), { from, question }),
+    answer: (from, question) => answerQuery(parts(), { from, question }),
   };
 }
 
 /** Creates the two kinds of requests that clients wait for: writes in the log, and linearizable reads. */
 function createRequests(
-  { settings, world, machine, raft }: Foundation,
+  { settings, environment, machine, raft }: MemberCore,
   given: Pick<ConstructorParameters<typeof Proposals>[0], 'schedule' | 'requestTimeoutMs' | 'timeoutReason'> & {
     readonly hurry: () => void;
   },
 ): Pick<MemberParts, 'proposals' | 'reads'> {
-  const { clock, randomness } = world;
+  const { clock, randomness } = environment;
   const shared = { ...given, self: settings.membership.self.id, clock, randomness };
   return {
     proposals: new Proposals({
@@ -189,7 +189,7 @@ function createRequests(
       schedule: given.hurry,
       maxRequestBytes: settings.maxRequestBytes,
       quota: new SpaceQuota({ settings, machine }),
-      durations: world.metrics.requests.answered,
+      durations: environment.metrics.requests.answered,
       applyLag: () => raft.commit - machine.store.appliedIndex,
     }),
     reads: new Reads({ ...shared, appliedIndex: () => machine.store.appliedIndex }),
@@ -197,7 +197,7 @@ function createRequests(
 }
 
 function createCompaction(
-  { settings, raft, log, machine, failure }: Foundation,
+  { settings, raft, log, machine, failure }: MemberCore,
   snapshotSender: SnapshotSender,
 ): Compaction {
   const { snapshotCount, catchUpEntries } = settings;
@@ -213,21 +213,21 @@ function createCompaction(
 }
 
 function createApplier(
-  { raft, machine, world }: Foundation,
-  parts: Pick<MemberParts, 'proposals' | 'reconfiguration' | 'reads' | 'roster' | 'leases' | 'compaction'>,
+  { raft, machine, environment }: MemberCore,
+  parts: Pick<MemberParts, 'proposals' | 'reconfiguration' | 'reads' | 'peerList' | 'leases' | 'compaction'>,
 ): Applier {
-  const { proposals, reconfiguration, reads, roster, leases, compaction } = parts;
+  const { proposals, reconfiguration, reads, peerList, leases, compaction } = parts;
   return new Applier({
     machine,
     raft,
     proposals,
     reconfiguration,
     reads,
-    clock: world.clock,
-    slowApplies: world.metrics.slowApplies,
-    durations: world.metrics.requests.applied,
+    clock: environment.clock,
+    slowApplies: environment.metrics.slowApplies,
+    durations: environment.metrics.requests.applied,
     onReconfigured() {
-      roster.reconfigured();
+      peerList.reconfigured();
     },
     onApplied(index) {
       compaction.applied(index);
@@ -237,13 +237,13 @@ function createApplier(
 }
 
 function createWriter(
-  { world, log, machine, raft, failure }: Foundation,
-  parts: Pick<MemberParts, 'driver' | 'applier' | 'compaction' | 'roster' | 'snapshotReceiver'>,
+  { environment, log, machine, raft, failure }: MemberCore,
+  parts: Pick<MemberParts, 'driver' | 'applier' | 'compaction' | 'peerList' | 'snapshotReceiver'>,
 ): LogWriter {
-  const { driver, applier, compaction, roster, snapshotReceiver } = parts;
+  const { driver, applier, compaction, peerList, snapshotReceiver } = parts;
   return new LogWriter({
     log,
-    clock: world.clock,
+    clock: environment.clock,
     // Only a follower may block on its disk: that delays only its own clients. A leader whose disk hangs must be able
     // to hand over.
     mayBlock: () => raft.role === 'follower',
@@ -252,7 +252,7 @@ function createWriter(
       const { config } = machine.store.membership;
       const expected = encodeConfig(snapshot.config);
       assert(config !== undefined && Buffer.compare(config, expected) === 0, 'a snapshot is of one configuration');
-      roster.refresh();
+      peerList.refresh();
       compaction.restarted(snapshot.index);
     },
     onSynced(ready) {

@@ -76,8 +76,8 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
     /** Every user may read its own record. */
     async UserGet({ name }, context) {
       const caller = await asker(context);
-      const refused = authentication.state.refusedAdmin(caller);
-      if (refused && name !== (caller?.name ?? '')) throw toRpcError(refused);
+      const rejected = authentication.state.rejectedAdmin(caller);
+      if (rejected && name !== (caller?.name ?? '')) throw toRpcError(rejected);
       const user = authentication.state.user(name);
       if (!user) throw toRpcError('userNotFound');
       return { header: headerNow(), roles: [...user.roles] };
@@ -90,8 +90,8 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
     async RoleGet({ role: name }, context) {
       const caller = await asker(context);
       const { state } = authentication;
-      const refused = state.refusedAdmin(caller);
-      if (refused && state.user(caller?.name ?? '')?.roles.includes(name) !== true) throw toRpcError(refused);
+      const rejected = state.rejectedAdmin(caller);
+      if (rejected && state.user(caller?.name ?? '')?.roles.includes(name) !== true) throw toRpcError(rejected);
       const role = state.role(name);
       if (!role) throw toRpcError('roleNotFound');
       return { header: headerNow(), perm: permissionsOf(role) };
@@ -104,8 +104,8 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
 }
 
 function requireRoot({ authentication }: Member, caller: Caller | undefined): void {
-  const refused = authentication.state.refusedAdmin(caller);
-  if (refused) throw toRpcError(refused);
+  const rejected = authentication.state.rejectedAdmin(caller);
+  if (rejected) throw toRpcError(rejected);
 }
 
 async function hashOf({ authentication }: Member, password: string): Promise<string> {

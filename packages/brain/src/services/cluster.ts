@@ -19,8 +19,8 @@ export function clusterHandlers(
       requireLeader(member, context);
       const peerUrls = checkedUrls(request.peerURLs);
       const { isLearner } = request;
-      const refused = rules.refusedAdd({ isLearner });
-      if (refused) throw toRpcError(refused);
+      const rejected = rules.rejectedAdd({ isLearner });
+      if (rejected) throw toRpcError(rejected);
       const id = addedMemberId(peerUrls, clock.wallMs());
       const body = encodeMemberAdd({ id, peerUrls, isLearner, maxLearners: settings.maxLearners });
       const change = { type: isLearner ? 'learner' : 'voter', id } as const;
@@ -31,8 +31,8 @@ export function clusterHandlers(
     async MemberRemove(request, context) {
       requireLeader(member, context);
       const id = idOf(request);
-      const refused = rules.refusedRemoval(id);
-      if (refused) throw toRpcError(refused);
+      const rejected = rules.rejectedRemoval(id);
+      if (rejected) throw toRpcError(rejected);
       const body = etcdserverpb.MemberRemoveRequest.encode({ ID: request.ID }).finish();
       answered(await reconfiguration.submit({ type: 'memberRemove', body, member: { type: 'remove', id } }));
       return { header: header(0), members: listMembers(member) };
@@ -72,11 +72,11 @@ function isMember({ machine }: Member, id: bigint): boolean {
 }
 
 /** Returns the URLs sorted. @throws RpcError `refused` when there is no URL, or a bad one */
-function checkedUrls(urls: readonly string[], refused: StoreErrorCode = 'invalidMemberUrls'): readonly string[] {
+function checkedUrls(urls: readonly string[], rejected: StoreErrorCode = 'invalidMemberUrls'): readonly string[] {
   const checked = urls.map((url) => url.trim());
   // Member ids are computed from the URLs, so each address must have only one spelling.
   const isGood = checked.every((url) => urlProblem(url) === undefined && !url.endsWith('/'));
-  if (checked.length === 0 || !isGood) throw toRpcError(refused);
+  if (checked.length === 0 || !isGood) throw toRpcError(rejected);
   return checked.sort();
 }
 

@@ -54,7 +54,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
   return {
     async Range(request, context) {
       requireLeader(member, context);
-      refuse(checkRange(request));
+      reject(checkRange(request));
       const beganMs = performance.now();
       let confirmedMs: number | undefined;
       let success = false;
@@ -74,17 +74,17 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
     // These are the hottest calls, so they create no promise beside the one from `write`.
     Put(request, context) {
       requireLeader(member, context);
-      refuse(checkPut(request));
+      reject(checkPut(request));
       return write('put', context);
     },
     DeleteRange(request, context) {
       requireLeader(member, context);
-      refuse(checkDeleteRange(request));
+      reject(checkDeleteRange(request));
       return write('deleteRange', context);
     },
     async Txn(request, context) {
       requireLeader(member, context);
-      refuse(checkTxn(request, maxTxnOps));
+      reject(checkTxn(request, maxTxnOps));
       if (!isReadOnlyTxn(request)) return await write('txn', context);
       if (!isSerializableTxn(request)) await member.reads.confirm();
       const beganMs = performance.now();
@@ -103,6 +103,6 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
   };
 }
 
-function refuse(error: StoreError | undefined): void {
+function reject(error: StoreError | undefined): void {
   if (error) throw toRpcError(error.code);
 }

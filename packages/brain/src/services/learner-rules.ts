@@ -20,7 +20,7 @@ export function isLearner({ machine, settings }: Pick<Member, 'machine' | 'setti
 }
 
 /** The same handlers, of which a learner refuses most. */
-export function refusedByLearners<T extends ServiceTable>(
+export function rejectedByLearners<T extends ServiceTable>(
   member: Pick<Member, 'machine' | 'settings'>,
   { table, handlers }: { readonly table: T; readonly handlers: Handlers<T> },
 ): Handlers<T> {
@@ -28,23 +28,23 @@ export function refusedByLearners<T extends ServiceTable>(
   for (const [name, method] of Object.entries(table)) {
     const handler = result[name] as Handler | Pushed<unknown, unknown> | undefined;
     if (!handler || method === maintenanceService.Status || method === maintenanceService.Snapshot) continue;
-    const refuse = (request: unknown): void => {
+    const reject = (request: unknown): void => {
       if (!isLearner(member)) return;
       const isOwnCopy = method === kvService.Range && (request as etcdserverpb.RangeRequest).serializable;
       if (!isOwnCopy) throw toRpcError('notSupportedForLearner');
     };
     if (handler instanceof Pushed) {
       result[name] = pushed<unknown, unknown>(async (request, sink, context) => {
-        refuse(request);
+        reject(request);
         await handler.handler(request, sink, context);
       });
       continue;
     }
-    const refusing: Handler = (request, context) => {
-      refuse(request);
+    const rejecting: Handler = (request, context) => {
+      reject(request);
       return handler(request, context);
     };
-    result[name] = refusing;
+    result[name] = rejecting;
   }
   return result as Handlers<T>;
 }

@@ -1,6 +1,12 @@
 /** `etcdserverpb.Lease`: grants and revokes go through the log, renewals and times left are the leader's. */
 import type { Clock, Randomness } from '@flotilla/base';
-import { checkLeaseGrant, completeLeaseGrant, minLeaseTtlSeconds, refusedLeaseKeys, toRpcError } from '@flotilla/store';
+import {
+  checkLeaseGrant,
+  completeLeaseGrant,
+  minLeaseTtlSeconds,
+  rejectedLeaseKeys,
+  toRpcError,
+} from '@flotilla/store';
 import { type CallContext, type Handlers, etcdserverpb, fromId, type leaseService, pushed, toId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
@@ -23,8 +29,8 @@ export function leaseHandlers(
     if (!auth.enabled) return;
     if (!caller) throw toRpcError('userNameEmpty');
     for (const id of ids) {
-      const refused = refusedLeaseKeys({ auth, leases, caller }, id, access);
-      if (refused) throw toRpcError(refused);
+      const rejected = rejectedLeaseKeys({ auth, leases, caller }, id, access);
+      if (rejected) throw toRpcError(rejected);
     }
   }
 

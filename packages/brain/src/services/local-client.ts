@@ -52,8 +52,8 @@ export interface WatchAnswer {
 /** Makes the client of a call. */
 export type LocalClientOf = (context: CallContext) => LocalClient;
 
-export function localClient(member: Member, world: { readonly randomness: Randomness }): LocalClientOf {
-  return (context) => clientOf(member, world, context);
+export function localClient(member: Member, environment: { readonly randomness: Randomness }): LocalClientOf {
+  return (context) => clientOf(member, environment, context);
 }
 
 function clientOf(
@@ -75,8 +75,8 @@ function clientOf(
       return toId(request.ID);
     },
     async txn(request) {
-      const refused = checkTxn(request, maxTxnOps);
-      if (refused) throw toRpcError(refused.code);
+      const rejected = checkTxn(request, maxTxnOps);
+      if (rejected) throw toRpcError(rejected.code);
       const caller = await authentication.callerOf(context);
       const outcome = await member.proposals.submit('txn', etcdserverpb.TxnRequest.encode(request).finish(), caller);
       const { response, revision } = answered(outcome);
@@ -96,8 +96,8 @@ function clientOf(
     },
     async *watch(request, signal) {
       const caller = await authentication.callerOf(context);
-      const refused = authentication.state.refusedKeys(caller, request, 'read');
-      if (refused) throw toRpcError(refused);
+      const rejected = authentication.state.rejectedKeys(caller, request, 'read');
+      if (rejected) throw toRpcError(rejected);
       const answers = new WatchAnswers();
       const stream = member.machine.watchHub.openStream({
         header: () => ({

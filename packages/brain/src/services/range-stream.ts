@@ -23,7 +23,7 @@ export async function* rangeStream(
   requireLeader(member, context);
   const error = checkRange(request);
   if (error) throw toRpcError(error.code);
-  refuseUnstreamable(request);
+  rejectUnstreamable(request);
   if (request.serializable !== true) await member.reads.confirm();
   const caller = await member.authentication.callerOf(context);
 
@@ -78,7 +78,7 @@ function sorted(read: Read, request: RangeRequest): NextPage {
 }
 
 /** A stream is always sorted by key, ascending. A sort target without an order asks for no sorting (etcd's `v3rpc/key.go`). */
-function refuseUnstreamable(request: RangeRequest): void {
+function rejectUnstreamable(request: RangeRequest): void {
   const { sort_order, sort_target } = request;
   const isByKey = (sort_target ?? SortTarget.KEY) === SortTarget.KEY && sort_order === SortOrder.ASCEND;
   if ((sort_order ?? SortOrder.NONE) !== SortOrder.NONE && !isByKey) throw toRpcError('rangeStreamSort');

@@ -56,7 +56,7 @@ export interface PeerTlsSettings extends TlsSettings {
 }
 
 /** Values of other flags that matter for TLS. */
-export interface TlsSurroundings {
+export interface TlsContext {
   /** Whether URLs ask for TLS: flags for ports that speak none are never looked at. */
   readonly wanted: { readonly clients: boolean; readonly peers: boolean };
   /** The hosts on which the member listens. */
@@ -77,12 +77,12 @@ export interface MemberTlsSettings {
 }
 
 /** Checks the flags; problems are added to the list. */
-export function tlsSettings(values: TlsOptionValues, given: TlsSurroundings, problems: string[]): MemberTlsSettings {
+export function tlsSettings(values: TlsOptionValues, given: TlsContext, problems: string[]): MemberTlsSettings {
   const { wanted } = given;
-  const surroundings = { ...given, protocol: protocolOf(values, problems) };
+  const context = { ...given, protocol: protocolOf(values, problems) };
   return {
-    clientTls: wanted.clients ? clientTlsOf(values, surroundings, problems) : undefined,
-    peerTls: wanted.peers ? peerTlsOf(values, surroundings, problems) : undefined,
+    clientTls: wanted.clients ? clientTlsOf(values, context, problems) : undefined,
+    peerTls: wanted.peers ? peerTlsOf(values, context, problems) : undefined,
     idleAutoTls: [
       ...(values['auto-tls'] && !isAuto(values, 'client') ? ['client' as const] : []),
       ...(values['peer-auto-tls'] && !isAuto(values, 'peer') ? ['peer' as const] : []),
@@ -94,7 +94,7 @@ export function tlsSettings(values: TlsOptionValues, given: TlsSurroundings, pro
   };
 }
 
-interface Surroundings extends TlsSurroundings {
+interface Context extends TlsContext {
   readonly protocol: TlsProtocol;
 }
 
@@ -165,7 +165,7 @@ function madePair(
 
 function clientTlsOf(
   values: TlsOptionValues,
-  { protocol, hosts, dataDir }: Surroundings,
+  { protocol, hosts, dataDir }: Context,
   problems: string[],
 ): TlsSettings | undefined {
   const made = isAuto(values, 'client')
@@ -188,7 +188,7 @@ function clientTlsOf(
 
 function peerTlsOf(
   values: TlsOptionValues,
-  { protocol, hosts, dataDir }: Surroundings,
+  { protocol, hosts, dataDir }: Context,
   problems: string[],
 ): PeerTlsSettings | undefined {
   if (isAuto(values, 'peer')) {

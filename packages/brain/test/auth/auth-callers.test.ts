@@ -12,7 +12,7 @@ import {
   leaseService,
   maintenanceService,
 } from '@flotilla/wire';
-import { refusal } from '../support/credentials.ts';
+import { rejection } from '../support/credentials.ts';
 
 interface Call {
   readonly commonName?: string;
@@ -100,7 +100,7 @@ t.test('what each method asks', async (t) => {
       const handlers = guarded({ authentication }, { table, handlers: idle(table as ServiceTable), guards });
       for (const [name, handler] of Object.entries(handlers)) {
         const run = handler as (request: unknown, context: CallContext) => Promise<unknown> | AsyncIterable<unknown>;
-        const call = (metadata: Record<string, string>) => refusal(run({ action: 0 }, contextOf({ metadata })));
+        const call = (metadata: Record<string, string>) => rejection(run({ action: 0 }, contextOf({ metadata })));
         const answers = [await call({}), await call({ token: 'alice' }), await call({ token: 'root' })];
         if (!enabled) t.strictSame(answers, ['ok', 'ok', 'ok'], name);
         else seen[`${service} ${name}`] = answers.map((answer) => (answer === 'ok' ? 'ok' : answer.slice(0, 1))).join();

@@ -9,7 +9,7 @@ import { systemClock } from '@flotilla/base';
 import { type BrainOptions, brainSettings } from '@flotilla/brain';
 import { hasEtcd, startEtcd } from '@flotilla/store/test/support/etcd';
 import { type TestClient, connect, planCluster, startAll } from '../support/cluster.ts';
-import { type As, refusal, withToken } from '../support/credentials.ts';
+import { type As, rejection, withToken } from '../support/credentials.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const badToken = '16 etcdserver: invalid auth token';
@@ -49,8 +49,8 @@ async function enable({ auth }: TestClient): Promise<void> {
 
 const login = async ({ auth }: TestClient): Promise<As> =>
   withToken((await auth.Authenticate({ name: 'root', password: 'root' })).token);
-const put = ({ kv }: TestClient, as: As): Promise<string> => refusal(kv.Put({ key: bytes('a') }, as));
-const read = ({ kv }: TestClient, as: As): Promise<string> => refusal(kv.Range({ key: bytes('a') }, as));
+const put = ({ kv }: TestClient, as: As): Promise<string> => rejection(kv.Put({ key: bytes('a') }, as));
+const read = ({ kv }: TestClient, as: As): Promise<string> => rejection(kv.Range({ key: bytes('a') }, as));
 
 t.test('a simple token lives for 300 s after its last use', async (t) => {
   let laterMs = 0;
@@ -87,7 +87,7 @@ t.test('a member restarts with its users, and asks for passwords again', async (
   await first?.close();
   const [second] = await startAll(plan);
   t.equal(await put(client, withToken('abcdefghijklmnop.1')), badToken);
-  t.equal(await refusal(client.kv.Put({ key: bytes('a') })), '3 etcdserver: user name is empty');
+  t.equal(await rejection(client.kv.Put({ key: bytes('a') })), '3 etcdserver: user name is empty');
   t.equal(await put(client, await login(client)), 'ok');
   await second?.close();
 });
@@ -172,12 +172,12 @@ t.test('JSON web tokens: what counts and what does not', async (t) => {
       t.equal(await read(client, withToken(bad)), badToken);
     }
     const nobody = withToken(await signed(keys, { username: 'nobody', revision: 3 }));
-    t.equal(await refusal(client.auth.UserList({}, nobody)), '9 etcdserver: user name not found');
+    t.equal(await rejection(client.auth.UserList({}, nobody)), '9 etcdserver: user name not found');
     const early = withToken(await signed(keys, { username: 'root', revision: 0 }));
-    t.equal(await refusal(client.auth.RoleAdd({ name: 'r' }, early)), 'ok', 'users are managed at any auth revision');
+    t.equal(await rejection(client.auth.RoleAdd({ name: 'r' }, early)), 'ok', 'users are managed at any auth revision');
     await client.auth.RoleDelete({ role: 'r' }, early);
     t.equal(await read(client, token), oldRevision);
-    t.equal(await refusal(client.auth.UserList({}, token)), 'ok');
+    t.equal(await rejection(client.auth.UserList({}, token)), 'ok');
     t.equal(await read(client, await login(client)), 'ok');
   }
   const [ours, theirs] = servers;
@@ -218,7 +218,7 @@ t.test('a member with the public key alone takes tokens and gives none', async (
   const keys = makeKeys(t);
   const client = await startOne(t, { 'auth-token': `jwt,sign-method=RS256,pub-key=${keys.publicFile}` });
   await enable(client);
-  const answer = await refusal(client.auth.Authenticate({ name: 'root', password: 'root' }));
+  const answer = await rejection(client.auth.Authenticate({ name: 'root', password: 'root' }));
   t.equal(answer, '2 auth: token signing attempted with verify-only key');
   t.equal(await put(client, withToken(await signed(keys, { username: 'root', revision: 3 }))), 'ok');
 });

@@ -268,7 +268,7 @@ t.test('a start that is cut short anywhere is made good by the next one', async 
   t.strictSame([...seen].toSorted(), ['alone', 'not alone']);
 });
 
-async function refusal(plan: MemberPlan): Promise<string> {
+async function rejection(plan: MemberPlan): Promise<string> {
   try {
     const brain = await startMember(forced(plan));
     await brain.close();
@@ -284,7 +284,7 @@ t.test('it is refused where there are no data to go on with', async (t) => {
   t.teardown(plan.clean);
   const [member] = plan.members;
   if (!member) throw new Error('no member');
-  t.match(await refusal(member), /^FORCE_REFUSED .*holds no member's data/);
+  t.match(await rejection(member), /^FORCE_REFUSED .*holds no member's data/);
   const voter = await startedOne(t, member);
   t.equal(await membersOf(voter), 'm1', 'nothing was begun: the cluster can be');
   await stopProcess(voter.process);
@@ -297,7 +297,7 @@ t.test('it is refused where there are no data to go on with', async (t) => {
     settings: { ...settings, membership: { ...settings.membership, isInitial: false } },
   });
   await waiting.close();
-  t.match(await refusal({ ...newcomer, options }), /^FORCE_REFUSED .*has never got the cluster's data/);
+  t.match(await rejection({ ...newcomer, options }), /^FORCE_REFUSED .*has never got the cluster's data/);
 });
 
 t.test('a member that was removed stays so', async (t) => {
@@ -310,5 +310,5 @@ t.test('a member that was removed stays so', async (t) => {
   const { id } = await holdingsOf(third, { serializable: true });
   await whenHealthy(() => first.client.cluster.MemberRemove({ ID: fromUnsignedId(BigInt(`0x${id}`)) }));
   await third.process.exited;
-  t.match(await refusal(thirdPlan), /^MEMBER_REMOVED/);
+  t.match(await rejection(thirdPlan), /^MEMBER_REMOVED/);
 });

@@ -49,16 +49,16 @@ t.test('others that are all away are asked again until one answers, but not for 
   const ask = (): Promise<KnownCluster> =>
     clock.monotonicMs() < answersFromMs ? Promise.reject(new Error('away')) : Promise.resolve(cluster);
   const files = createMemoryFiles();
-  const settle = () => settleMembership(settings, { files, ask, patience: { clock, ms: 3000 } });
+  const settle = () => settleMembership(settings, { files, ask, timeout: { clock, ms: 3000 } });
   const settled = settle();
   await clock.advance(1000);
   t.equal((await settled).membership.self.id, 0xa2n);
   answersFromMs = Infinity;
-  const refused = t.rejects(settle(), { code: 'JOIN_FAILED', message: /away/ });
+  const rejected = t.rejects(settle(), { code: 'JOIN_FAILED', message: /away/ });
   await clock.advance(2999);
   t.equal(clock.pending, 1, 'still asking');
   await clock.advance(1);
-  await refused;
+  await rejected;
   t.equal(clock.pending, 0);
 });
 

@@ -8,7 +8,7 @@ const minuteMs = 60_000;
 
 function begin(rule: AutoCompactionRule) {
   const clock = createTestClock();
-  const state = { revision: 1, leads: true, refusal: undefined as Error | undefined };
+  const state = { revision: 1, leads: true, rejection: undefined as Error | undefined };
   const compacted: number[] = [];
   const timer = startAutoCompaction({
     rule,
@@ -18,7 +18,7 @@ function begin(rule: AutoCompactionRule) {
     leads: () => state.leads,
     compact: (revision) => {
       compacted.push(revision);
-      return state.refusal ? Promise.reject(state.refusal) : Promise.resolve();
+      return state.rejection ? Promise.reject(state.rejection) : Promise.resolve();
     },
     onFailure: (error) => {
       throw error;
@@ -85,12 +85,12 @@ t.test('revision: all but the newest, each five minutes', async (t) => {
 
 t.test('what failed is tried again; what was compacted already counts as done', async (t) => {
   const { state, compacted, minutes, timer } = begin({ mode: 'revision', retention: 100 });
-  state.refusal = toRpcError('timeout');
+  state.rejection = toRpcError('timeout');
   await minutes(5);
   state.revision -= 500;
   await minutes(5);
   t.strictSame(compacted, [401, 401]);
-  state.refusal = toRpcError('compacted');
+  state.rejection = toRpcError('compacted');
   state.revision -= 500;
   await minutes(5);
   state.revision -= 500;

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { CommitNews } from '@flotilla/brain';
+import { CommitNotifier } from '@flotilla/brain';
 import { createManualClock } from '@flotilla/base';
 import type { AppendMessage, Message } from '@flotilla/raft';
 
@@ -14,7 +14,7 @@ const entries = [{ term: 1, index: 10, type: 'normal' as const, data: Buffer.of(
 function setup() {
   const clock = createManualClock();
   const released: Message[] = [];
-  const news = new CommitNews({ clock, release: (messages) => released.push(...messages) });
+  const news = new CommitNotifier({ clock, release: (messages) => released.push(...messages) });
   return { clock, news, released };
 }
 

@@ -4,8 +4,8 @@ import { createManualClock } from '@flotilla/base';
 import {
   Departure,
   type DepartureOptions,
-  Roster,
-  type RosterOptions,
+  PeerList,
+  type PeerListOptions,
   decodeValue,
   encodeValue,
 } from '@flotilla/brain';
@@ -18,10 +18,10 @@ interface Situation {
   readonly config: Config;
   readonly removed?: readonly bigint[];
   readonly isLeaderKnown?: boolean;
-  readonly roster?: Roster;
+  readonly peerList?: PeerList;
 }
 
-function begin({ config, removed = [], isLeaderKnown = true, roster }: Situation) {
+function begin({ config, removed = [], isLeaderKnown = true, peerList }: Situation) {
   const clock = createManualClock();
   const state = { asked: 0, left: 0, isRemoved: false };
   const options = {
@@ -38,7 +38,7 @@ function begin({ config, removed = [], isLeaderKnown = true, roster }: Situation
     leadership: { leads: false, known: isLeaderKnown, sinceMs: 0 },
     clock,
     electionTimeoutMs,
-    roster: roster ?? { others: [other], mayDismiss: () => false },
+    peerList: peerList ?? { others: [other], mayDismiss: () => false },
     signal: new AbortController().signal,
     leave: () => void state.left++,
   };
@@ -97,14 +97,14 @@ t.test(
         state,
         store: { appliedIndex: 5, membership: { removed: new Set(removed), members: new Map() } },
       };
-      const roster = new Roster({
+      const peerList = new PeerList({
         machine,
         raft: { config },
         membership: { self: { id: self }, members: [] },
         transport: { setPeers: () => undefined },
-      } as unknown as RosterOptions);
-      roster.reconfigured();
-      return decodeValue(begin({ config, roster }).departure.answer(other))['isRemoved'];
+      } as unknown as PeerListOptions);
+      peerList.reconfigured();
+      return decodeValue(begin({ config, peerList }).departure.answer(other))['isRemoved'];
     };
     t.equal(answer({ voters: [self], votersOutgoing: [], learners: [] }), true);
     t.equal(answer({ voters: [self], votersOutgoing: [], learners: [] }, { removed: [] }), false);
@@ -117,7 +117,7 @@ t.test(
 t.test('a removed voter of the old half is answered after a restart too, when its record is gone', (t) => {
   const peersOf = (config: Config): readonly bigint[] => {
     let peers: readonly bigint[] = [];
-    const roster = new Roster({
+    const peerList = new PeerList({
       machine: {
         state: { durable: { index: 5 } },
         store: {
@@ -131,10 +131,10 @@ t.test('a removed voter of the old half is answered after a restart too, when it
       clock: createManualClock(),
       electionTimeoutMs,
       transport: { setPeers: (next: readonly { id: bigint }[]) => (peers = next.map(({ id }) => id)) },
-    } as unknown as RosterOptions);
-    roster.refresh();
+    } as unknown as PeerListOptions);
+    peerList.refresh();
     t.strictSame(peers, []);
-    roster.standing({ id: other, peerUrls: ['http://127.0.0.1:1'] });
+    peerList.standing({ id: other, peerUrls: ['http://127.0.0.1:1'] });
     return peers;
   };
   t.strictSame(peersOf({ voters: [self], votersOutgoing: [self, other], learners: [] }), [other]);

@@ -23,7 +23,7 @@ function rulesOf({ voters, down = 0, unstarted = 0, learners = 0 }: Voters): Rec
   const options = {
     settings: { strictReconfigCheck: true, membership: { self: { id: self } } },
     machine: { store: { membership: { members } } },
-    roster: { aliveSinceMs: (id: bigint) => (id > voters - down ? undefined : -60_000) },
+    peerList: { aliveSinceMs: (id: bigint) => (id > voters - down ? undefined : -60_000) },
     clock: createManualClock(),
   };
   return new ReconfigurationRules(options as unknown as ReconfigurationRulesOptions);
@@ -39,15 +39,15 @@ t.test('a member may come while a majority of the members that there are then ca
     { voters: 6, down: 2 },
     { voters: 4, down: 1, learners: 1 },
   ];
-  const refused: readonly Voters[] = [
+  const rejected: readonly Voters[] = [
     { voters: 2, down: 1 },
     { voters: 3, down: 1 },
     { voters: 4, down: 2 },
     { voters: 5, down: 2 },
   ];
   for (const isLearner of [false, true]) {
-    for (const cluster of allowed) t.equal(rulesOf(cluster).refusedAdd({ isLearner }), undefined, told(cluster));
-    for (const cluster of refused) t.equal(rulesOf(cluster).refusedAdd({ isLearner }), 'unhealthy', told(cluster));
+    for (const cluster of allowed) t.equal(rulesOf(cluster).rejectedAdd({ isLearner }), undefined, told(cluster));
+    for (const cluster of rejected) t.equal(rulesOf(cluster).rejectedAdd({ isLearner }), 'unhealthy', told(cluster));
   }
 });
 
@@ -56,19 +56,19 @@ t.test('a voter may come only while a majority of the voters that there are then
     { voters: 2, unstarted: 1 },
     { voters: 4, unstarted: 1 },
   ];
-  t.equal(rulesOf(two).refusedAdd({ isLearner: false }), 'notEnoughStartedMembers');
-  t.equal(rulesOf(two).refusedAdd({ isLearner: true }), undefined, 'a learner does not count');
-  t.equal(rulesOf(three).refusedAdd({ isLearner: false }), undefined);
+  t.equal(rulesOf(two).rejectedAdd({ isLearner: false }), 'notEnoughStartedMembers');
+  t.equal(rulesOf(two).rejectedAdd({ isLearner: true }), undefined, 'a learner does not count');
+  t.equal(rulesOf(three).rejectedAdd({ isLearner: false }), undefined);
 });
 
 t.test(
   'a voter may go while a majority of those that stay can be reached; one that is down may always go',
   async (t) => {
-    t.equal(rulesOf({ voters: 3 }).refusedRemoval(2n), undefined);
-    t.equal(rulesOf({ voters: 3, down: 1 }).refusedRemoval(2n), 'unhealthy');
-    t.equal(rulesOf({ voters: 3, down: 1 }).refusedRemoval(3n), undefined);
-    t.equal(rulesOf({ voters: 5, down: 1 }).refusedRemoval(2n), undefined);
-    t.equal(rulesOf({ voters: 2, unstarted: 1 }).refusedRemoval(self), 'notEnoughStartedMembers');
+    t.equal(rulesOf({ voters: 3 }).rejectedRemoval(2n), undefined);
+    t.equal(rulesOf({ voters: 3, down: 1 }).rejectedRemoval(2n), 'unhealthy');
+    t.equal(rulesOf({ voters: 3, down: 1 }).rejectedRemoval(3n), undefined);
+    t.equal(rulesOf({ voters: 5, down: 1 }).rejectedRemoval(2n), undefined);
+    t.equal(rulesOf({ voters: 2, unstarted: 1 }).rejectedRemoval(self), 'notEnoughStartedMembers');
   },
 );
 

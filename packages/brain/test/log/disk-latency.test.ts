@@ -1,8 +1,8 @@
 import t from 'tap';
-import { DiskPace } from '@flotilla/brain';
+import { DiskLatency } from '@flotilla/brain';
 
-function paceAfter(...durationsMs: readonly number[]): DiskPace {
-  const pace = new DiskPace();
+function paceAfter(...durationsMs: readonly number[]): DiskLatency {
+  const pace = new DiskLatency();
   for (const durationMs of durationsMs) pace.took(durationMs);
   return pace;
 }

@@ -10,7 +10,7 @@ import { type MemoryFiles, createMemoryFiles } from '../support/memory-files.ts'
 interface Filling {
   /** Why the next writes fail, after having written a part; undefined: they don't. */
   error: NodeJS.ErrnoException | undefined;
-  refusals: number;
+  rejections: number;
 }
 
 const errorOf = (code: string): NodeJS.ErrnoException => Object.assign(new Error(`${code}: a test`), { code });
@@ -22,7 +22,7 @@ function filling<F extends Files>(files: F, disk: Filling, isIt = (_path: string
     async open(path, mode) {
       const { error } = disk;
       if (error && mode === 'create' && isIt(path)) {
-        disk.refusals++;
+        disk.rejections++;
         throw error;
       }
       const file = await files.open(path, mode);
@@ -32,7 +32,7 @@ function filling<F extends Files>(files: F, disk: Filling, isIt = (_path: string
           // It may have room again before this has failed.
           const { error } = disk;
           if (!error || writes.length === 0 || !isIt(path)) return await file.write(writes);
-          disk.refusals++;
+          disk.rejections++;
           await file.write(
             writes.map(({ position, bytes }) => ({ position, bytes: bytes.subarray(0, bytes.length / 2) })),
           );
@@ -46,7 +46,7 @@ function filling<F extends Files>(files: F, disk: Filling, isIt = (_path: string
 
 for (const code of ['ENOSPC', 'EDQUOT']) {
   t.test(`a log that finds no room (${code}) waits, and holds what was appended then`, async (t) => {
-    const disk: Filling = { error: undefined, refusals: 0 };
+    const disk: Filling = { error: undefined, rejections: 0 };
     const memory: MemoryFiles = createMemoryFiles();
     const { log } = await openLog(filling(memory, disk), { segmentBytes: 400 });
     let next = 1;
@@ -57,7 +57,7 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
       });
       next += 3;
       disk.error = errorOf(code);
-      const refusals = disk.refusals;
+      const rejections = disk.rejections;
       let isDone = false;
       const appended = log
         .append({
@@ -66,15 +66,15 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
         })
         .then(() => (isDone = true));
       next += 2;
-      await until(() => disk.refusals >= refusals + 4);
+      await until(() => disk.rejections >= rejections + 4);
       t.notOk(isDone, 'nothing is acknowledged');
-      t.ok(log.waitsForRoom);
+      t.ok(log.waitsForSpace);
       const crashed = await openLog(createMemoryFiles(memory.image()));
       t.ok((crashed.recovered.entries.at(-1)?.index ?? 0) < next, 'a start in between finds a log');
       await crashed.log.close();
       disk.error = undefined;
       await appended;
-      t.notOk(log.waitsForRoom);
+      t.notOk(log.waitsForSpace);
     }
     t.ok(log.segmentCount > 2, 'segments began on the full disk too');
     const durable = await openLog(createMemoryFiles(memory.durableImage()));
@@ -88,7 +88,7 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
 
 t.test('a log whose sync fails, or whose disk is broken, does not try again', async (t) => {
   for (const code of ['SYNC_FAILED', 'EIO']) {
-    const disk: Filling = { error: undefined, refusals: 0 };
+    const disk: Filling = { error: undefined, rejections: 0 };
     const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
     disk.error = errorOf(code);
     await t.rejects(log.append({ entries: entriesOf(1, 1, 2) }), { code: 'LOG_WRITE_FAILED' });
@@ -98,17 +98,17 @@ t.test('a log whose sync fails, or whose disk is broken, does not try again', as
       { code: 'LOG_WRITE_FAILED' },
       'it has failed for good',
     );
-    t.equal(disk.refusals, 1);
+    t.equal(disk.rejections, 1);
     await log.close();
   }
 });
 
 t.test('a log that is given up while it waits fails', async (t) => {
-  const disk: Filling = { error: undefined, refusals: 0 };
+  const disk: Filling = { error: undefined, rejections: 0 };
   const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
   disk.error = errorOf('ENOSPC');
   const appended = log.append({ entries: entriesOf(1, 1, 2) });
-  await until(() => disk.refusals > 1);
+  await until(() => disk.rejections > 1);
   log.giveUpWaiting();
   await t.rejects(appended, { code: 'LOG_WRITE_FAILED' });
   await log.close();
@@ -119,7 +119,7 @@ t.test('a lone member without room answers with timeouts, says why, and goes on 
   t.teardown(() => plan.clean());
   const [first] = plan.members;
   if (!first) throw new Error('a cluster of one');
-  const disk: Filling = { error: undefined, refusals: 0 };
+  const disk: Filling = { error: undefined, rejections: 0 };
   const files = (): Files => filling(createSystemFiles(), disk);
   const brain = await startMember(first, { files: files() });
   await brain.ready;
@@ -136,7 +136,7 @@ t.test('a lone member without room answers with timeouts, says why, and goes on 
   t.match(await (await fetch(`${url}/health`)).text(), /DISK FULL: no room on the disk/);
   const readyz = await fetch(`${url}/readyz?verbose`);
   t.equal(readyz.status, 503);
-  t.match(await readyz.text(), /\[-\]disk_room failed: no room on the disk/);
+  t.match(await readyz.text(), /\[-\]disk_space failed: no room on the disk/);
   t.equal((await fetch(`${url}/livez`)).status, 200, 'to start it again would not help');
   disk.error = undefined;
   await client.kv.Put({ key: Buffer.from('c') });
@@ -148,8 +148,8 @@ t.test('a lone member without room answers with timeouts, says why, and goes on 
   await until(async () => (await fetch(`${url}/readyz`)).status === 200);
   disk.error = errorOf('ENOSPC');
   const last = client.kv.Put({ key: Buffer.from('d') }).catch((error: unknown) => error);
-  const before = disk.refusals;
-  await until(() => disk.refusals > before);
+  const before = disk.rejections;
+  await until(() => disk.rejections > before);
   await brain.close();
   t.match(
     await last,
@@ -171,7 +171,7 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
   t.teardown(() => plan.clean());
   const [first] = plan.members;
   if (!first) throw new Error('a cluster of one');
-  const disk: Filling = { error: undefined, refusals: 0 };
+  const disk: Filling = { error: undefined, rejections: 0 };
   const openDatabase: OpenDatabase = async (options) => {
     const database = await openDiskDatabase(options);
     let failure: Error | undefined;
@@ -181,7 +181,7 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
       compact: () => database.compact(),
       close: () => database.close(),
       async batch(changes, how) {
-        if (disk.error) disk.refusals++;
+        if (disk.error) disk.rejections++;
         failure ??= disk.error && spent(options.directory, disk.error);
         if (failure) throw failure;
         await database.batch(changes, how);
@@ -201,8 +201,8 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
   await put('a');
   disk.error = errorOf('ENOSPC');
   await put('b');
-  await until(() => disk.refusals > 2);
-  t.match(await readyz(), /\[-\]disk_room failed: no room on the disk/);
+  await until(() => disk.rejections > 2);
+  t.match(await readyz(), /\[-\]disk_space failed: no room on the disk/);
   await put('c');
   t.equal(
     Number((await client.kv.Range({ key: Buffer.from('c') })).count),
@@ -210,12 +210,12 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
     'the log has room, and calls are answered',
   );
   disk.error = undefined;
-  await until(async () => !(await readyz()).includes('disk_room'));
+  await until(async () => !(await readyz()).includes('disk_space'));
   await client.maintenance.HashKV({});
   disk.error = errorOf('ENOSPC');
   await put('d');
-  const before = disk.refusals;
-  await until(() => disk.refusals > before);
+  const before = disk.rejections;
+  await until(() => disk.rejections > before);
   await brain.close();
   client.close();
   disk.error = undefined;
@@ -230,7 +230,7 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
 t.test('a removed member that finds no room to write that down leaves once there is', async (t) => {
   const plan = await planCluster(2);
   t.teardown(() => plan.clean());
-  const disk: Filling = { error: undefined, refusals: 0 };
+  const disk: Filling = { error: undefined, rejections: 0 };
   const files = filling(createSystemFiles(), disk, (path) => path.endsWith('/removed'));
   const [stays, leaves] = await Promise.all(
     plan.members.map((member, i) => startMember(member, i === 1 ? { files } : {})),
@@ -248,7 +248,7 @@ t.test('a removed member that finds no room to write that down leaves once there
     await client.cluster.MemberRemove({ ID }).catch((error: unknown) => error);
     return (await client.cluster.MemberList({})).members.every((member) => toId(member.ID ?? 0) !== toId(ID));
   });
-  await until(() => disk.refusals > 1);
+  await until(() => disk.rejections > 1);
   disk.error = undefined;
   t.match(await stopped, { code: 'MEMBER_REMOVED' });
   await leaves.close();
@@ -263,7 +263,7 @@ t.test('a removed member that finds no room to write that down leaves once there
 t.test('a leader without room lets another lead, and catches up when there is room', async (t) => {
   const plan = await planCluster(3);
   t.teardown(() => plan.clean());
-  const disks = plan.members.map((): Filling => ({ error: undefined, refusals: 0 }));
+  const disks = plan.members.map((): Filling => ({ error: undefined, rejections: 0 }));
   const brains = await Promise.all(
     plan.members.map((member, i) => startMember(member, { files: filling(createSystemFiles(), disks[i] as Filling) })),
   );

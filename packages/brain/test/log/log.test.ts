@@ -189,13 +189,13 @@ t.test('the loss of synced batches shows at once, before the mark of the witness
     const opened = await openLog(createMemoryFiles(new Map(image).set(firstSegment, content)));
     return opened.log.close();
   };
-  const refusal = { code: 'DATA_CORRUPT', message: /had been synced/ };
+  const rejection = { code: 'DATA_CORRUPT', message: /had been synced/ };
   for (const [i, end] of ends.entries()) {
     const lost = Uint8Array.from(bytes).fill(0, end);
-    if (i < 3) await t.rejects(open(lost), refusal);
+    if (i < 3) await t.rejects(open(lost), rejection);
     else await open(lost);
     // Either mark alone still shows the loss of one batch more.
-    if (i < 2) for (const mark of [4096, 8192]) await t.rejects(open(flip(lost, mark * 8)), refusal);
+    if (i < 2) for (const mark of [4096, 8192]) await t.rejects(open(flip(lost, mark * 8)), rejection);
   }
   await log.close();
 });

@@ -4,7 +4,7 @@ import { systemRandomness } from '@flotilla/base';
 import { createTestClock } from '@flotilla/store/test/support/test-clock';
 
 function begin() {
-  const state = { applyLag: 0, hasRoom: true, nowMs: 0 };
+  const state = { applyLag: 0, hasSpace: true, nowMs: 0 };
   const clock = createTestClock();
   const proposals = new Proposals({
     self: 1n,
@@ -14,7 +14,7 @@ function begin() {
     maxRequestBytes: 1000,
     schedule: () => undefined,
     applyLag: () => state.applyLag,
-    quota: { hasRoomFor: () => state.hasRoom, alarm: new Uint8Array() },
+    quota: { hasSpaceFor: () => state.hasSpace, alarm: new Uint8Array() },
     durations: { add: () => undefined },
     timeoutReason: () => 'timeout',
   });

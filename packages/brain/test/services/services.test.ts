@@ -183,10 +183,10 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
     const count = client.kv.RangeStream({ key: key('s'), range_end: key('t'), count_only: true });
     for await (const { range_response } of count) t.equal(toSafeInteger(range_response?.count), 95);
     const sorted = client.kv.RangeStream({ key: key('s'), sort_order: etcdserverpb.RangeRequest.SortOrder.DESCEND });
-    const refused = await sorted[Symbol.asyncIterator]()
+    const rejected = await sorted[Symbol.asyncIterator]()
       .next()
       .catch((error: unknown) => error);
-    t.match(refused, { status: 12, message: 'RangeStream does not support custom sort orders' });
+    t.match(rejected, { status: 12, message: 'RangeStream does not support custom sort orders' });
   });
 });
 

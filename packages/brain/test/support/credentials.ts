@@ -9,7 +9,7 @@ export interface As {
 export const withToken = (token: string): As => ({ metadata: { token } });
 
 /** How a call was refused: `code text`; `ok` when it was answered. */
-export async function refusal(call: Promise<unknown> | AsyncIterable<unknown>): Promise<string> {
+export async function rejection(call: Promise<unknown> | AsyncIterable<unknown>): Promise<string> {
   try {
     if (call instanceof Promise) await call;
     else for await (const _ of call);

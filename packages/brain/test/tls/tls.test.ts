@@ -61,13 +61,13 @@ for (const kind of rpcServerKinds) {
     t.equal(await put(target, { ca, ...pem(client) }), 'ok');
     t.match(await get(`https://${target}/health`, { ca, ...pem(client) }), /^200 {"health":"true"/);
     t.match(await get(`https://${target}/v3/kv/range`, { ca, ...pem(client) }), /^501/, 'the gateway answers too');
-    const refusals = {
+    const rejections = {
       'without a certificate': { ca },
       'with one of another CA': { ca, ...stranger },
       'that does not trust the member': { ca: (await createAuthority()).ca, ...pem(client) },
       'in clear text': undefined,
     };
-    for (const [who, tls] of Object.entries(refusals)) t.equal(await put(target, tls), 'RpcError', `a client ${who}`);
+    for (const [who, tls] of Object.entries(rejections)) t.equal(await put(target, tls), 'RpcError', `a client ${who}`);
     await t.rejects(get(`https://${target}/health`, { ca }));
     t.ok(log.some((line) => line.includes('the client shows no certificate')));
     t.ok(log.some((line) => line.includes('is not trusted')));
@@ -269,9 +269,9 @@ t.test('a member whose certificate is revoked does not reach the others', async 
   const plan = withPeerTls(await planCluster(3), files, pairs);
   const { brains, logs } = await startMembers(t, plan, (i) => (i === 2 ? {} : { 'peer-crl-file': list }));
   await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
-  const refused = (lines: readonly string[] = []): boolean =>
+  const rejected = (lines: readonly string[] = []): boolean =>
     lines.some((line) => line.includes('a connection was refused') && line.includes('is revoked'));
-  await until(() => refused(logs[0]) && refused(logs[1]));
+  await until(() => rejected(logs[0]) && rejected(logs[1]));
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });
 
@@ -283,11 +283,11 @@ t.test('a member whose common name is not allowed stays outside', async (t) => {
     i === 2 ? {} : { 'peer-cert-allowed-cn': ['m1', 'm2'] },
   );
   await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
-  const refused = (lines: readonly string[] = []): boolean =>
+  const rejected = (lines: readonly string[] = []): boolean =>
     lines.some((line) => line.includes('a connection was refused') && line.includes('common name is none of m1, m2'));
   const notCalled = (lines: readonly string[] = []): boolean =>
     lines.some((line) => line.includes('no connection to a member') && line.includes('common name is none of m1, m2'));
-  await until(() => refused(logs[0]) && refused(logs[1]) && notCalled(logs[0]) && notCalled(logs[1]));
+  await until(() => rejected(logs[0]) && rejected(logs[1]) && notCalled(logs[0]) && notCalled(logs[1]));
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });
 

@@ -1,10 +1,10 @@
 import t from 'tap';
 import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import {
-  type Front,
+  type PortMux,
   type PeerReceiver,
   type PeerTransport,
-  openFront,
+  openPortMux,
   peerHandlers,
   peerService,
   startGrpcTransport,
@@ -65,7 +65,7 @@ async function openEnd(options: {
   };
   const grpc = createRpcServer('flotilla');
   grpc.add(peerService, peerHandlers({ clusterId, self: id, receiver, onReceived: () => undefined }));
-  const front: Front = await openFront({
+  const front: PortMux = await openPortMux({
     place: { host: '127.0.0.1', port },
     flag: 'listen-peer-urls',
     grpc,

@@ -101,7 +101,7 @@ function troubleOnNode(pod: Pod): readonly string[] {
 
 function explanationTables(explanations: readonly NodeExplanation[], chosen: string | undefined): readonly string[] {
   const fitting = explanations.filter((one) => one.outcome === 'fits');
-  const refusing = explanations.filter((one) => one.outcome === 'refuses');
+  const refusing = explanations.filter((one) => one.outcome === 'rejects');
   const columns = fitting[0]?.scores.map(({ plugin, weight }) => `${plugin}×${weight}`) ?? [];
   const scores = textTable([
     ['NODE', 'TOTAL', ...columns],
@@ -113,7 +113,7 @@ function explanationTables(explanations: readonly NodeExplanation[], chosen: str
   ]);
   const refusals = textTable([
     ['NODE', 'REFUSED BY', 'REASON'],
-    ...refusing.map(({ node, refusal: { plugin, rejection } }) => {
+    ...refusing.map(({ node, rejection: { plugin, rejection } }) => {
       const missing = (rejection.shortfalls ?? []).map(amountText).join(', ');
       return [node, plugin, rejection.reasons.join(', ') + (missing === '' ? '' : ` (${missing} too little)`)];
     }),

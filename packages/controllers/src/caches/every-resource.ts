@@ -46,7 +46,7 @@ export function resourceOfKind(
 const refreshMs = 30_000;
 const settleMs = 1000;
 /** The longest time that a term waits for resources that may be broken. */
-const patienceMs = 5000;
+const timeoutMs = 5000;
 
 /** Resources without a cache: their objects expire by themselves, and have no owners. */
 const leftOut = new Set(['events', 'events.events.k8s.io']);
@@ -138,11 +138,11 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     },
     async waitForRevision(revision, signal) {
       await unlessAborted(firstDiscovery, signal);
-      const patience = new AbortController();
-      const either = AbortSignal.any([signal, patience.signal]);
+      const timeout = new AbortController();
+      const either = AbortSignal.any([signal, timeout.signal]);
       // Every cache that is not synced yet adds a listener to this signal.
       setMaxListeners(0, either);
-      const timer = clock.after(patienceMs, () => patience.abort());
+      const timer = clock.after(timeoutMs, () => timeout.abort());
       const outcomes = await Promise.allSettled([...waits.values()].map((wait) => wait(revision, either)));
       timer.cancel();
       const late = outcomes.filter(({ status }) => status === 'rejected').length;

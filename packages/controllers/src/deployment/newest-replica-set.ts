@@ -26,9 +26,9 @@ export function newestSize({ deployment, newest, old }: Rollout): number {
   const wanted = replicasOf(deployment.spec);
   const current = newest ? replicasOf(newest.spec) : 0;
   if (deployment.spec.strategy.type === 'Recreate') return wanted;
-  const room = wanted + boundsOf(deployment).maxSurge - wantedBy(old) - current;
-  if (room <= 0) return current;
-  return current + Math.min(room, wanted - current);
+  const headroom = wanted + boundsOf(deployment).maxSurge - wantedBy(old) - current;
+  if (headroom <= 0) return current;
+  return current + Math.min(headroom, wanted - current);
 }
 
 export async function ensureNewest(step: Step): Promise<void> {

@@ -57,8 +57,8 @@ function isUnused({ caches, clock }: ControllerContext, secret: Secret): boolean
   if (!isLongAgo(labels?.[lastUsedLabel] ?? creationTimestamp, clock.wallMs())) return false;
   const account = caches.of(serviceAccounts).get(accountKeyOf(secret) ?? '');
   if (account?.secrets?.some((listed) => listed.name === name) !== true) return false;
-  const neighbours = caches.of(pods).inNamespace(namespace);
-  return !neighbours.some((pod) => namedObjects(pod).secrets.has(name));
+  const neighbors = caches.of(pods).inNamespace(namespace);
+  return !neighbors.some((pod) => namedObjects(pod).secrets.has(name));
 }
 
 /** Both writes apply only to the version that was checked: the token may have been used since. */

@@ -15,17 +15,17 @@ interface PrefixLengths {
 export function clusterCidrsOf(cidrs: readonly string[], ofNodes: PrefixLengths): readonly ClusterCidr[] {
   const families = new Set<number>();
   return cidrs.map((cidr) => {
-    const refuse = (why: string): OperatingError => new OperatingError('INVALID_OPTIONS', `--cluster-cidr: ${why}`);
+    const reject = (why: string): OperatingError => new OperatingError('INVALID_OPTIONS', `--cluster-cidr: ${why}`);
     const range = parseAddressRange(cidr);
-    if (!range) throw refuse(`"${cidr}" is no range of addresses such as 10.244.0.0/16`);
-    if (families.has(range.family)) throw refuse(`${cidr} is the second range of IPv${range.family}; one is enough`);
+    if (!range) throw reject(`"${cidr}" is no range of addresses such as 10.244.0.0/16`);
+    if (families.has(range.family)) throw reject(`${cidr} is the second range of IPv${range.family}; one is enough`);
     families.add(range.family);
     const [nodePrefixLength, flag] =
       range.family === 4 ? [ofNodes.ipv4, 'node-cidr-mask-size-ipv4'] : [ofNodes.ipv6, 'node-cidr-mask-size-ipv6'];
     const partBits = nodePrefixLength - range.prefixLength;
     if (partBits < 0 || partBits > partBitsMax || nodePrefixLength > range.bits.length) {
       const most = Math.min(range.bits.length, range.prefixLength + partBitsMax);
-      throw refuse(`--${flag} must be from ${range.prefixLength} to ${most} for ${cidr}, not ${nodePrefixLength}`);
+      throw reject(`--${flag} must be from ${range.prefixLength} to ${most} for ${cidr}, not ${nodePrefixLength}`);
     }
     return { cidr, nodePrefixLength };
   });

@@ -49,14 +49,14 @@ export interface PodWriter {
 }
 
 /** The messages of the owner's events about its pods. */
-export interface PodWords {
+export interface PodEventTexts {
   created(owner: KubeObject, name: string): string;
   notCreated(owner: KubeObject, name: string, why: string): string;
   deleted(owner: KubeObject, name: string): string;
   notDeleted(owner: KubeObject, name: string, why: string): string;
 }
 
-const usualWords: PodWords = {
+const defaultTexts: PodEventTexts = {
   created: (_, name) => `Created pod: ${name}`,
   notCreated: (_, __, why) => `Error creating: ${why}`,
   deleted: (_, name) => `Deleted pod: ${name}`,
@@ -65,7 +65,7 @@ const usualWords: PodWords = {
 
 export function createPodWriter(
   { client, caches, recorder, randomness }: ControllerContext,
-  words: PodWords = usualWords,
+  texts: PodEventTexts = defaultTexts,
 ): PodWriter {
   // The creates of a batch, and those of other owners at the same moment, are sent in one call.
   const resource = client.withGatheredCreations().resource(pods);
@@ -87,7 +87,7 @@ export function createPodWriter(
       const made = await createOrFind(owner, pod, signal);
       if (made) written.wrote(uid, made);
       close();
-      recorder.record(owner, { type: 'Normal', reason: 'SuccessfulCreate', message: words.created(owner, name) });
+      recorder.record(owner, { type: 'Normal', reason: 'SuccessfulCreate', message: texts.created(owner, name) });
       return made;
     } catch (error) {
       // A create without an answer may have succeeded, so the pod's name stays open.
@@ -95,7 +95,7 @@ export function createPodWriter(
       close();
       // The namespace is being deleted, so the owner will be deleted too.
       if (isNamespaceTerminating(error)) return undefined;
-      const message = words.notCreated(owner, name, messageOf(error));
+      const message = texts.notCreated(owner, name, messageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
     }
@@ -120,13 +120,13 @@ export function createPodWriter(
       await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal });
     } catch (error) {
       if (!isNotFound(error)) {
-        const message = words.notDeleted(owner, name, messageOf(error));
+        const message = texts.notDeleted(owner, name, messageOf(error));
         recorder.record(owner, { type: 'Warning', reason: 'FailedDelete', message });
         throw error;
       }
     }
     deletedUids.set(uidOf(owner), new Set([...(deletedUids.get(uidOf(owner)) ?? []), uid]));
-    recorder.record(owner, { type: 'Normal', reason: 'SuccessfulDelete', message: words.deleted(owner, name) });
+    recorder.record(owner, { type: 'Normal', reason: 'SuccessfulDelete', message: texts.deleted(owner, name) });
   };
   const createAll = async (owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created> => {
     const made: Pod[] = [];

@@ -13,7 +13,7 @@ import {
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
-import { type PodWords, type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
+import { type PodEventTexts, type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { availableInMs } from '../pod/state.ts';
 import { type RevisionHistory, revisionHistory, templateOf, truncateHistory } from '../revisions/revision-history.ts';
 import { ensureClaims, settleOwners } from './claims.ts';
@@ -25,7 +25,7 @@ const recheckMs = 1000;
 const ownerKind = selectingOwner(statefulSets);
 
 /** The messages of events about members. */
-const words: PodWords = {
+const texts: PodEventTexts = {
   created: ({ metadata }, name) => `create Pod ${name} in StatefulSet ${metadata.name} successful`,
   notCreated: ({ metadata }, name, why) => `create Pod ${name} in StatefulSet ${metadata.name} failed error: ${why}`,
   deleted: ({ metadata }, name) => `delete Pod ${name} in StatefulSet ${metadata.name} successful`,
@@ -38,7 +38,7 @@ export const statefulSetController: ControllerDefinition = {
   reads: [statefulSets, pods, controllerRevisions, persistentVolumeClaims],
   register(context) {
     const { caches, clock, enqueueOn } = context;
-    const writer = createPodWriter(context, words);
+    const writer = createPodWriter(context, texts);
     enqueueOn(statefulSets, (set) => [keyOf(set)]);
     enqueueOn(pods, ownersOf(caches, ownerKind));
 

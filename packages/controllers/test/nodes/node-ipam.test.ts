@@ -40,7 +40,7 @@ t.test('each node gets a range of each family, and none has that of another', as
 });
 
 t.test('ranges that can not be given out are refused', (t) => {
-  const refusal = (...cidrs: string[]) => {
+  const rejection = (...cidrs: string[]) => {
     try {
       clusterCidrsOf(cidrs, ofNodes);
       return '';
@@ -48,9 +48,9 @@ t.test('ranges that can not be given out are refused', (t) => {
       return String(error);
     }
   };
-  t.match(refusal('10.244.0.0'), '"10.244.0.0" is no range');
-  t.match(refusal('10.244.0.0/16', '10.245.0.0/16'), 'second range of IPv4');
-  t.match(refusal('10.244.0.0/25'), '--node-cidr-mask-size-ipv4 must be from 25 to 32 for 10.244.0.0/25, not 24');
-  t.match(refusal('fd00::/40'), '--node-cidr-mask-size-ipv6 must be from 40 to 56');
+  t.match(rejection('10.244.0.0'), '"10.244.0.0" is no range');
+  t.match(rejection('10.244.0.0/16', '10.245.0.0/16'), 'second range of IPv4');
+  t.match(rejection('10.244.0.0/25'), '--node-cidr-mask-size-ipv4 must be from 25 to 32 for 10.244.0.0/25, not 24');
+  t.match(rejection('fd00::/40'), '--node-cidr-mask-size-ipv6 must be from 40 to 56');
   t.end();
 });

@@ -18,7 +18,7 @@ import { startCluster } from '../support/cluster.ts';
 
 const at = { namespace: 'default', name: 'data' };
 
-async function world(t: Test, classes: Readonly<Record<string, Partial<StorageClass>>>) {
+async function environment(t: Test, classes: Readonly<Record<string, Partial<StorageClass>>>) {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'volumes-')));
   const cluster = await startCluster();
   t.teardown(async () => {
@@ -56,7 +56,7 @@ async function world(t: Test, classes: Readonly<Record<string, Partial<StorageCl
 }
 
 t.test('a claim gets a directory once its pod has a node; it grows, and goes with the claim', async (t) => {
-  const { client, run, until, claim, bound, volumes, directory } = await world(t, {
+  const { client, run, until, claim, bound, volumes, directory } = await environment(t, {
     standard: { volumeBindingMode: 'WaitForFirstConsumer', allowVolumeExpansion: true },
   });
   await claim('standard');
@@ -83,7 +83,7 @@ t.test('a claim gets a directory once its pod has a node; it grows, and goes wit
 });
 
 t.test('a class may keep the data, also when its volume is deleted by hand', async (t) => {
-  const { client, until, claim, bound, volumes } = await world(t, { kept: { reclaimPolicy: 'Retain' } });
+  const { client, until, claim, bound, volumes } = await environment(t, { kept: { reclaimPolicy: 'Retain' } });
   await claim('kept');
   await until(async () => (await bound()).status?.phase === 'Bound');
   const [volume] = await volumes();
@@ -95,7 +95,7 @@ t.test('a class may keep the data, also when its volume is deleted by hand', asy
 });
 
 t.test('a path outside of the volumes is never removed', async (t) => {
-  const { client, until, claim, bound, volumes, directory } = await world(t, { standard: {} });
+  const { client, until, claim, bound, volumes, directory } = await environment(t, { standard: {} });
   await claim('standard');
   await until(async () => (await bound()).status?.phase === 'Bound');
   const [volume] = await volumes();
@@ -114,11 +114,11 @@ t.test('a path outside of the volumes is never removed', async (t) => {
 });
 
 t.test('a claim on what a directory cannot be is told so', async (t) => {
-  const { client, until, claim, volumes } = await world(t, { standard: {} });
+  const { client, until, claim, volumes } = await environment(t, { standard: {} });
   await claim('standard', { volumeMode: 'Block' });
-  const refusal = async () =>
+  const rejection = async () =>
     (await client.resource(events).list()).items.find(({ reason }) => reason === 'ProvisioningFailed');
-  await until(async () => (await refusal()) !== undefined);
-  t.match((await refusal())?.message, /no block devices/);
+  await until(async () => (await rejection()) !== undefined);
+  t.match((await rejection())?.message, /no block devices/);
   t.strictSame(await volumes(), []);
 });

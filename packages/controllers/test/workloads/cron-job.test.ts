@@ -110,9 +110,9 @@ t.test('Forbid holds while the cache does not show the job', async (t) => {
 t.test('Replace ends the job that runs, but never the job of this very time', async (t) => {
   const cluster = await startCron(t, { concurrencyPolicy: 'Replace' });
   await cluster.clock.advance(1.5 * minuteMs);
-  let refusals = 1;
+  let rejections = 1;
   cluster.server.intercept = ({ verb, ref }) => {
-    if (verb === 'update' && ref.resource === 'cronjobs' && refusals-- > 0) throw new Error('not now');
+    if (verb === 'update' && ref.resource === 'cronjobs' && rejections-- > 0) throw new Error('not now');
   };
   await cluster.clock.advance(minuteMs);
   t.same(await times(cluster), ['01-01 00:02']);

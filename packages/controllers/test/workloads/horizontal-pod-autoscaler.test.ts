@@ -6,7 +6,7 @@ import { type Load, clientUnderLoad, noLoad } from '../support/load.ts';
 type Spec = autoscalingV2.HorizontalPodAutoscalerSpec;
 const at = { namespace: 'default', name: 'web' };
 
-interface World extends Cluster {
+interface Environment extends Cluster {
   readonly load: Load;
   replicas(): Promise<number | undefined>;
   autoscaler(): Promise<autoscalingV2.HorizontalPodAutoscaler>;
@@ -15,7 +15,7 @@ interface World extends Cluster {
 }
 
 /** A deployment of so many pods that ask for a tenth of a processor each, and its autoscaler. */
-async function world(t: Test, spec: Partial<Spec>, replicas = 2): Promise<World> {
+async function environment(t: Test, spec: Partial<Spec>, replicas = 2): Promise<Environment> {
   const cluster = await startCluster();
   t.teardown(() => cluster.close());
   const { server, client, clock } = cluster;
@@ -60,7 +60,7 @@ const cpu = (averageUtilization: number): autoscalingV2.MetricSpec => ({
 });
 
 t.test('replicas follow the load, up at once and down when five minutes agree', async (t) => {
-  const { load, replicas, run, condition, autoscaler, client } = await world(t, {});
+  const { load, replicas, run, condition, autoscaler, client } = await environment(t, {});
   await run(1_000);
   t.equal(await replicas(), 2, 'a load as it should be changes nothing');
   t.equal(await condition('ScalingLimited'), 'False DesiredWithinRange');
@@ -91,7 +91,7 @@ t.test('replicas follow the load, up at once and down when five minutes agree', 
 });
 
 t.test('a size outside the bounds is mended whatever the load, and zero stays zero', async (t) => {
-  const { load, client, replicas, run, condition } = await world(t, { minReplicas: 3, maxReplicas: 4 });
+  const { load, client, replicas, run, condition } = await environment(t, { minReplicas: 3, maxReplicas: 4 });
   await run(1_000);
   t.equal(await replicas(), 3);
   load.cpuMillis = 900;
@@ -106,7 +106,7 @@ t.test('a size outside the bounds is mended whatever the load, and zero stays ze
 });
 
 t.test('policies limit how much changes within their period', async (t) => {
-  const { load, replicas, run, condition } = await world(t, {
+  const { load, replicas, run, condition } = await environment(t, {
     behavior: {
       scaleUp: { policies: [{ type: 'Pods', value: 1, periodSeconds: 60 }] },
       scaleDown: { selectPolicy: 'Disabled', stabilizationWindowSeconds: 0 },
@@ -127,7 +127,7 @@ t.test('policies limit how much changes within their period', async (t) => {
 t.test('a metric without numbers adds nothing and removes nothing, and says why', async (t) => {
   const metric = { name: 'queue' };
   const queue = { type: 'External', external: { metric, target: { type: 'AverageValue', averageValue: '10' } } };
-  const { load, client, replicas, run, condition } = await world(t, { metrics: [cpu(50), queue] }, 4);
+  const { load, client, replicas, run, condition } = await environment(t, { metrics: [cpu(50), queue] }, 4);
   load.cpuMillis = 50;
   await run(400_000, 1_000);
   t.equal(await replicas(), 4, 'the queue might be long');
@@ -150,7 +150,7 @@ t.test('a metric without numbers adds nothing and removes nothing, and says why'
 });
 
 t.test('pods without numbers speak against a change', async (t) => {
-  const { load, pods, replicas, run } = await world(t, {}, 4);
+  const { load, pods, replicas, run } = await environment(t, {}, 4);
   const [first, second] = await pods();
   load.silent.add(first?.metadata.name ?? '');
   load.cpuMillis = 280;
@@ -167,7 +167,7 @@ t.test('pods without numbers speak against a change', async (t) => {
 
 t.test('numbers of pods, of objects and of containers count as those of processors do', async (t) => {
   const ingress = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', name: 'front' };
-  const { load, pods, replicas, run, autoscaler } = await world(t, {
+  const { load, pods, replicas, run, autoscaler } = await environment(t, {
     metrics: [
       { type: 'Pods', pods: { metric: { name: 'packets' }, target: { type: 'AverageValue', averageValue: '1k' } } },
       {
@@ -209,7 +209,7 @@ t.test('numbers of pods, of objects and of containers count as those of processo
 });
 
 t.test('two autoscalers of the same pods both stand still', async (t) => {
-  const { load, client, replicas, run, condition, autoscaler } = await world(t, {});
+  const { load, client, replicas, run, condition, autoscaler } = await environment(t, {});
   const { spec } = await autoscaler();
   await client.resource(horizontalPodAutoscalers).create({
     apiVersion: 'autoscaling/v2',

@@ -18,8 +18,8 @@ export function Nodes({
     title,
     isDetail: true,
     cell({ metadata, status }) {
-      const room = amountOf(status?.allocatable?.[resource]);
-      const taken = room === 0 ? 0 : requested(held.get(metadata.name) ?? [], resource) / room;
+      const capacity = amountOf(status?.allocatable?.[resource]);
+      const taken = capacity === 0 ? 0 : requested(held.get(metadata.name) ?? [], resource) / capacity;
       return (
         <label>
           <progress value={taken} /> {Math.round(100 * taken)} %

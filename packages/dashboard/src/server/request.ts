@@ -1,7 +1,7 @@
 /** Requests to the API server that served this page. The page holds no credential: a proxy or the browser adds it. */
 
 /** The server refused a request. The message is the server's own. */
-export class Refusal extends Error {
+export class Rejection extends Error {
   /** The HTTP status. */
   readonly code: number;
 
@@ -20,7 +20,7 @@ export async function request(path: string, options: RequestInit = {}): Promise<
   if (response.ok) return response;
   const isStatus = response.headers.get('content-type')?.includes('json') === true;
   const message = isStatus ? ((await response.json()) as { message: string }).message : await response.text();
-  throw new Refusal(response.status, message);
+  throw new Rejection(response.status, message);
 }
 
 export async function getJson<T>(path: string, signal: AbortSignal): Promise<T> {
@@ -33,5 +33,5 @@ export function openSocket(path: string, protocols: string[] = []): WebSocket {
 
 /** A sentence for the user about a failed request. */
 export function sentenceOf(error: unknown): string {
-  return error instanceof Refusal ? error.message : 'The API server does not answer.';
+  return error instanceof Rejection ? error.message : 'The API server does not answer.';
 }

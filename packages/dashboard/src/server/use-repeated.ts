@@ -1,6 +1,6 @@
 /** Data that the page reads again and again, for as long as a component shows it. */
 import { useEffect, useState } from 'preact/hooks';
-import { Refusal, sentenceOf } from './request.ts';
+import { Rejection, sentenceOf } from './request.ts';
 
 export interface Reading<T> {
   /** The newest value; undefined before the first one. It stays while the server can't be reached. */
@@ -36,7 +36,7 @@ export function useRepeated<T>(path: string, read: Reader<T>): Reading<T> {
         again(pauseMs);
       } catch (error) {
         show(newest, sentenceOf(error));
-        again(error instanceof Refusal && error.code === 403 ? forbiddenPauseMs : pauseMs);
+        again(error instanceof Rejection && error.code === 403 ? forbiddenPauseMs : pauseMs);
       }
     };
     void turn();

@@ -32,9 +32,9 @@ export function openShell(
   terminal.onResize(sendSize);
 
   // A browser does not tell a page why a websocket was refused.
-  let lastWords = 'No shell was opened: the container must run, and you need the right to create pods/exec.';
+  let exitMessage = 'No shell was opened: the container must run, and you need the right to create pods/exec.';
   socket.onopen = () => {
-    lastWords = 'The connection was lost.';
+    exitMessage = 'The connection was lost.';
     sendSize();
     terminal.focus();
   };
@@ -43,9 +43,9 @@ export function openShell(
     const bytes = message.subarray(1);
     if (message[0] !== channels.status) terminal.write(bytes);
     else if (bytes.length > 0)
-      lastWords = (JSON.parse(new TextDecoder().decode(bytes)) as Status).message ?? 'The shell has ended.';
+      exitMessage = (JSON.parse(new TextDecoder().decode(bytes)) as Status).message ?? 'The shell has ended.';
   };
-  socket.onclose = () => terminal.write(`\r\n${lastWords}`);
+  socket.onclose = () => terminal.write(`\r\n${exitMessage}`);
 
   return {
     close() {

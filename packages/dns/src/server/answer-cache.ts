@@ -4,7 +4,7 @@
  */
 import { isSmallEnoughToKeep } from '../outside/message.ts';
 
-export interface KnownAnswers {
+export interface AnswerCache {
   find(question: Buffer): Buffer | undefined;
   keep(question: Buffer, answer: Buffer): void;
 }
@@ -13,7 +13,7 @@ const answersMax = 10_000;
 const idBytes = 2;
 
 /** @param changes rises with every change of the cluster */
-export function createKnownAnswers(changes: () => number): KnownAnswers {
+export function createAnswerCache(changes: () => number): AnswerCache {
   const answers = new Map<string, Buffer>();
   let asOf = changes();
   const keyOf = (question: Buffer): string => question.toString('latin1', idBytes);

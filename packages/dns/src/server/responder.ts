@@ -7,8 +7,8 @@ import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet
 import { type Zone, ttl } from '../cluster/zone.ts';
 import type { Forwarder } from '../outside/forwarder.ts';
 import { responseCodeBits } from '../outside/message.ts';
-import { fitted } from './truncation.ts';
-import { createKnownAnswers } from './answer-cache.ts';
+import { truncatedToFit } from './truncation.ts';
+import { createAnswerCache } from './answer-cache.ts';
 
 export type Protocol = 'udp' | 'tcp';
 
@@ -40,7 +40,7 @@ const aliasesMax = 8;
 
 /** @param hasSynced tells whether the zone shows the cluster yet */
 export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () => boolean): Responder {
-  const known = { udp: createKnownAnswers(() => zone.changes), tcp: createKnownAnswers(() => zone.changes) };
+  const known = { udp: createAnswerCache(() => zone.changes), tcp: createAnswerCache(() => zone.changes) };
   return {
     respond(message, protocol) {
       const before = known[protocol].find(message);
@@ -61,7 +61,7 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
         protocol === 'tcp' ? 65_535 : Math.max(512, Math.min(edns?.udpPayloadSize ?? 0, ownPayloadBytes));
       const reply = (code: ResponseCode, content: Content = {}): Buffer => {
         const flags = dnsPacket.AUTHORITATIVE_ANSWER | dnsPacket.RECURSION_AVAILABLE | recursionOf(query) | code;
-        return fitted(
+        return truncatedToFit(
           { type: 'response', id: query.id, flags, questions: [question], ...withEdns(content, edns) },
           maxBytes,
         );

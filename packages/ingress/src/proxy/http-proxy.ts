@@ -88,8 +88,8 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
 
   const serve = async (request: Request, response: Response): Promise<void> => {
     const targets = find(destinationOf(request));
-    if (!targets) return refuse(response, 404, 'default backend - 404');
-    if (targets.length === 0) return refuse(response, 503, 'no pod of the service is ready');
+    if (!targets) return reject(response, 404, 'default backend - 404');
+    if (targets.length === 0) return reject(response, 503, 'no pod of the service is ready');
     const left = new AbortController();
     response.once('close', () => left.abort());
     for (const target of twice(targets)) {
@@ -98,7 +98,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       if (outcome.type === 'answered') return passBack(outcome.answer, response);
       if (outcome.isFinal) break;
     }
-    refuse(response, 502, 'the service does not answer');
+    reject(response, 502, 'the service does not answer');
   };
 
   const passUpgrade = ([target, ...others]: readonly DialTarget[], upgrade: Upgrade): void => {
@@ -228,7 +228,7 @@ function breakOff(response: Response): void {
   response.destroy(new Error('the answer is not whole'));
 }
 
-function refuse(response: Response, status: number, text: string): void {
+function reject(response: Response, status: number, text: string): void {
   (response as ServerResponse).writeHead(status, { 'content-type': 'text/plain' }).end(`${text}\n`);
 }
 

@@ -12,14 +12,14 @@
  * a second.
  */
 import type { IpFamily } from '@flotilla/base';
-import { familyWords } from './family-syntax.ts';
+import { familySyntax } from './family-syntax.ts';
 import { type NftTable, createNftTable } from './nft-table.ts';
 
 /** The bit in the mark of a connection that could have gone to another endpoint. */
 export const hasChoiceMark = 0x8000;
 
 export function createDeadEndpointTable(family: IpFamily): NftTable {
-  const { ip } = familyWords[family];
+  const { ip } = familySyntax[family];
   const rules = `
   tcp flags & (syn | rst) == 0 accept
   ct state new ct status dnat ct timeout set "brief"

@@ -13,7 +13,7 @@ import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { addressRanges, addressText, merged } from '../ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
-import { type FamilyWords, familyWords } from './family-syntax.ts';
+import { type FamilySyntax, familySyntax } from './family-syntax.ts';
 import type { NftTableOptions } from './nft-table.ts';
 import type { Part } from './ruleset.ts';
 
@@ -24,17 +24,17 @@ const hiddenNumbers = 0x4000;
 
 /** The table for the services of one IP family, without its services. */
 export function serviceTableOptions(family: IpFamily): NftTableOptions {
-  const words = familyWords[family];
-  return { table: `${words.ip} flotilla-services`, skeleton: skeleton(words) };
+  const syntax = familySyntax[family];
+  return { table: `${syntax.ip} flotilla-services`, skeleton: skeleton(syntax) };
 }
 
-function destinationOf({ ip, protocol }: FamilyWords): string {
+function destinationOf({ ip, protocol }: FamilySyntax): string {
   return `${ip} daddr . ${protocol} . th dport`;
 }
 
-function skeleton(words: FamilyWords): string {
-  const { ip, address } = words;
-  const destination = destinationOf(words);
+function skeleton(syntax: FamilySyntax): string {
+  const { ip, address } = syntax;
+  const destination = destinationOf(syntax);
   const destinationType = `${address} . inet_proto . inet_service`;
   return `
 map services { type ${destinationType} : verdict; }
@@ -107,7 +107,7 @@ interface Affinity {
 function partOf(route: Route): Part {
   const { kind, protocol, host, port, endpoints, insideEndpoints = [], sourceRanges, affinityMs } = route;
   const family = ipFamilyOf(host);
-  const { ip, address: addressType } = familyWords[family];
+  const { ip, address: addressType } = familySyntax[family];
   const key = `${host} . ${protocol.toLowerCase()} . ${port}`;
   const sets = new Map<string, string>();
   const chains = new Map<string, readonly string[]>();
@@ -117,7 +117,7 @@ function partOf(route: Route): Part {
     const name = `choose-${places.length}-from-${firstNumber}`;
     chains.set(name, [
       `ct mark set numgen random mod ${places.length} offset ${firstNumber}`,
-      `dnat ${ip} to ${destinationOf(familyWords[family])} . ct mark map @endpoints`,
+      `dnat ${ip} to ${destinationOf(familySyntax[family])} . ct mark map @endpoints`,
     ]);
     places.forEach(({ address, port: number }, i) => {
       elements.push(['endpoints', `${key} . ${firstNumber + i}`, `${address} . ${number}`]);

@@ -3,7 +3,7 @@
  * traffic. Traffic from the node to its own pods does not pass these rules, so probes always work.
  */
 import type { IpFamily } from '@flotilla/base';
-import { type FamilyWords, familyWords } from '../nftables/family-syntax.ts';
+import { type FamilySyntax, familySyntax } from '../nftables/family-syntax.ts';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import type { Part } from '../nftables/ruleset.ts';
 import { addressText, portText } from '../ranges.ts';
@@ -12,7 +12,7 @@ import { type PolicyInput, podRules } from './pod-rules.ts';
 import { unknownPods } from './unknown-pods.ts';
 
 /** The last rule of a chain drops, because a rule that reads a port is skipped for a packet that is too short to have one. */
-function skeleton({ ip, address, protocol }: FamilyWords): string {
+function skeleton({ ip, address, protocol }: FamilySyntax): string {
   const [from, to, service] = [`${ip} saddr`, `${ip} daddr`, `${protocol} . th dport`];
   return `
 set known { type ${address}; }
@@ -45,8 +45,8 @@ chain forward {
 }
 
 export function createPolicyTable(family: IpFamily): NftTable {
-  const words = familyWords[family];
-  return createNftTable({ table: `${words.ip} flotilla-policies`, skeleton: skeleton(words) });
+  const syntax = familySyntax[family];
+  return createNftTable({ table: `${syntax.ip} flotilla-policies`, skeleton: skeleton(syntax) });
 }
 
 /**
@@ -55,7 +55,7 @@ export function createPolicyTable(family: IpFamily): NftTable {
  */
 export function createSourceTable(family: IpFamily): NftTable {
   return createNftTable({
-    table: `${familyWords[family].ip} flotilla-sources`,
+    table: `${familySyntax[family].ip} flotilla-sources`,
     skeleton: `
 chain arriving {
   type filter hook prerouting priority -300

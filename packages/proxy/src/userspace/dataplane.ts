@@ -2,7 +2,7 @@
 import { type Clock, type Logger, type NetworkAccess, messageOf, ownNetwork } from '@flotilla/base';
 import type { Dataplane, RouteNotices } from '../dataplane.ts';
 import { type Route, routeKey } from '../table/route.ts';
-import type { Forwarder, ForwarderSurroundings } from './forwarder.ts';
+import type { Forwarder, ForwarderContext } from './forwarder.ts';
 import { createTcpForwarder } from './tcp-forwarder.ts';
 import { createUdpForwarder } from './udp-forwarder.ts';
 
@@ -19,7 +19,7 @@ export interface UserspaceOptions {
 export function userspaceDataplane({ notices, ...options }: UserspaceOptions): Dataplane {
   const { logger } = options;
   const forwarders = new Map<string, Forwarder>();
-  const surroundings: ForwarderSurroundings = {
+  const context: ForwarderContext = {
     ...notices,
     ...options,
     leadsBack: (protocol, { address: host, port }) =>
@@ -45,7 +45,7 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
       return notices.denied(route, { reason: 'ProtocolNotServed', message });
     }
     const create = route.protocol === 'UDP' ? createUdpForwarder : createTcpForwarder;
-    forwarders.set(key, create(route, surroundings));
+    forwarders.set(key, create(route, context));
   };
 
   return {

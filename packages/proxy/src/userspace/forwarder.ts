@@ -22,7 +22,7 @@ export interface Forwarder {
   close(): Promise<void>;
 }
 
-export interface ForwarderSurroundings extends RouteNotices {
+export interface ForwarderContext extends RouteNotices {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The network in which endpoints are reached. */
@@ -57,11 +57,7 @@ export async function listenOrMove(
  * machine, or the metadata service of a cloud. Where services have loopback addresses, pods have such addresses too.
  * The address of a host port comes from a kubelet, and is trusted.
  */
-export function mayReach(
-  { protocol, owner }: Route,
-  endpoint: Endpoint,
-  { leadsBack }: ForwarderSurroundings,
-): boolean {
+export function mayReach({ protocol, owner }: Route, endpoint: Endpoint, { leadsBack }: ForwarderContext): boolean {
   const onLoopback = 'containers' in owner.spec || isLoopbackAddress(owner.spec.clusterIP ?? '');
   return !isForbiddenTarget(endpoint.address, { onLoopback }) && !leadsBack(protocol, endpoint);
 }

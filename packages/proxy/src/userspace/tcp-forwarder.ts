@@ -12,16 +12,16 @@ import {
   maxClientsPerRoute,
   mayReach,
   type Forwarder,
-  type ForwarderSurroundings,
+  type ForwarderContext,
 } from './forwarder.ts';
 import { holdPort } from './port-holder.ts';
 
 /** An endpoint that does not answer at all costs a client this long. */
 const connectTimeoutMs = 2_000;
 
-export function createTcpForwarder(initial: Route, surroundings: ForwarderSurroundings): Forwarder {
-  const { clock, logger } = surroundings;
-  const choice = createRouteChoice(clock, surroundings.clusterRanges);
+export function createTcpForwarder(initial: Route, context: ForwarderContext): Forwarder {
+  const { clock, logger } = context;
+  const choice = createRouteChoice(clock, context.clusterRanges);
   /** Client → the endpoint it is connected to, once it is. */
   const clients = new Map<Socket, string | undefined>();
   let route = initial;
@@ -53,8 +53,8 @@ export function createTcpForwarder(initial: Route, surroundings: ForwarderSurrou
     // Until it is piped, a client that goes away tells so by an error only.
     client.on('error', () => client.destroy());
     for (const endpoint of choice.order(address)) {
-      if (!mayReach(route, endpoint, surroundings)) continue;
-      const upstream = await connectTo(endpoint, client, surroundings);
+      if (!mayReach(route, endpoint, context)) continue;
+      const upstream = await connectTo(endpoint, client, context);
       if (client.destroyed) return void upstream?.destroy();
       if (!upstream) continue;
       // The endpoint may have gone while it was connected to.
@@ -72,8 +72,8 @@ export function createTcpForwarder(initial: Route, surroundings: ForwarderSurrou
   const holder = holdPort({
     clock,
     portName: `tcp/${initial.host}:${initial.port}`,
-    bind: () => listenOrMove(route, (port) => listen(server, { host: route.host, port }), surroundings),
-    denied: (denial) => surroundings.denied(route, denial),
+    bind: () => listenOrMove(route, (port) => listen(server, { host: route.host, port }), context),
+    denied: (denial) => context.denied(route, denial),
   });
   const shutDown = async (): Promise<void> => {
     await holder.close();
@@ -113,7 +113,7 @@ function listen(server: Server, { host, port }: Pick<Route, 'host' | 'port'>): P
 async function connectTo(
   endpoint: Endpoint,
   client: Socket,
-  { clock, logger, network }: ForwarderSurroundings,
+  { clock, logger, network }: ForwarderContext,
 ): Promise<Socket | undefined> {
   const over = new AbortController();
   const giveUp = (): void => over.abort();

@@ -13,7 +13,7 @@ import {
   maxClientsPerRoute,
   mayReach,
   type Forwarder,
-  type ForwarderSurroundings,
+  type ForwarderContext,
 } from './forwarder.ts';
 import { holdPort } from './port-holder.ts';
 
@@ -25,9 +25,9 @@ interface Session {
   idle: Timer;
 }
 
-export function createUdpForwarder(initial: Route, surroundings: ForwarderSurroundings): Forwarder {
-  const { clock, logger, network } = surroundings;
-  const choice = createRouteChoice(clock, surroundings.clusterRanges);
+export function createUdpForwarder(initial: Route, context: ForwarderContext): Forwarder {
+  const { clock, logger, network } = context;
+  const choice = createRouteChoice(clock, context.clusterRanges);
   const sessions = new Map<string, Session>();
   let listener: Socket | undefined;
   let route = initial;
@@ -49,7 +49,7 @@ export function createUdpForwarder(initial: Route, surroundings: ForwarderSurrou
   update(initial);
 
   const open = (client: string, { address, port }: RemoteInfo): Session | undefined => {
-    const endpoint = choice.order(address).find((one) => mayReach(route, one, surroundings));
+    const endpoint = choice.order(address).find((one) => mayReach(route, one, context));
     if (!endpoint || !isAdmitted(route, address) || sessions.size >= maxClientsPerRoute) return undefined;
     choice.chose(address, endpoint);
     const upstream = network.openDatagrams(endpoint.address.includes(':') ? 'udp6' : 'udp4').then(async (socket) => {
@@ -98,8 +98,8 @@ export function createUdpForwarder(initial: Route, surroundings: ForwarderSurrou
   const holder = holdPort({
     clock,
     portName: `udp/${initial.host}:${initial.port}`,
-    bind: () => listenOrMove(route, listen, surroundings),
-    denied: (denial) => surroundings.denied(route, denial),
+    bind: () => listenOrMove(route, listen, context),
+    denied: (denial) => context.denied(route, denial),
   });
   const shutDown = async (): Promise<void> => {
     await holder.close();

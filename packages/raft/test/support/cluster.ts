@@ -46,7 +46,7 @@ export function runSeed(options: RunOptions): void {
   const cluster = new Cluster(options);
   const cycles = options.newcomers > 0 ? 4 : 1;
   for (let cycle = 0; cycle < cycles; cycle++) {
-    for (let i = 0; i < options.events / cycles; i++) cluster.misfortune();
+    for (let i = 0; i < options.events / cycles; i++) cluster.injectFault();
     cluster.heal();
     cluster.rebuild();
   }
@@ -126,7 +126,7 @@ class Cluster {
   }
 
   /** One event of the safety phase. */
-  misfortune(): void {
+  injectFault(): void {
     // Each stopped member runs again, in the configuration or not.
     if (this.#retired.size > 0) this.#retired = new Set();
     let at = this.#random.next() * this.#totalWeight;

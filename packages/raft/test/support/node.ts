@@ -157,8 +157,8 @@ export class Node {
 
   /** A change whose context says so is refused by the state machine, here as everywhere. */
   #change(entry: Entry): Config {
-    const refused = decoder.decode(decodeConfChange(entry.data).context) === 'refuse';
-    return refused ? this.raft.refuseConfChange(entry) : this.raft.applyConfChange(entry);
+    const rejected = decoder.decode(decodeConfChange(entry.data).context) === 'refuse';
+    return rejected ? this.raft.rejectConfChange(entry) : this.raft.applyConfChange(entry);
   }
 
   #apply(committed: readonly Entry[]): void {

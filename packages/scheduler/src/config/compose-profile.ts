@@ -91,7 +91,7 @@ function merged(
   return [...kept, ...set.enabled.filter(({ name }) => !kept.some((plugin) => plugin.name === name))];
 }
 
-interface Surroundings {
+interface Dependencies {
   readonly directory: string;
   readonly problems: Problem[];
 }
@@ -99,7 +99,7 @@ interface Surroundings {
 async function makerOf(
   name: string,
   args: unknown,
-  { directory, problems }: Surroundings,
+  { directory, problems }: Dependencies,
 ): Promise<MakePlugin | undefined> {
   const path = ['pluginConfig', name];
   const entry = pluginTable.find((one) => one.name === name);

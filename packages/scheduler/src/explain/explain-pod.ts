@@ -5,7 +5,7 @@ import { systemRandomness } from '@flotilla/base';
 import { ask, prepareFilters } from '../framework/filters.ts';
 import { Nominations } from '../framework/nominations.ts';
 import type { Profile } from '../framework/profile.ts';
-import type { Refusal } from '../framework/rejection.ts';
+import type { PluginRejection } from '../framework/rejection.ts';
 import { SchedulingCycles } from '../framework/scheduling-cycle.ts';
 import { prepareScorers, writeScores } from '../framework/scorers.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -18,7 +18,7 @@ export interface PluginScore {
 }
 
 export type NodeExplanation =
-  | { readonly node: string; readonly outcome: 'refuses'; readonly refusal: Refusal }
+  | { readonly node: string; readonly outcome: 'rejects'; readonly rejection: PluginRejection }
   | {
       readonly node: string;
       readonly outcome: 'fits';
@@ -42,22 +42,22 @@ export function explainPod(
     nodes,
     plugins.map(({ plugin }) => plugin),
   );
-  const askBesidePromised = new SchedulingCycles({
+  const askBesideNominated = new SchedulingCycles({
     nodes,
     profile,
     nominations,
     randomness: systemRandomness,
   }).checkFor(coming);
-  const refusalOf = (row: number): Refusal | undefined => {
-    if (prepared.outcome === 'refused') return prepared.refusal;
-    const isPromised = nominations.placesBefore(coming, nodes, row).length > 0;
-    return isPromised ? askBesidePromised(row) : ask(prepared.filters, coming, nodes, row);
+  const rejectionOf = (row: number): PluginRejection | undefined => {
+    if (prepared.outcome === 'rejected') return prepared.rejection;
+    const isNominated = nominations.placesBefore(coming, nodes, row).length > 0;
+    return isNominated ? askBesideNominated(row) : ask(prepared.filters, coming, nodes, row);
   };
-  const refused: NodeExplanation[] = [];
+  const rejected: NodeExplanation[] = [];
   const fitting: number[] = [];
   for (const row of nodes.rows()) {
-    const refusal = refusalOf(row);
-    if (refusal) refused.push({ node: nodes.nameOf(row), outcome: 'refuses', refusal });
+    const rejection = rejectionOf(row);
+    if (rejection) rejected.push({ node: nodes.nameOf(row), outcome: 'rejects', rejection });
     else fitting.push(row);
   }
 
@@ -74,5 +74,5 @@ export function explainPod(
     const total = scores.reduce((sum, { weight, score }) => sum + weight * score, 0);
     return { node: nodes.nameOf(row), outcome: 'fits' as const, scores, total };
   });
-  return [...scored.sort((a, b) => b.total - a.total), ...refused];
+  return [...scored.sort((a, b) => b.total - a.total), ...rejected];
 }

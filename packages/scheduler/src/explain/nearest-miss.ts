@@ -15,19 +15,19 @@ import type { Diagnosis, Shortfall } from '../framework/rejection.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { takenPort } from '../plugins/node-ports/node-ports.ts';
 
-interface Refused {
+interface Rejected {
   readonly pod: Pod;
   readonly nodes: NodeTable;
-  readonly refusals: Diagnosis['refusals'];
+  readonly rejections: Diagnosis['rejections'];
 }
 
 /** A node that a later filter refuses has passed the earlier ones, so the later filters come first. */
-const advisers = [withRemedy, unlabelled, leastShort, fullOfPods, portTaken, cordoned, tainted, unselected];
+const advisers = [withRemedy, unlabeled, leastShort, fullOfPods, portTaken, cordoned, tainted, unselected];
 
 /** @returns undefined when no single change can be named */
-export function nearestMiss(pod: Pod, nodes: NodeTable, { refusals }: Diagnosis): string | undefined {
+export function nearestMiss(pod: Pod, nodes: NodeTable, { rejections }: Diagnosis): string | undefined {
   for (const adviser of advisers) {
-    const advice = adviser({ pod, nodes, refusals });
+    const advice = adviser({ pod, nodes, rejections });
     if (advice !== undefined) return advice;
   }
   return undefined;
@@ -36,21 +36,21 @@ export function nearestMiss(pod: Pod, nodes: NodeTable, { refusals }: Diagnosis)
 const closest = (nodes: NodeTable, row: number, change: string): string =>
   `Node ${nodes.nameOf(row)} comes closest: ${change}.`;
 
-function rowsRefusedBy(refusals: Diagnosis['refusals'], plugin: string): readonly number[] {
+function rowsRejectedBy(rejections: Diagnosis['rejections'], plugin: string): readonly number[] {
   const rows: number[] = [];
-  refusals.forEach((refusal, row) => refusal?.plugin === plugin && rows.push(row));
+  rejections.forEach((rejection, row) => rejection?.plugin === plugin && rows.push(row));
   return rows;
 }
 
 /** Volumes, pod affinity, skew and custom plugins: their rejections name the change themselves. */
-function withRemedy({ nodes, refusals }: Refused): string | undefined {
-  const row = refusals.findIndex((refusal) => refusal?.rejection.remedy !== undefined);
-  const remedy = refusals[row]?.rejection.remedy;
+function withRemedy({ nodes, rejections }: Rejected): string | undefined {
+  const row = rejections.findIndex((rejection) => rejection?.rejection.remedy !== undefined);
+  const remedy = rejections[row]?.rejection.remedy;
   return remedy === undefined ? undefined : closest(nodes, row, remedy);
 }
 
-function unlabelled({ pod, nodes, refusals }: Refused): string | undefined {
-  const [row] = rowsRefusedBy(refusals, 'PodTopologySpread');
+function unlabeled({ pod, nodes, rejections }: Rejected): string | undefined {
+  const [row] = rowsRejectedBy(rejections, 'PodTopologySpread');
   if (row === undefined) return undefined;
   const { labels = {} } = nodes.node(row).metadata;
   const missing = (pod.spec.topologySpreadConstraints ?? [])
@@ -63,10 +63,10 @@ function unlabelled({ pod, nodes, refusals }: Refused): string | undefined {
 }
 
 /** Finds the node whose worst shortage of a resource is smallest. */
-function leastShort({ nodes, refusals }: Refused): string | undefined {
+function leastShort({ nodes, rejections }: Rejected): string | undefined {
   let best: { readonly row: number; readonly part: number; readonly shortfalls: readonly Shortfall[] } | undefined;
-  for (let row = 0; row < refusals.length; row++) {
-    const rejection = refusals[row]?.rejection;
+  for (let row = 0; row < rejections.length; row++) {
+    const rejection = rejections[row]?.rejection;
     // A node that is full of pods has another problem too.
     if (!rejection?.shortfalls || rejection.shortfalls.length < rejection.reasons.length) continue;
     const { shortfalls } = rejection;
@@ -81,16 +81,16 @@ function leastShort({ nodes, refusals }: Refused): string | undefined {
   return closest(nodes, best.row, `it has ${missing} too little`);
 }
 
-function fullOfPods({ nodes, refusals }: Refused): string | undefined {
-  const row = rowsRefusedBy(refusals, 'NodeResourcesFit').find(
-    (at) => refusals[at]?.rejection.shortfalls?.length === 0,
+function fullOfPods({ nodes, rejections }: Rejected): string | undefined {
+  const row = rowsRejectedBy(rejections, 'NodeResourcesFit').find(
+    (at) => rejections[at]?.rejection.shortfalls?.length === 0,
   );
   if (row === undefined) return undefined;
   return closest(nodes, row, `it has the resources, but has reached its limit of ${nodes.podCapacity(row)} pods`);
 }
 
-function portTaken({ pod, nodes, refusals }: Refused): string | undefined {
-  const [row] = rowsRefusedBy(refusals, 'NodePorts');
+function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
+  const [row] = rowsRejectedBy(rejections, 'NodePorts');
   if (row === undefined) return undefined;
   for (const place of nodes.podsOn(row)) {
     const port = takenPort(pod, place.pod);
@@ -106,19 +106,19 @@ function portTaken({ pod, nodes, refusals }: Refused): string | undefined {
 }
 
 /** The first node that the plugin refuses although the pod selects it. */
-function firstSelected({ pod, nodes, refusals }: Refused, plugin: string): number | undefined {
+function firstSelected({ pod, nodes, rejections }: Rejected, plugin: string): number | undefined {
   const selects = requiredNodeMatcher(pod.spec);
-  return rowsRefusedBy(refusals, plugin).find((row) => selects?.(nodes.node(row)) !== false);
+  return rowsRejectedBy(rejections, plugin).find((row) => selects?.(nodes.node(row)) !== false);
 }
 
-function cordoned(refused: Refused): string | undefined {
-  const row = firstSelected(refused, 'NodeUnschedulable');
-  return row === undefined ? undefined : `"kubectl uncordon ${refused.nodes.nameOf(row)}" would open a node.`;
+function cordoned(rejected: Rejected): string | undefined {
+  const row = firstSelected(rejected, 'NodeUnschedulable');
+  return row === undefined ? undefined : `"kubectl uncordon ${rejected.nodes.nameOf(row)}" would open a node.`;
 }
 
-function tainted(refused: Refused): string | undefined {
-  const { pod, nodes } = refused;
-  const row = firstSelected(refused, 'TaintToleration');
+function tainted(rejected: Rejected): string | undefined {
+  const { pod, nodes } = rejected;
+  const row = firstSelected(rejected, 'TaintToleration');
   if (row === undefined) return undefined;
   const { tolerations = [] } = pod.spec;
   const missing = nodes
@@ -129,12 +129,12 @@ function tainted(refused: Refused): string | undefined {
 }
 
 /** The node that misses the fewest of the pod's requirements of labels. */
-function unselected({ pod, nodes, refusals }: Refused): string | undefined {
+function unselected({ pod, nodes, rejections }: Rejected): string | undefined {
   // No label helps a pod that names its nodes.
   if (namedNodes(pod.spec)) return undefined;
   const ways = labelNeedsOf(pod);
   let best: { readonly row: number; readonly unmet: readonly LabelNeed[] } | undefined;
-  for (const row of rowsRefusedBy(refusals, 'NodeAffinity')) {
+  for (const row of rowsRejectedBy(rejections, 'NodeAffinity')) {
     for (const needs of ways) {
       const unmet = needs.filter(({ isMet }) => !isMet(nodes.node(row)));
       if (unmet.length > 0 && unmet.length < (best?.unmet.length ?? Infinity)) best = { row, unmet };

@@ -28,7 +28,7 @@ export type ClusterEvent =
       readonly pod: Pod;
       readonly node: string;
       /** The pods that were promised a place on the node: they have the first right to the freed room. */
-      readonly promised?: readonly Pod[];
+      readonly nominated?: readonly Pod[];
     }
   | { readonly type: 'namespaceLabelsChanged' }
   /** A claim, volume, storage class, CSIDriver, CSINode or CSIStorageCapacity came or changed. */

@@ -2,7 +2,7 @@
 import type { Randomness } from '@flotilla/base';
 import type { ReadyScorer } from './scorers.ts';
 
-export class Contest {
+export class FeasibleNodes {
   /** The three arrays have the same order: the rows that fit, ascending, */
   #rows = new Int32Array(0);
   /** their total scores, */

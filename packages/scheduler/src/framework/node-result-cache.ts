@@ -10,7 +10,7 @@ import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { type ReadyFilter, ask } from './filters.ts';
 import { Ranking } from './ranking.ts';
-import type { Refusal } from './rejection.ts';
+import type { PluginRejection } from './rejection.ts';
 import type { ReadyScorer } from './scorers.ts';
 
 /** The raw scores of a plugin that normalizes over all nodes that fit. */
@@ -24,7 +24,7 @@ interface Column extends RawScores {
   nonZero: number;
 }
 
-export interface NodeAnswersInput {
+export interface NodeResultCacheInput {
   /** Any pod of the signature. */
   readonly pod: Pod;
   readonly nodes: NodeTable;
@@ -32,19 +32,19 @@ export interface NodeAnswersInput {
   readonly scorers: readonly ReadyScorer[];
 }
 
-export class NodeAnswers {
+export class NodeResultCache {
   readonly #pod: Pod;
   readonly #nodes: NodeTable;
   readonly #filters: readonly ReadyFilter[];
   /** Scorers whose scores need no normalizing. */
   readonly #plain: readonly ReadyScorer[];
   readonly #raw: readonly Column[];
-  readonly #refusals: (Refusal | undefined)[] = [];
+  readonly #rejections: (PluginRejection | undefined)[] = [];
   #ranking = new Ranking(0);
   /** The position in the table's changes up to which the answers are current. */
   #seen = -Infinity;
 
-  constructor({ pod, nodes, filters, scorers }: NodeAnswersInput) {
+  constructor({ pod, nodes, filters, scorers }: NodeResultCacheInput) {
     this.#pod = pod;
     this.#nodes = nodes;
     this.#filters = filters;
@@ -64,8 +64,8 @@ export class NodeAnswers {
     return this.#raw.filter(({ nonZero }) => nonZero > 0);
   }
 
-  refusal(row: number): Refusal | undefined {
-    return this.#refusals[row];
+  rejection(row: number): PluginRejection | undefined {
+    return this.#rejections[row];
   }
 
   /** Updates the answers for the rows that changed since the last call. */
@@ -79,9 +79,9 @@ export class NodeAnswers {
 
   #judge(row: number): void {
     const candidate = this.#nodes.isCandidate(row);
-    const refusal = candidate ? ask(this.#filters, this.#pod, this.#nodes, row) : undefined;
-    this.#refusals[row] = refusal;
-    if (!candidate || refusal) return this.#ranking.set(row, -Infinity);
+    const rejection = candidate ? ask(this.#filters, this.#pod, this.#nodes, row) : undefined;
+    this.#rejections[row] = rejection;
+    if (!candidate || rejection) return this.#ranking.set(row, -Infinity);
     let sum = 0;
     for (const scorer of this.#plain) sum += scorer.weight * this.#score(scorer, row);
     this.#ranking.set(row, sum);

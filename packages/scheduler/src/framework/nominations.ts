@@ -9,8 +9,8 @@ import { requestsOf } from '../nodes/pod-requests.ts';
 export const priorityOf = ({ spec }: Pod): number => spec?.priority ?? 0;
 
 /** Whether `pod` must leave room for the nominated pod `promised`. */
-export const goesBefore = (promised: Pod, pod: Pod): boolean =>
-  promised.metadata.uid !== pod.metadata.uid && priorityOf(promised) >= priorityOf(pod);
+export const goesBefore = (nominated: Pod, pod: Pod): boolean =>
+  nominated.metadata.uid !== pod.metadata.uid && priorityOf(nominated) >= priorityOf(pod);
 
 interface Nomination {
   readonly key: string;

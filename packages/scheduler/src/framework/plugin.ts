@@ -14,7 +14,7 @@
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { EventsOfInterest } from './cluster-event.ts';
-import type { Diagnosis, Refusal, Rejection } from './rejection.ts';
+import type { Diagnosis, PluginRejection, Rejection } from './rejection.ts';
 
 /** A pod as the queue holds it. */
 export interface QueuedPod {
@@ -42,7 +42,7 @@ export interface UnschedulablePod {
   /** The node on which an earlier postFilter began to make room for the pod. */
   readonly promisedNode: string | undefined;
   /** Asks all filters about one node, as the table is at that moment. @returns the refusal, undefined when the pod fits */
-  check(row: number): Refusal | undefined;
+  check(row: number): PluginRejection | undefined;
 }
 
 export type PostFilterResult =
@@ -51,7 +51,7 @@ export type PostFilterResult =
       readonly outcome: 'nominate';
       readonly node: string;
       readonly victims: number;
-      makeRoom(signal: AbortSignal): Promise<void>;
+      freeCapacity(signal: AbortSignal): Promise<void>;
     }
   /**
    * The plugin can't help now. `message` is added to the pod's condition. `keepNomination` is true when an earlier

@@ -29,7 +29,7 @@ export interface Shortfall {
 }
 
 /** A node's answer "no", with the plugin that gave it. */
-export interface Refusal {
+export interface PluginRejection {
   /** The plugin's name. */
   readonly plugin: string;
   readonly rejection: Rejection;
@@ -42,5 +42,5 @@ export interface Diagnosis {
   /** The plugins whose events may bring the pod back. */
   readonly rejectedBy: ReadonlySet<string>;
   /** Row → refusal; undefined for rows that are no candidates. */
-  readonly refusals: readonly (Refusal | undefined)[];
+  readonly rejections: readonly (PluginRejection | undefined)[];
 }

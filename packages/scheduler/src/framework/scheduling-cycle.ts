@@ -1,21 +1,21 @@
 /**
  * Scheduling cycles choose the node for a pod. A cycle is synchronous and reads one node table: the same pods, table
  * and random draws give the same nodes. The chosen node is a best one of all nodes. For most nodes, the cycle reads
- * only the cached answers in `NodeAnswers`.
+ * only the cached answers in `NodeResultCache`.
  */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Randomness, createBoundedMap } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
-import { Contest, drawBelow } from './feasible-nodes.ts';
+import { FeasibleNodes, drawBelow } from './feasible-nodes.ts';
 import { diagnosisOf, diagnosisOfAll } from './diagnosis.ts';
 import { type PreparedFilters, type ReadyFilter, ask, prepareFilters } from './filters.ts';
-import { NodeAnswers } from './node-result-cache.ts';
+import { NodeResultCache } from './node-result-cache.ts';
 import type { Nominations } from './nominations.ts';
 import type { AnyPlugin } from './plugin.ts';
 import type { Profile, WeightedPlugin } from './profile.ts';
 import type { Ranking } from './ranking.ts';
-import type { Diagnosis, Refusal } from './rejection.ts';
+import type { Diagnosis, PluginRejection } from './rejection.ts';
 import { prepareScorers, writeScores } from './scorers.ts';
 import type { Stopwatch } from './stopwatch.ts';
 
@@ -37,7 +37,7 @@ type AskedFilters = Extract<PreparedFilters, { readonly outcome: 'ask' }>;
 interface Question {
   readonly pod: Pod;
   /** The kept answers of the plugins that judge a node by itself; undefined when `prepared` holds those too. */
-  readonly answers: NodeAnswers | undefined;
+  readonly answers: NodeResultCache | undefined;
   readonly prepared: PreparedFilters;
   readonly stopwatch: Stopwatch | undefined;
 }
@@ -55,8 +55,8 @@ export class SchedulingCycles {
   readonly #others: readonly Required<WeightedPlugin>[];
   /** The filters among the other plugins, whose answers are not cached. */
   readonly #otherFilters: readonly AnyPlugin[];
-  readonly #answers = createBoundedMap<string, NodeAnswers>(keptSignatures);
-  readonly #contest = new Contest();
+  readonly #answers = createBoundedMap<string, NodeResultCache>(keptSignatures);
+  readonly #feasibleNodes = new FeasibleNodes();
 
   constructor(input: CyclesInput) {
     const { plugins } = input.profile;
@@ -77,21 +77,24 @@ export class SchedulingCycles {
     const { nodes, nominations } = this.#input;
     const { pod, answers, prepared, stopwatch } = question;
     /** Nodes that would fit if others had not been promised the place. */
-    const promised = new Map<number, Refusal>();
+    const nominated = new Map<number, PluginRejection>();
     const isFree = (row: number): boolean => {
       const places = nominations.placesBefore(pod, nodes, row);
-      const refusal = places.length === 0 ? undefined : this.checkFor(pod)(row);
-      if (refusal) promised.set(row, refusal);
-      return !refusal;
+      const rejection = places.length === 0 ? undefined : this.checkFor(pod)(row);
+      if (rejection) nominated.set(row, rejection);
+      return !rejection;
     };
     const own = nodes.rowOf(nominations.nodeOf(keyOf(pod)) ?? '');
     const row = own !== undefined && fits(question, nodes, own) && isFree(own) ? own : this.#best(question, isFree);
     if (row !== undefined) return { outcome: 'fits', node: nodes.nameOf(row) };
     if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
     const diagnosis =
-      prepared.outcome === 'refused'
-        ? diagnosisOfAll(nodes, prepared.refusal)
-        : diagnosisOf(nodes, (at) => promised.get(at) ?? answers?.refusal(at) ?? ask(prepared.filters, pod, nodes, at));
+      prepared.outcome === 'rejected'
+        ? diagnosisOfAll(nodes, prepared.rejection)
+        : diagnosisOf(
+            nodes,
+            (at) => nominated.get(at) ?? answers?.rejection(at) ?? ask(prepared.filters, pod, nodes, at),
+          );
     return { outcome: 'unschedulable', diagnosis };
   }
 
@@ -99,22 +102,22 @@ export class SchedulingCycles {
    * Returns a function that checks whether one node can take the pod, counting the pods nominated there. The function
    * caches nothing, so the table may change between calls.
    */
-  checkFor(pod: Pod): (row: number) => Refusal | undefined {
+  checkFor(pod: Pod): (row: number) => PluginRejection | undefined {
     const { nodes, nominations } = this.#input;
     const own = prepareFilters(pod, nodes, pluginsOf(this.#byThemselves));
-    const check = (row: number): Refusal | undefined => {
-      const refusal = askPrepared(own, pod, nodes, row);
+    const check = (row: number): PluginRejection | undefined => {
+      const rejection = askPrepared(own, pod, nodes, row);
       // The state of the other plugins is about the whole table, so it is made anew.
-      return refusal ?? askPrepared(prepareFilters(pod, nodes, this.#otherFilters), pod, nodes, row);
+      return rejection ?? askPrepared(prepareFilters(pod, nodes, this.#otherFilters), pod, nodes, row);
     };
     return (row) => {
       const places = nominations.placesBefore(pod, nodes, row);
       if (places.length === 0) return check(row);
       const beside = nodes.tryOut((trial) => {
         places.forEach(trial.add);
-        const refusal = check(row);
+        const rejection = check(row);
         places.forEach(trial.remove);
-        return refusal;
+        return rejection;
       });
       // The nominated pods may never arrive, so the pod must also fit without them.
       return beside ?? check(row);
@@ -130,7 +133,7 @@ export class SchedulingCycles {
     return { pod, answers, prepared, stopwatch };
   }
 
-  #answersFor(pod: Pod): NodeAnswers | undefined {
+  #answersFor(pod: Pod): NodeResultCache | undefined {
     const { nodes } = this.#input;
     let signature = '';
     for (const { plugin } of this.#byThemselves) {
@@ -141,9 +144,9 @@ export class SchedulingCycles {
     const known = this.#answers.get(signature);
     if (known) return known;
     const prepared = prepareFilters(pod, nodes, pluginsOf(this.#byThemselves));
-    if (prepared.outcome === 'refused' || prepared.rows) return undefined;
+    if (prepared.outcome === 'rejected' || prepared.rows) return undefined;
     const scorers = prepareScorers(pod, nodes, this.#byThemselves, () => noRows);
-    const made = new NodeAnswers({ pod, nodes, filters: prepared.filters, scorers });
+    const made = new NodeResultCache({ pod, nodes, filters: prepared.filters, scorers });
     this.#answers.set(signature, made);
     return made;
   }
@@ -152,8 +155,8 @@ export class SchedulingCycles {
   #best(question: Question, isFree: (row: number) => boolean): number | undefined {
     const { nodes, profile, randomness } = this.#input;
     const { pod, answers, prepared, stopwatch } = question;
-    if (prepared.outcome === 'refused') return undefined;
-    const contest = this.#contest;
+    if (prepared.outcome === 'rejected') return undefined;
+    const feasibleNodes = this.#feasibleNodes;
     let fitting: Int32Array | undefined;
     const rows = (): Int32Array => (fitting ??= this.#enterFitting(question, prepared));
     stopwatch?.turnTo('PreScore');
@@ -171,11 +174,11 @@ export class SchedulingCycles {
       if (leader !== undefined) return leader;
     }
     if (rows().length === 0) return undefined;
-    for (const column of raw) contest.add(column, (all, scores) => pick(column.byRow, all, scores));
+    for (const column of raw) feasibleNodes.add(column, (all, scores) => pick(column.byRow, all, scores));
     for (const scorer of scorers)
-      contest.add(scorer, (all, scores) => writeScores(scorer, { pod, nodes }, all, scores));
+      feasibleNodes.add(scorer, (all, scores) => writeScores(scorer, { pod, nodes }, all, scores));
     for (;;) {
-      const row = contest.takeBest(randomness);
+      const row = feasibleNodes.takeBest(randomness);
       if (row === undefined || isFree(row)) return row;
     }
   }
@@ -197,30 +200,31 @@ export class SchedulingCycles {
   #enterFitting({ pod, answers, stopwatch }: Question, { filters, rows }: AskedFilters): Int32Array {
     const interrupted = stopwatch?.turnTo('Filter');
     const { nodes } = this.#input;
-    const contest = this.#contest;
+    const feasibleNodes = this.#feasibleNodes;
     const kept = answers?.ranking.scores;
     const named = rows && Int32Array.from(rows).sort();
     const count = named?.length ?? nodes.rowsEnd;
-    contest.begin(count);
+    feasibleNodes.begin(count);
     for (let i = 0; i < count; i++) {
       const row = named ? (named[i] ?? -1) : i;
       const total = kept ? (kept[row] ?? -Infinity) : nodes.isCandidate(row) ? 0 : -Infinity;
-      if (total > -Infinity && (filters.length === 0 || passes(filters, pod, nodes, row))) contest.enter(row, total);
+      if (total > -Infinity && (filters.length === 0 || passes(filters, pod, nodes, row)))
+        feasibleNodes.enter(row, total);
     }
     stopwatch?.turnTo(interrupted);
-    return contest.rows;
+    return feasibleNodes.rows;
   }
 }
 
 const pluginsOf = (weighted: readonly WeightedPlugin[]): readonly AnyPlugin[] => weighted.map(({ plugin }) => plugin);
 
-function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row: number): Refusal | undefined {
-  return prepared.outcome === 'refused' ? prepared.refusal : ask(prepared.filters, pod, nodes, row);
+function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row: number): PluginRejection | undefined {
+  return prepared.outcome === 'rejected' ? prepared.rejection : ask(prepared.filters, pod, nodes, row);
 }
 
 /** @param row a candidate */
 function fits({ pod, answers, prepared }: Question, nodes: NodeTable, row: number): boolean {
-  if (prepared.outcome === 'refused' || answers?.refusal(row)) return false;
+  if (prepared.outcome === 'rejected' || answers?.rejection(row)) return false;
   return passes(prepared.filters, pod, nodes, row);
 }
 

@@ -43,7 +43,7 @@ export class PodCounts {
   readonly #index = new SelectorIndex<Counted>();
   readonly #counted = createBoundedMap<string, Counted>(keptSelections, (dropped) => this.#index.delete(dropped));
   /** `key=value` → how many placed pods have that label. */
-  readonly #labelled = new Tally();
+  readonly #labeled = new Tally();
 
   /** Row → how many selected pods it has. Live: valid until the next pod is placed or removed. */
   of(selection: PodSelection, placed: Iterable<PlacedPod>): PodsByRow {
@@ -61,7 +61,7 @@ export class PodCounts {
   /** Counts a pod that was placed, or removed. */
   count({ pod, row }: PlacedPod, amount: 1 | -1): void {
     const { labels } = pod.metadata;
-    for (const key in labels) this.#labelled.add(`${key}=${labels[key]}`, amount);
+    for (const key in labels) this.#labeled.add(`${key}=${labels[key]}`, amount);
     this.#index.candidates(labels, (counted) => {
       if (selects(counted, pod)) counted.byRow.add(row, amount);
     });
@@ -71,7 +71,7 @@ export class PodCounts {
   #maySelectAny({ selector }: PodSelection): boolean {
     return selector.every(
       ({ key, operator, values }) =>
-        operator !== 'in' || [...values].some((value) => this.#labelled.has(`${key}=${value}`)),
+        operator !== 'in' || [...values].some((value) => this.#labeled.has(`${key}=${value}`)),
     );
   }
 }

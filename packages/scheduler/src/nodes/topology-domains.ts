@@ -11,7 +11,7 @@ export class TopologyDomains {
   readonly #label: string;
   readonly #numbers = new Map<string, number>();
   #of = new Int32Array(64).fill(noDomain);
-  #labelled = 0;
+  #labeled = 0;
 
   constructor(label: string) {
     this.#label = label;
@@ -28,8 +28,8 @@ export class TopologyDomains {
   }
 
   /** How many nodes have the label. */
-  get labelled(): number {
-    return this.#labelled;
+  get labeled(): number {
+    return this.#labeled;
   }
 
   /** Records the labels of a row's node; undefined for a row without a node. */
@@ -41,7 +41,7 @@ export class TopologyDomains {
     }
     const value = labels && Object.hasOwn(labels, this.#label) ? labels[this.#label] : undefined;
     const number = value === undefined ? noDomain : this.#numberOf(value);
-    this.#labelled += Number(number !== noDomain) - Number(this.#of[row] !== noDomain);
+    this.#labeled += Number(number !== noDomain) - Number(this.#of[row] !== noDomain);
     this.#of[row] = number;
   }
 

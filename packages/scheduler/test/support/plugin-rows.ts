@@ -32,7 +32,7 @@ export function testRows(rows: readonly Row[]): void {
       const given = (kept: (whole: Pod) => Pod) => {
         const snapshot = snapshotOf(cluster.map((object) => (object.kind === 'Pod' ? kept(object as Pod) : object)));
         return explainPod(kept(coming), tableOf(snapshot), composeProfile(plan, contextOf(snapshot))).map((one) => {
-          if (one.outcome === 'refuses') return [one.node, one.refusal.plugin === plugin ? false : one.refusal];
+          if (one.outcome === 'rejects') return [one.node, one.rejection.plugin === plugin ? false : one.rejection];
           return [one.node, answers[one.node] === true || one.scores.find((score) => score.plugin === plugin)?.score];
         });
       };

@@ -106,8 +106,8 @@ export class MembershipModel {
     if (type === 'memberAdd') {
       const { id, peerUrls, isLearner, maxLearners } = decodeMemberAdd(body);
       const learners = [...byId.values()].filter((member) => member.isLearner).length;
-      const isRefused = this.removed.has(id) || byId.has(id) || this.#isTaken(peerUrls, id);
-      if (isRefused || (isLearner && learners >= maxLearners)) return undefined;
+      const isRejected = this.removed.has(id) || byId.has(id) || this.#isTaken(peerUrls, id);
+      if (isRejected || (isLearner && learners >= maxLearners)) return undefined;
       return byId.set(id, { peerUrls, isLearner });
     }
     const { ID, peerURLs } = etcdserverpb.MemberUpdateRequest.decode(body);

@@ -225,9 +225,9 @@ export class ObservedRaft implements Raft {
     this.#reconfigured(entry, before);
     return config;
   }
-  refuseConfChange(entry: Entry): Config {
+  rejectConfChange(entry: Entry): Config {
     const before = this.config;
-    const config = this.#raft.refuseConfChange(entry);
+    const config = this.#raft.rejectConfChange(entry);
     this.#reconfigured(entry, before);
     return config;
   }

@@ -7,7 +7,7 @@ import { type CallContext, authpb, etcdserverpb } from '@flotilla/wire';
 import type { Services } from '../run/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 
 const roles = ['low', 'high'] as const;
 export const users = ['u1', 'u2'] as const;
@@ -17,19 +17,19 @@ type Change = (services: Services, context: (bytes: Uint8Array) => CallContext) 
 const { READ, WRITE, READWRITE } = authpb.Permission.Type;
 
 export class AuthClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
 
-  constructor(cast: Cast, chance: Chance) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance) {
+    this.#shared = shared;
     this.#chance = chance;
   }
 
   async run(): Promise<void> {
-    const { scheduler } = this.#cast;
+    const { scheduler } = this.#shared;
     await pass(scheduler, this.#chance.between(0, 2000));
     for (const change of this.#beginning()) await this.#insist(change);
-    while (!this.#cast.isOver) {
+    while (!this.#shared.isOver) {
       await pass(scheduler, this.#chance.magnitude(10, 1000));
       await this.#insist(this.#drawChange());
     }
@@ -81,9 +81,9 @@ export class AuthClient {
 
   /** Repeats the change until it gets an answer. A refusal counts as an answer. */
   async #insist(change: Change): Promise<void> {
-    const { calls, machines, scheduler, marks } = this.#cast;
+    const { calls, machines, scheduler, marks } = this.#shared;
     const signal = new AbortController().signal;
-    while (!this.#cast.isOver) {
+    while (!this.#shared.isOver) {
       const result = await calls.make('a1', this.#chance.pick(machines), async (services) => {
         await change(services, (bytes) => contextOf('a1', bytes, signal));
       });

@@ -12,7 +12,7 @@ import type { Scheduler } from '../environment/scheduler.ts';
 import type { Trace } from '../environment/trace.ts';
 import type { Calls } from './calls.ts';
 
-export interface Cast {
+export interface ClientContext {
   readonly plan: Plan;
   readonly machines: readonly Machine[];
   readonly scheduler: Scheduler;

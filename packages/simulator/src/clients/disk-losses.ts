@@ -5,7 +5,7 @@
 import { isJoint } from '@flotilla/raft';
 import type { Machine } from '../run/machine.ts';
 import type { Chance } from '../environment/chance.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 
 /** With this many voters, one may be lost even while a change is under way. */
 const plentyVoters = 5;
@@ -16,16 +16,16 @@ const proposedWithinMs = 8000;
 /** A member that was told to stop has stopped within this time, or is left as it is. */
 const stopsWithinMs = 4000;
 /** The longest wait for a moment at which the disk can be spared. After that, the disk is kept. */
-const patienceMs = 12_000;
+const timeoutMs = 12_000;
 const lookMs = 50;
 
 export class DiskLosses {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   #quietFromMs = 0;
 
-  constructor(cast: Cast, chance: Chance) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance) {
+    this.#shared = shared;
     this.#chance = chance;
   }
 
@@ -36,23 +36,23 @@ export class DiskLosses {
 
   /** Records that a change was requested and its outcome is unknown. */
   changeIsUncertain(): void {
-    this.#quietFromMs = this.#cast.scheduler.nowMs + proposedWithinMs;
+    this.#quietFromMs = this.#shared.scheduler.nowMs + proposedWithinMs;
   }
 
   /** The member that waits for its operator. */
   get lost(): Machine | undefined {
-    return this.#cast.machines.find((machine) => machine.hasLostDisk && machine.isMember);
+    return this.#shared.machines.find((machine) => machine.hasLostDisk && machine.isMember);
   }
 
   /** Machines that waited for their operator, who has removed their members. */
   get removed(): readonly Machine[] {
-    const { machines, ledger } = this.#cast;
+    const { machines, ledger } = this.#shared;
     return machines.filter(({ hasLostDisk, id }) => hasLostDisk && ledger.membership.removed.has(id));
   }
 
   /** Resolves when the member has noticed the loss, or runs on as before. */
   async loseOne(): Promise<void> {
-    const { machines, scheduler, ledger } = this.#cast;
+    const { machines, scheduler, ledger } = this.#shared;
     const machine = this.#chance.pick(machines);
     const isPutBack = this.#chance.happens(0.4);
     if (isPutBack) {
@@ -60,10 +60,10 @@ export class DiskLosses {
       machine.stop();
       await pass(scheduler, this.#chance.magnitude(300, 2000));
     }
-    if (!(await this.#until(patienceMs, () => machine.member !== undefined && this.#canBeSpared(machine)))) return;
+    if (!(await this.#until(timeoutMs, () => machine.member !== undefined && this.#canBeSpared(machine)))) return;
     const { diskFaults } = machine;
     const limitMs = scheduler.nowMs + stopsWithinMs;
-    const isAllowed = (): boolean => scheduler.nowMs < limitMs && !this.#cast.isOver && this.#canBeSpared(machine);
+    const isAllowed = (): boolean => scheduler.nowMs < limitMs && !this.#shared.isOver && this.#canBeSpared(machine);
     if (isPutBack) machine.rollBack(this.#others(machine), isAllowed);
     else machine.damage(isAllowed);
     if (!(await this.#until(stopsWithinMs, () => machine.diskFaults > diskFaults))) return;
@@ -72,11 +72,11 @@ export class DiskLosses {
   }
 
   #others(machine: Machine): Machine[] {
-    return this.#cast.machines.filter((other) => other !== machine && other.isMember);
+    return this.#shared.machines.filter((other) => other !== machine && other.isMember);
   }
 
   #canBeSpared(machine: Machine): boolean {
-    const { config } = this.#cast.ledger.membership.now;
+    const { config } = this.#shared.ledger.membership.now;
     if (!machine.isSettled || !machine.isMember || isJoint(config) || this.lost) return false;
     // A newcomer that has not begun counts as a missing disk. It also needs half of the voters to learn its id.
     if (!this.#others(machine).every(({ hasBegun }) => hasBegun)) return false;
@@ -90,19 +90,19 @@ export class DiskLosses {
    * stopped.
    */
   #isQuiet(machine: Machine): boolean {
-    const { scheduler } = this.#cast;
+    const { scheduler } = this.#shared;
     const isClear = (other: Machine): boolean => other.knowsNoChange;
     const own = machine.run ? isClear(machine) : true;
     return own && scheduler.nowMs >= this.#quietFromMs && this.#others(machine).every(isClear);
   }
 
   async #until(withinMs: number, condition: () => boolean): Promise<boolean> {
-    const { scheduler } = this.#cast;
+    const { scheduler } = this.#shared;
     const limitMs = scheduler.nowMs + withinMs;
     while (!condition()) {
-      if (this.#cast.isOver || scheduler.nowMs >= limitMs) return false;
+      if (this.#shared.isOver || scheduler.nowMs >= limitMs) return false;
       await pass(scheduler, lookMs);
     }
-    return !this.#cast.isOver;
+    return !this.#shared.isOver;
   }
 }

@@ -11,7 +11,7 @@ import type { MemberRun } from '../run/member-run.ts';
 import type { Services } from '../run/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 import { revisionOf, txnRequest } from './requests.ts';
 import { decoded } from './streams.ts';
 
@@ -23,13 +23,13 @@ const prefix = 'election/';
 const termSeconds = 1;
 
 export class ElectionClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   readonly #name: string;
   #values = 0;
 
-  constructor(cast: Cast, chance: Chance, number: number) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance, number: number) {
+    this.#shared = shared;
     this.#chance = chance;
     this.#name = `e${number}`;
   }
@@ -39,14 +39,14 @@ export class ElectionClient {
   }
 
   async #stand(): Promise<void> {
-    const { scheduler, marks } = this.#cast;
-    while (!this.#cast.isOver) {
+    const { scheduler, marks } = this.#shared;
+    while (!this.#shared.isOver) {
       await pass(scheduler, this.#chance.between(20, 300));
       const lease = await this.#grant();
       const leader = lease !== undefined && (await this.#campaign(lease));
       if (!leader) continue;
       marks.hit('election won');
-      for (let i = this.#chance.within(1, 6); i > 0 && !this.#cast.isOver; i--) {
+      for (let i = this.#chance.within(1, 6); i > 0 && !this.#shared.isOver; i--) {
         await pass(scheduler, this.#chance.magnitude(1, 800));
         if (this.#chance.happens(0.3)) await this.#proclaim(leader);
         else await this.#write(leader);
@@ -80,13 +80,13 @@ export class ElectionClient {
   async #proclaim(leader: LeaderKey): Promise<void> {
     const request = v3electionpb.ProclaimRequest.create({ leader, value: Buffer.from(this.#value()) });
     const result = await this.#call(({ election }) => election.Proclaim(request, this.#context()));
-    if (result.kind === 'answered') this.#cast.marks.hit('election proclaimed');
+    if (result.kind === 'answered') this.#shared.marks.hit('election proclaimed');
   }
 
   async #resign(leader: LeaderKey): Promise<void> {
     const request = v3electionpb.ResignRequest.create({ leader });
     const result = await this.#call(({ election }) => election.Resign(request, this.#context()));
-    if (result.kind === 'answered') this.#cast.marks.hit('election resigned');
+    if (result.kind === 'answered') this.#shared.marks.hit('election resigned');
   }
 
   /** A write that happens only while the key of the election is as its holder made it. */
@@ -98,16 +98,16 @@ export class ElectionClient {
       decoded(await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)), etcdserverpb.TxnResponse),
     );
     if (result.kind === 'answered' && result.value.succeeded !== true)
-      this.#cast.marks.hit('fence kept a deposed leader out');
+      this.#shared.marks.hit('fence kept a deposed leader out');
   }
 
   /** Finds the leader of the election: the owner of its oldest key. */
   async #look(): Promise<void> {
-    const { scheduler } = this.#cast;
-    while (!this.#cast.isOver) {
+    const { scheduler } = this.#shared;
+    while (!this.#shared.isOver) {
       await pass(scheduler, this.#chance.magnitude(20, 1000));
       const request = v3electionpb.LeaderRequest.create({ name: electionName });
-      const revision = this.#cast.knownRevision;
+      const revision = this.#shared.knownRevision;
       const result = await this.#call(({ election }) => election.Leader(request, this.#context()));
       if (result.kind !== 'answered') continue;
       const answer = decoded(result.value, v3electionpb.LeaderResponse);
@@ -120,9 +120,9 @@ export class ElectionClient {
 
   /** Leaders and what they proclaim, over broken streams and from member to member. */
   async #observe(): Promise<void> {
-    const { scheduler } = this.#cast;
+    const { scheduler } = this.#shared;
     const request = v3electionpb.LeaderRequest.create({ name: electionName });
-    while (!this.#cast.isOver) {
+    while (!this.#shared.isOver) {
       await pass(scheduler, this.#chance.between(20, 300));
       const abort = new AbortController();
       const forMs = this.#chance.magnitude(100, 3000);
@@ -152,14 +152,14 @@ export class ElectionClient {
       );
     }
     const key = textOfBytes(answer.kv?.key);
-    const row = this.#cast.ledger.at(modified)?.keys.get(key);
+    const row = this.#shared.ledger.at(modified)?.keys.get(key);
     this.#compare(answer, row && [key, row], 'observes');
-    this.#cast.marks.hit('leader observed');
+    this.#shared.marks.hit('leader observed');
     return { created, modified };
   }
 
   #oldestAt(revision: number): readonly [string, KeyState] | undefined {
-    const rows = [...(this.#cast.ledger.at(revision)?.keys ?? [])].filter(([key]) => key.startsWith(prefix));
+    const rows = [...(this.#shared.ledger.at(revision)?.keys ?? [])].filter(([key]) => key.startsWith(prefix));
     return rows.sort(([, a], [, b]) => a.createRevision - b.createRevision)[0];
   }
 
@@ -171,7 +171,7 @@ export class ElectionClient {
   }
 
   #violate(text: string): void {
-    this.#cast.verdict.violate(`${this.#name} ${text}`);
+    this.#shared.verdict.violate(`${this.#name} ${text}`);
   }
 
   #value(): string {
@@ -179,7 +179,7 @@ export class ElectionClient {
   }
 
   #call<T>(invoke: (services: Services, run: MemberRun) => Promise<T> | T): Promise<CallResult<T>> {
-    return this.#cast.calls.make(this.#name, this.#chance.pick(this.#cast.machines), invoke);
+    return this.#shared.calls.make(this.#name, this.#chance.pick(this.#shared.machines), invoke);
   }
 
   #context(bytes: Uint8Array = new Uint8Array(0)): ReturnType<typeof contextOf> {

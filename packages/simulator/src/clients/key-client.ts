@@ -7,7 +7,7 @@ import type { MemberRun } from '../run/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { users } from './auth-client.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 import { decoded } from './streams.ts';
 import {
   deleteOutput,
@@ -37,7 +37,7 @@ const workMix = {
 type Work = keyof typeof workMix;
 
 export class KeyClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   readonly #name: string;
   readonly #number: number;
@@ -49,38 +49,38 @@ export class KeyClient {
   /** The last serializable read. The same run of a member must never answer with an older revision. */
   #seen: { readonly run: MemberRun; readonly revision: number } | undefined;
 
-  constructor(cast: Cast, chance: Chance, number: number) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance, number: number) {
+    this.#shared = shared;
     this.#chance = chance;
     this.#number = number;
     this.#name = `c${number}`;
-    this.#machine = chance.pick(cast.machines);
+    this.#machine = chance.pick(shared.machines);
     this.#user = chance.pickWeighted([[2, 'root'], ...users.map((user) => [1, user] as const)]);
     this.#mix = (Object.keys(workMix) as Work[]).map(
       (work) => [workMix[work] * chance.magnitude(0.5, 2), work] as const,
     );
     // Do not move leaders in plans that need long leaderships.
-    const isLeftAlone = cast.plan.seeksDeposed && cast.plan.profile === 'deposed leaders';
+    const isLeftAlone = shared.plan.seeksDeposed && shared.plan.profile === 'deposed leaders';
     if (isLeftAlone) this.#mix = this.#mix.filter(([, work]) => work !== 'moveLeader');
   }
 
   async run(): Promise<void> {
-    const { scheduler, plan } = this.#cast;
-    for (let i = 0; !this.#cast.isOver; i++) {
+    const { scheduler, plan } = this.#shared;
+    for (let i = 0; !this.#shared.isOver; i++) {
       // After enough operations the client slows down: the run then waits only for leader changes and faults.
-      const thinkMs = this.#cast.acknowledged < plan.operations ? plan.thinkMs : 5 * plan.thinkMs;
+      const thinkMs = this.#shared.acknowledged < plan.operations ? plan.thinkMs : 5 * plan.thinkMs;
       if (i % plan.burst === 0) await pass(scheduler, plan.burst * thinkMs * this.#chance.between(0, 2));
       const ok = await this.#work(this.#chance.pickWeighted(this.#mix));
       if (ok && !this.#chance.happens(0.02)) continue;
       if (!ok) await pass(scheduler, this.#chance.between(5, 100));
-      this.#machine = this.#chance.pick(this.#cast.machines);
+      this.#machine = this.#chance.pick(this.#shared.machines);
     }
   }
 
   /** A write that must succeed for the cluster to count as alive, at the voter whose turn it is. */
   async probe(turn: number): Promise<boolean> {
-    const voters = this.#cast.machines.filter(({ isVoter }) => isVoter);
-    this.#machine = voters[turn % voters.length] ?? this.#chance.pick(this.#cast.machines);
+    const voters = this.#shared.machines.filter(({ isVoter }) => isVoter);
+    this.#machine = voters[turn % voters.length] ?? this.#chance.pick(this.#shared.machines);
     return await this.#put();
   }
 
@@ -130,7 +130,7 @@ export class KeyClient {
   /** Compare-and-put, as a lock or a counter would do it, and sometimes more than one key. */
   async #txn(): Promise<boolean> {
     const key = this.#key();
-    const row = this.#cast.ledger.at(this.#cast.knownRevision)?.keys.get(key);
+    const row = this.#shared.ledger.at(this.#shared.knownRevision)?.keys.get(key);
     const compares: Compare[] = [
       this.#chance.pick<Compare>([
         { key, target: 'modRevision', equals: row?.modRevision ?? 0 },
@@ -154,18 +154,18 @@ export class KeyClient {
 
   async #get(): Promise<boolean> {
     const input = { kind: 'range', ...this.#interval() } as const;
-    const calledAt = this.#cast.scheduler.stamp();
+    const calledAt = this.#shared.scheduler.stamp();
     const result = await this.#range(rangeRequest(input));
     if (result.kind !== 'answered') return result.kind === 'failed' && isDefinite(result.error);
-    if (!this.#cast.ledger.mightRead(this.#user, input, calledAt)) {
-      this.#cast.verdict.violate(`${this.#name} was served ${input.key}, which ${this.#user} may not read`);
+    if (!this.#shared.ledger.mightRead(this.#user, input, calledAt)) {
+      this.#shared.verdict.violate(`${this.#name} was served ${input.key}, which ${this.#user} may not read`);
     }
     this.#record({ client: this.#number, input, calledAt, output: rangeOutput(result.value) });
     return true;
   }
 
   async #getSerializable(): Promise<boolean> {
-    const { ledger, verdict, marks } = this.#cast;
+    const { ledger, verdict, marks } = this.#shared;
     const interval = this.#interval();
     const result = await this.#range(rangeRequest(interval, { serializable: true }));
     if (result.kind !== 'answered') return result.kind === 'failed' && isDefinite(result.error);
@@ -177,21 +177,21 @@ export class KeyClient {
       );
     }
     this.#seen = { run, revision };
-    if (revision < this.#cast.knownRevision) marks.hit('stale serializable read');
+    if (revision < this.#shared.knownRevision) marks.hit('stale serializable read');
     this.#compareRows(answers, ledger.rowsAt(revision, interval), `a serializable read at revision ${revision}`);
-    this.#cast.acknowledged++;
+    this.#shared.acknowledged++;
     return true;
   }
 
   /** Reads an earlier revision. The answer must be the state at that revision, or "compacted". */
   async #getPast(): Promise<boolean> {
-    const { ledger, knownRevision } = this.#cast;
+    const { ledger, knownRevision } = this.#shared;
     const interval = this.#interval();
     const revision = Math.max(1, knownRevision - this.#chance.below(50));
     const result = await this.#range(rangeRequest(interval, { revision }));
     if (result.kind === 'failed' && messageOf(result.error).includes('compacted')) {
       if (revision >= ledger.compactRevision) {
-        this.#cast.verdict.violate(
+        this.#shared.verdict.violate(
           `${this.#name}: revision ${revision} is said to be compacted, but ${ledger.compactRevision} is the newest`,
         );
       }
@@ -200,37 +200,37 @@ export class KeyClient {
     if (result.kind !== 'answered') return result.kind === 'failed' && isDefinite(result.error);
     const { answers } = rangeOutput(result.value);
     this.#compareRows(answers, ledger.rowsAt(revision, interval), `a read of revision ${revision}`);
-    this.#cast.acknowledged++;
+    this.#shared.acknowledged++;
     return true;
   }
 
   async #compact(): Promise<boolean> {
-    const revision = Math.max(1, this.#cast.knownRevision - this.#chance.below(100));
+    const revision = Math.max(1, this.#shared.knownRevision - this.#chance.below(100));
     const bytes = etcdserverpb.CompactionRequest.encode({ revision, physical: this.#chance.happens(0.3) }).finish();
-    const result = await this.#cast.calls.make(this.#name, this.#machine, ({ kv }) =>
+    const result = await this.#shared.calls.make(this.#name, this.#machine, ({ kv }) =>
       kv.Compact(etcdserverpb.CompactionRequest.decode(bytes), contextOf(this.#name, bytes, neverAborted)),
     );
-    if (result.kind === 'answered') this.#cast.marks.hit('keyspace compacted');
+    if (result.kind === 'answered') this.#shared.marks.hit('keyspace compacted');
     return result.kind === 'answered' || result.kind === 'failed';
   }
 
   async #moveLeader(): Promise<boolean> {
-    const leader = this.#cast.machines.find((machine) => machine.leads);
+    const leader = this.#shared.machines.find((machine) => machine.leads);
     if (!leader) return true;
-    const target = this.#chance.pick(this.#cast.machines);
+    const target = this.#chance.pick(this.#shared.machines);
     const bytes = etcdserverpb.MoveLeaderRequest.encode({
       targetID: BigInt.asIntN(64, target.id).toString() as never,
     }).finish();
-    const result = await this.#cast.calls.make(this.#name, leader, ({ maintenance }) =>
+    const result = await this.#shared.calls.make(this.#name, leader, ({ maintenance }) =>
       maintenance.MoveLeader(etcdserverpb.MoveLeaderRequest.decode(bytes), contextOf(this.#name, bytes, neverAborted)),
     );
-    if (result.kind === 'answered' && target !== leader) this.#cast.marks.hit('leadership moved by a client');
+    if (result.kind === 'answered' && target !== leader) this.#shared.marks.hit('leadership moved by a client');
     return true;
   }
 
   #range(request: etcdserverpb.RangeRequest.$Properties): Promise<CallResult<etcdserverpb.RangeResponse.$Properties>> {
     const bytes = etcdserverpb.RangeRequest.encode(request).finish();
-    return this.#cast.calls.make(this.#name, this.#machine, async ({ kv }) =>
+    return this.#shared.calls.make(this.#name, this.#machine, async ({ kv }) =>
       decoded(
         await kv.Range(etcdserverpb.RangeRequest.decode(bytes), contextOf(this.#name, bytes, neverAborted, this.#user)),
         etcdserverpb.RangeResponse,
@@ -246,7 +246,7 @@ export class KeyClient {
       context: ReturnType<typeof contextOf>,
     ) => Promise<EtcdOutput>,
   ): Promise<boolean> {
-    const { scheduler, calls, history, underWay, marks } = this.#cast;
+    const { scheduler, calls, history, underWay, marks } = this.#shared;
     const calledAt = scheduler.stamp();
     const operation = { client: this.#number, input, calledAt, result: undefined };
     underWay.add(operation);
@@ -254,7 +254,7 @@ export class KeyClient {
       invoke(services, contextOf(this.#name, bytes, neverAborted, this.#user)),
     );
     underWay.delete(operation);
-    if (result.kind === 'unreached' || isRefusedByLearner(result)) return false;
+    if (result.kind === 'unreached' || isRejectedByLearner(result)) return false;
     if (result.kind === 'answered') {
       this.#record({ client: this.#number, input, calledAt, output: result.value });
       return true;
@@ -270,10 +270,10 @@ export class KeyClient {
 
   #record(seen: { client: number; input: EtcdInput; calledAt: number; output: EtcdOutput }): void {
     const { client, input, calledAt, output } = seen;
-    const { history, scheduler, ledger, verdict } = this.#cast;
+    const { history, scheduler, ledger, verdict } = this.#shared;
     history.push({ client, input, calledAt, result: { at: scheduler.stamp(), output } });
-    this.#cast.acknowledged++;
-    this.#cast.knownRevision = Math.max(this.#cast.knownRevision, output.revision);
+    this.#shared.acknowledged++;
+    this.#shared.knownRevision = Math.max(this.#shared.knownRevision, output.revision);
     if (output.revision > ledger.revision)
       verdict.violate(`${this.#name} is told revision ${output.revision}, which nobody committed`);
     if (input.kind !== 'put') return;
@@ -289,11 +289,11 @@ export class KeyClient {
     const [answer] = answers;
     const rows = answer?.kind === 'range' ? answer.rows : [];
     if (sortedText(rows) === sortedText(expected)) return;
-    this.#cast.verdict.violate(`${this.#name}: ${what} saw ${sortedText(rows)}, not ${sortedText(expected)}`);
+    this.#shared.verdict.violate(`${this.#name}: ${what} saw ${sortedText(rows)}, not ${sortedText(expected)}`);
   }
 
   #drawPut(key: string): Extract<KeyOperation, { kind: 'put' }> {
-    const { leases } = this.#cast;
+    const { leases } = this.#shared;
     const lease = leases.length > 0 && this.#chance.happens(0.15) ? this.#chance.pick(leases) : '';
     return { kind: 'put', key, value: `${this.#name}.${++this.#values}${'x'.repeat(this.#chance.below(40))}`, lease };
   }
@@ -304,20 +304,20 @@ export class KeyClient {
   }
 
   #key(): string {
-    return `k${String(this.#chance.below(this.#cast.plan.keys)).padStart(2, '0')}`;
+    return `k${String(this.#chance.below(this.#shared.plan.keys)).padStart(2, '0')}`;
   }
 }
 
-const refusals =
+const rejections =
   /lease not found|compacted|key is not provided|permission denied|user name|auth store is old|space exceeded/;
 
 /** Whether the error means that the call changed nothing. */
 function isDefinite(error: unknown): error is RpcError {
-  return isRpcError(error) && refusals.test(error.message);
+  return isRpcError(error) && rejections.test(error.message);
 }
 
 /** A learner forwards no requests. */
-function isRefusedByLearner(result: CallResult<unknown>): boolean {
+function isRejectedByLearner(result: CallResult<unknown>): boolean {
   return result.kind === 'failed' && messageOf(result.error).includes('not supported for learner');
 }
 

@@ -11,7 +11,7 @@ import type { Machine } from '../run/machine.ts';
 import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream, decoded } from './streams.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 
 interface HeldLease {
   readonly name: string;
@@ -30,15 +30,15 @@ const noticingMs = 600;
 const lookMs = 25;
 
 export class LeaseClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   readonly #name: string;
   readonly #held: HeldLease[] = [];
   /** Whether the client waits for a grant that may have succeeded already. */
   isAsking = false;
 
-  constructor(cast: Cast, chance: Chance, number: number) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance, number: number) {
+    this.#shared = shared;
     this.#chance = chance;
     this.#name = `l${number}`;
   }
@@ -49,12 +49,12 @@ export class LeaseClient {
 
   /** The number of this client's leases that have not ended. */
   get hold(): number {
-    return this.#held.filter(({ name }) => !this.#cast.ledger.leaseEnds.has(name)).length;
+    return this.#held.filter(({ name }) => !this.#shared.ledger.leaseEnds.has(name)).length;
   }
 
   async run(): Promise<void> {
-    const { scheduler, plan } = this.#cast;
-    while (!this.#cast.isOver) {
+    const { scheduler, plan } = this.#shared;
+    while (!this.#shared.isOver) {
       this.isAsking = true;
       const lease = await this.#grant();
       this.isAsking = false;
@@ -72,7 +72,7 @@ export class LeaseClient {
         continue;
       }
       const renewals = this.#chance.below(8);
-      for (let i = 0; i < renewals && !this.#cast.isOver; i++) {
+      for (let i = 0; i < renewals && !this.#shared.isOver; i++) {
         await pass(scheduler, lease.ttlMs * this.#chance.between(0.1, 0.8));
         await this.#renew(lease);
       }
@@ -83,7 +83,7 @@ export class LeaseClient {
 
   /** Compares what became of each lease with what its holder was promised. */
   check(): void {
-    const { ledger, verdict, marks, plan } = this.#cast;
+    const { ledger, verdict, marks, plan } = this.#shared;
     for (const held of this.#held) {
       const { name, ttlMs, aliveFromMs, revoked } = held;
       const end = ledger.leaseEnds.get(name);
@@ -105,7 +105,7 @@ export class LeaseClient {
   }
 
   #latestEndMs({ ttlMs, renewedByMs }: HeldLease, endedMs: number): number {
-    const { plan, pace } = this.#cast;
+    const { plan, pace } = this.#shared;
     const life = { fromMs: renewedByMs, toMs: endedMs };
     const stepMs = checkpointStepMs({ ttlSeconds: ttlMs / 1000 });
     let countedMs = ttlMs + endingMs;
@@ -119,20 +119,20 @@ export class LeaseClient {
   }
 
   get #electionTimeoutMs(): number {
-    const { heartbeatMs, electionTicks } = this.#cast.plan.settings[0] as Cast['plan']['settings'][number];
+    const { heartbeatMs, electionTicks } = this.#shared.plan.settings[0] as ClientContext['plan']['settings'][number];
     return heartbeatMs * electionTicks;
   }
 
   async #grant(): Promise<HeldLease | undefined> {
-    const { calls, leases, scheduler } = this.#cast;
+    const { calls, leases, scheduler } = this.#shared;
     const calledMs = scheduler.nowMs;
     const body = etcdserverpb.LeaseGrantRequest.encode({
-      TTL: this.#chance.pick(this.#cast.plan.seeksDeposed ? [3, 3, 3, 4] : [1, 2, 3, 4, 4, 6]),
+      TTL: this.#chance.pick(this.#shared.plan.seeksDeposed ? [3, 3, 3, 4] : [1, 2, 3, 4, 4, 6]),
       ID: fromId(0n),
     }).finish();
     const result = await calls.make(
       this.#name,
-      this.#chance.pick(this.#cast.machines),
+      this.#chance.pick(this.#shared.machines),
       async ({ lease }) => await lease.LeaseGrant(etcdserverpb.LeaseGrantRequest.decode(body), this.#context(body)),
     );
     if (result.kind !== 'answered') return undefined;
@@ -145,7 +145,7 @@ export class LeaseClient {
       revoked: false,
     };
     this.#held.push(held);
-    this.#cast.acknowledged++;
+    this.#shared.acknowledged++;
     leases.push(held.name);
     if (leases.length > 8) leases.shift();
     return held;
@@ -156,12 +156,12 @@ export class LeaseClient {
    * end the lease earlier than this renewal would allow.
    */
   async #renewAtDeposed(held: HeldLease): Promise<void> {
-    const { scheduler, machines, plan } = this.#cast;
+    const { scheduler, machines, plan } = this.#shared;
     // The pause in this plot is short.
-    const noticedMs = plan.plot === 'renewal after a pause' ? this.#chance.between(200, 400) : noticingMs;
+    const noticedMs = plan.scenario === 'renewal after a pause' ? this.#chance.between(200, 400) : noticingMs;
     let newest = { term: 0, sinceMs: 0 };
     const tooLateMs = scheduler.nowMs + 0.8 * held.ttlMs;
-    while (scheduler.nowMs < tooLateMs && !this.#cast.isOver) {
+    while (scheduler.nowMs < tooLateMs && !this.#shared.isOver) {
       const leaders = machines.filter(({ leads }) => leads);
       const term = Math.max(0, ...leaders.map(({ run }) => run?.raft?.term ?? 0));
       if (term !== newest.term) newest = { term, sinceMs: scheduler.nowMs };
@@ -175,11 +175,11 @@ export class LeaseClient {
   /** Whether another machine leads a later term than this machine. */
   #isReplaced({ leads, run }: Machine): boolean {
     const term = run?.raft?.term ?? 0;
-    return leads && this.#cast.machines.some((other) => other.leads && (other.run?.raft?.term ?? 0) > term);
+    return leads && this.#shared.machines.some((other) => other.leads && (other.run?.raft?.term ?? 0) > term);
   }
 
   async #renew(held: HeldLease, machine = this.#pickMachine()): Promise<void> {
-    const { calls, scheduler, marks, ledger, verdict, trace } = this.#cast;
+    const { calls, scheduler, marks, ledger, verdict, trace } = this.#shared;
     const calledMs = scheduler.nowMs;
     if (this.#isReplaced(machine)) marks.hit('renewal at a deposed leader');
     const endedBefore = ledger.leaseEnds.has(held.name);
@@ -207,7 +207,7 @@ export class LeaseClient {
     if (result.kind !== 'answered') {
       return;
     }
-    this.#cast.acknowledged++;
+    this.#shared.acknowledged++;
     if (result.value === 0) return marks.hit('renewal refused');
     held.aliveFromMs = Math.max(held.aliveFromMs, calledMs);
     if (endedBefore) verdict.violate(`lease ${held.name} was renewed after it had ended`);
@@ -215,22 +215,22 @@ export class LeaseClient {
 
   /** Mostly picks a machine that believes it leads: a deposed leader must not acknowledge a renewal. */
   #pickMachine(): Machine {
-    const { machines, plan } = this.#cast;
+    const { machines, plan } = this.#shared;
     const leaders = machines.filter((machine) => machine.leads);
     const leader = leaders.length > 0 ? this.#chance.pick(leaders) : undefined;
-    return leader && this.#chance.happens(plan.renewalsAtLeader) ? leader : this.#chance.pick(this.#cast.machines);
+    return leader && this.#chance.happens(plan.renewalsAtLeader) ? leader : this.#chance.pick(this.#shared.machines);
   }
 
   async #revoke(held: HeldLease): Promise<void> {
-    const { calls } = this.#cast;
+    const { calls } = this.#shared;
     held.revoked = true;
     const body = etcdserverpb.LeaseRevokeRequest.encode({ ID: fromId(BigInt(`0x${held.name}`)) }).finish();
     const result = await calls.make(
       this.#name,
-      this.#chance.pick(this.#cast.machines),
+      this.#chance.pick(this.#shared.machines),
       async ({ lease }) => await lease.LeaseRevoke(etcdserverpb.LeaseRevokeRequest.decode(body), this.#context(body)),
     );
-    if (result.kind === 'answered') this.#cast.acknowledged++;
+    if (result.kind === 'answered') this.#shared.acknowledged++;
   }
 
   #context(body: Uint8Array): ReturnType<typeof contextOf> {

@@ -8,7 +8,7 @@ import type { Machine } from '../run/machine.ts';
 import type { Services } from '../run/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 import { rangeRequest, txnRequest } from './requests.ts';
 import { decoded } from './streams.ts';
 
@@ -16,28 +16,28 @@ const lockName = Buffer.from('lock');
 const lockSeconds = 1;
 
 export class LockClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   readonly #name: string;
   #writes = 0;
 
-  constructor(cast: Cast, chance: Chance, number: number) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance, number: number) {
+    this.#shared = shared;
     this.#chance = chance;
     this.#name = `o${number}`;
   }
 
   async run(): Promise<void> {
-    const { scheduler } = this.#cast;
-    while (!this.#cast.isOver) {
+    const { scheduler } = this.#shared;
+    while (!this.#shared.isOver) {
       await pass(scheduler, this.#chance.between(20, 300));
       const lease = await this.#grant();
       const key = lease !== undefined && (await this.#lock(lease));
       if (!key) continue;
       const token = await this.#createRevisionOf(key);
       if (token === 0) continue;
-      this.#cast.marks.hit('lock held');
-      for (let i = this.#chance.within(1, 6); i > 0 && !this.#cast.isOver; i--) {
+      this.#shared.marks.hit('lock held');
+      for (let i = this.#chance.within(1, 6); i > 0 && !this.#shared.isOver; i--) {
         await pass(scheduler, this.#chance.magnitude(1, 800));
         await this.#write(key, token);
       }
@@ -94,12 +94,12 @@ export class LockClient {
       decoded(await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)), etcdserverpb.TxnResponse),
     );
     if (result.kind === 'answered' && result.value.succeeded !== true)
-      this.#cast.marks.hit('fence kept a late holder out');
+      this.#shared.marks.hit('fence kept a late holder out');
   }
 
   #call<T>(invoke: (services: Services) => Promise<T> | T): Promise<CallResult<T>> {
-    const machine: Machine = this.#chance.pick(this.#cast.machines);
-    return this.#cast.calls.make(this.#name, machine, invoke);
+    const machine: Machine = this.#chance.pick(this.#shared.machines);
+    return this.#shared.calls.make(this.#name, machine, invoke);
   }
 
   #context(bytes: Uint8Array): ReturnType<typeof contextOf> {

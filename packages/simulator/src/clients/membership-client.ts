@@ -15,7 +15,7 @@ import type { Services } from '../run/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Members } from '../checks/membership-model.ts';
 import { type CallResult, contextOf } from './calls.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 import type { DiskLosses } from './disk-losses.ts';
 
 /** A change as it is called, and how the log shows that it has happened. */
@@ -32,7 +32,7 @@ const tries = 5;
 const lookMs = 100;
 
 export class MembershipClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   readonly #fleet: Fleet;
   readonly #plan: MembershipPlan;
@@ -40,11 +40,11 @@ export class MembershipClient {
 
   /** @param options `losses`: absent where no disk is lost */
   constructor(
-    cast: Cast,
+    shared: ClientContext,
     chance: Chance,
     options: { readonly fleet: Fleet; readonly plan: MembershipPlan; readonly losses?: DiskLosses | undefined },
   ) {
-    this.#cast = cast;
+    this.#shared = shared;
     this.#chance = chance;
     this.#fleet = options.fleet;
     this.#plan = options.plan;
@@ -56,8 +56,8 @@ export class MembershipClient {
   }
 
   async #changeAll(): Promise<void> {
-    while (!this.#cast.isOver) {
-      await pass(this.#cast.scheduler, this.#plan.everyMs * this.#chance.between(0, 2));
+    while (!this.#shared.isOver) {
+      await pass(this.#shared.scheduler, this.#plan.everyMs * this.#chance.between(0, 2));
       if (!(await this.#tendDisks())) await this.#one(this.#chance.pickWeighted(this.#plan.changes));
       if (this.#chance.happens(0.3)) await this.#list();
     }
@@ -76,7 +76,7 @@ export class MembershipClient {
   }
 
   async #replaceLost(machine: Machine): Promise<void> {
-    const { marks, ledger } = this.#cast;
+    const { marks, ledger } = this.#shared;
     const [url] = this.#members.byId.get(machine.id)?.peerUrls ?? [];
     await this.#removeMember(machine);
     if (!ledger.membership.removed.has(machine.id)) return;
@@ -106,7 +106,7 @@ export class MembershipClient {
   async #add(url: string, { isLearner }: { readonly isLearner: boolean }): Promise<void> {
     if (this.#members.byId.size >= mostMembers) return;
     // A machine whose addition is uncertain is tried again.
-    const waiting = this.#cast.machines.find((machine) => !machine.isSettled && machine.isLost);
+    const waiting = this.#shared.machines.find((machine) => !machine.isSettled && machine.isLost);
     const machine = waiting ?? this.#fleet.newcomer(url);
     const peerURLs = [...machine.settings.membership.self.peerUrls];
     const request = etcdserverpb.MemberAddRequest.create({ peerURLs, isLearner });
@@ -152,7 +152,7 @@ export class MembershipClient {
     const machine = leader && this.#chance.happens(this.#plan.leaderShare) ? leader : this.#chance.pick(this.#known);
     if (machine.isVoter && this.#members.config.voters.length < 2) return undefined;
     await this.#removeMember(machine);
-    return this.#cast.ledger.membership.removed.has(machine.id) ? machine : undefined;
+    return this.#shared.ledger.membership.removed.has(machine.id) ? machine : undefined;
   }
 
   async #removeMember(machine: Machine): Promise<void> {
@@ -161,7 +161,7 @@ export class MembershipClient {
     await this.#make({
       machine,
       call: ({ cluster }) => Promise.resolve(cluster.MemberRemove(request, this.#context())),
-      hasHappened: () => this.#cast.ledger.membership.removed.has(id),
+      hasHappened: () => this.#shared.ledger.membership.removed.has(id),
     });
   }
 
@@ -171,15 +171,15 @@ export class MembershipClient {
     const [url] = this.#members.byId.get(machine.id)?.peerUrls ?? [];
     const gone = url === undefined ? undefined : await this.#remove();
     if (!gone || gone !== machine) return;
-    while (!machine.hasLeft && !this.#cast.isOver) await pass(this.#cast.scheduler, lookMs);
-    if (this.#cast.isOver || url === undefined) return;
+    while (!machine.hasLeft && !this.#shared.isOver) await pass(this.#shared.scheduler, lookMs);
+    if (this.#shared.isOver || url === undefined) return;
     await this.#add(url, { isLearner: this.#chance.happens(0.3) });
-    if (this.#members.config.voters.length > 0) this.#cast.marks.hit('member replaced');
+    if (this.#members.config.voters.length > 0) this.#shared.marks.hit('member replaced');
   }
 
   async #make({ machine, call, hasHappened }: Change): Promise<void> {
-    const { scheduler, marks, verdict, machines } = this.#cast;
-    for (let i = 0; i < tries && !hasHappened() && !this.#cast.isOver; i++) {
+    const { scheduler, marks, verdict, machines } = this.#shared;
+    for (let i = 0; i < tries && !hasHappened() && !this.#shared.isOver; i++) {
       const isOwn = machine.run !== undefined && this.#chance.happens(this.#plan.ownShare);
       const asked = isOwn ? machine : this.#chance.pick(machines);
       const result = await this.#call(asked, call);
@@ -195,14 +195,14 @@ export class MembershipClient {
   }
 
   #failed(text: string): void {
-    const { marks } = this.#cast;
+    const { marks } = this.#shared;
     if (/unhealthy|not enough started/.test(text)) marks.hit('change of the members refused by the strict check');
     if (text.includes('in sync with leader')) marks.hit('promotion refused: the learner is behind');
   }
 
   /** Lists the members as one of them knows them, at some moment of the call. */
   async #list(): Promise<void> {
-    const { scheduler, ledger, verdict, machines, marks } = this.#cast;
+    const { scheduler, ledger, verdict, machines, marks } = this.#shared;
     const since = scheduler.stamp();
     const request = etcdserverpb.MemberListRequest.create({ linearizable: true });
     const asked = this.#chance.pick(machines);
@@ -222,7 +222,7 @@ export class MembershipClient {
 
   /** Starts the machines of removed members once more on their old disks, and then retires them. */
   async #clearAway(chance: Chance): Promise<void> {
-    const { scheduler, machines } = this.#cast;
+    const { scheduler, machines } = this.#shared;
     for (;;) {
       await pass(scheduler, lookMs);
       for (const machine of machines.filter(({ hasLeft }) => hasLeft)) {
@@ -236,23 +236,23 @@ export class MembershipClient {
         this.#fleet.retire(machine);
       }
       // A member that was removed and knows no living member never hears of its removal, so its operator turns it off.
-      for (const machine of this.#cast.isOver ? machines.filter(({ isStaying }) => isStaying) : []) {
+      for (const machine of this.#shared.isOver ? machines.filter(({ isStaying }) => isStaying) : []) {
         if (machine.member && machine.isStranded) this.#fleet.retire(machine);
       }
     }
   }
 
   get #members(): Members {
-    return this.#cast.ledger.membership.now;
+    return this.#shared.ledger.membership.now;
   }
 
   /** Machines of members. */
   get #known(): Machine[] {
-    return this.#cast.machines.filter(({ isSettled, isLost }) => isSettled && !isLost);
+    return this.#shared.machines.filter(({ isSettled, isLost }) => isSettled && !isLost);
   }
 
   #call<T>(machine: Machine, invoke: (services: Services, run: MemberRun) => Promise<T> | T): Promise<CallResult<T>> {
-    return this.#cast.calls.make('p1', machine, invoke);
+    return this.#shared.calls.make('p1', machine, invoke);
   }
 
   #context(): ReturnType<typeof contextOf> {

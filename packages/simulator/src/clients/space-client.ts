@@ -2,24 +2,24 @@
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 import { decoded } from './streams.ts';
 
 const { GET, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;
 const { NOSPACE } = etcdserverpb.AlarmType;
 
 export class SpaceClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
 
-  constructor(cast: Cast, chance: Chance) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance) {
+    this.#shared = shared;
     this.#chance = chance;
   }
 
   /** Keeps running until the end of the run: a healed cluster without space would not serve. */
   async run(): Promise<void> {
-    const { scheduler, marks } = this.#cast;
+    const { scheduler, marks } = this.#shared;
     for (;;) {
       await pass(scheduler, this.#chance.between(50, 300));
       const alarms = await this.#alarms(etcdserverpb.AlarmRequest.create({ action: GET }));
@@ -36,19 +36,22 @@ export class SpaceClient {
 
   async #alarms(request: etcdserverpb.AlarmRequest): Promise<readonly etcdserverpb.AlarmMember.$Properties[]> {
     const bytes = etcdserverpb.AlarmRequest.encode(request).finish();
-    const result = await this.#cast.calls.make('s1', this.#chance.pick(this.#cast.machines), async ({ maintenance }) =>
-      decoded(
-        await maintenance.Alarm(etcdserverpb.AlarmRequest.decode(bytes), this.#context(bytes)),
-        etcdserverpb.AlarmResponse,
-      ),
+    const result = await this.#shared.calls.make(
+      's1',
+      this.#chance.pick(this.#shared.machines),
+      async ({ maintenance }) =>
+        decoded(
+          await maintenance.Alarm(etcdserverpb.AlarmRequest.decode(bytes), this.#context(bytes)),
+          etcdserverpb.AlarmResponse,
+        ),
     );
     return result.kind === 'answered' ? (result.value.alarms ?? []) : [];
   }
 
   async #compact(): Promise<void> {
-    const revision = this.#cast.knownRevision;
+    const revision = this.#shared.knownRevision;
     const bytes = etcdserverpb.CompactionRequest.encode({ revision, physical: true }).finish();
-    await this.#cast.calls.make('s1', this.#chance.pick(this.#cast.machines), async ({ kv }) =>
+    await this.#shared.calls.make('s1', this.#chance.pick(this.#shared.machines), async ({ kv }) =>
       clampInteger((await kv.Compact(etcdserverpb.CompactionRequest.decode(bytes), this.#context(bytes))) ? 1 : 0),
     );
   }

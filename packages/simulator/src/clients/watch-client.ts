@@ -10,13 +10,13 @@ import type { MemberRun } from '../run/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream } from './streams.ts';
-import { type Cast, pass } from './client-context.ts';
+import { type ClientContext, pass } from './client-context.ts';
 import { revisionOf, rowOf } from './requests.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
 
 export class WatchClient {
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #chance: Chance;
   readonly #name: string;
   readonly #key: string;
@@ -29,11 +29,11 @@ export class WatchClient {
   #isOpen = false;
   #streams = 0;
 
-  constructor(cast: Cast, chance: Chance, number: number) {
-    this.#cast = cast;
+  constructor(shared: ClientContext, chance: Chance, number: number) {
+    this.#shared = shared;
     this.#chance = chance;
     this.#name = `w${number}`;
-    const [a, b] = [chance.below(cast.plan.keys), chance.below(cast.plan.keys)].sort((x, y) => x - y) as [
+    const [a, b] = [chance.below(shared.plan.keys), chance.below(shared.plan.keys)].sort((x, y) => x - y) as [
       number,
       number,
     ];
@@ -44,23 +44,23 @@ export class WatchClient {
   }
 
   async run(): Promise<void> {
-    const { scheduler } = this.#cast;
+    const { scheduler } = this.#shared;
     for (;;) {
       if (!this.#isOpen) this.#open();
       await pass(scheduler, this.#chance.between(20, 200));
       // Streams also end because clients go away.
-      if (!this.#cast.isOver && this.#chance.happens(0.01)) this.#ended();
+      if (!this.#shared.isOver && this.#chance.happens(0.01)) this.#ended();
     }
   }
 
   /** Whether a change has happened that the client has not received. */
   get isBehind(): boolean {
-    return this.#firstMatchFrom(this.#next, this.#cast.ledger.revision) !== undefined;
+    return this.#firstMatchFrom(this.#next, this.#shared.ledger.revision) !== undefined;
   }
 
   /** Checks that all changes have arrived. */
   check(): void {
-    const { ledger, verdict } = this.#cast;
+    const { ledger, verdict } = this.#shared;
     const missing = this.#firstMatchFrom(this.#next, ledger.revision);
     if (missing !== undefined) {
       verdict.violate(`${this.#name} was never told of revision ${missing} in [${this.#key}, ${this.#end})`);
@@ -68,8 +68,8 @@ export class WatchClient {
   }
 
   #open(): void {
-    const { network, marks } = this.#cast;
-    const machine = this.#chance.pick(this.#cast.machines);
+    const { network, marks } = this.#shared;
+    const machine = this.#chance.pick(this.#shared.machines);
     const stream = ++this.#streams;
     this.#isOpen = true;
     if (this.#next > 0) marks.hit('watch resumed elsewhere');
@@ -77,7 +77,7 @@ export class WatchClient {
     const give = (): void => {
       if (!answered && this.#streams === stream) this.#isOpen = false;
     };
-    this.#cast.scheduler.after(2000, give);
+    this.#shared.scheduler.after(2000, give);
     network.throwAt(this.#name, machine.name, () => {
       const { run } = machine;
       if (!run?.services) return network.throwAt(machine.name, this.#name, give);
@@ -91,7 +91,7 @@ export class WatchClient {
 
   /** The member's end of a stream. */
   #serve(run: MemberRun, stream: number): void {
-    const { network } = this.#cast;
+    const { network } = this.#shared;
     const { process, services } = run;
     const lane = network.openLane(process.name, this.#name);
     const controller = new AbortController();
@@ -115,7 +115,7 @@ export class WatchClient {
         if (this.#streams !== stream) return controller.abort();
         const whole = response instanceof Encoded ? etcdserverpb.WatchResponse.decode(response.bytes) : response;
         lane.send({ how: 'reliably', deliver: () => this.#streams === stream && this.#receive(whole), broken });
-        if (this.#readingMs > 0 && !this.#cast.isOver) await process.wait(this.#readingMs);
+        if (this.#readingMs > 0 && !this.#shared.isOver) await process.wait(this.#readingMs);
       }
     };
     pump().then(
@@ -142,9 +142,9 @@ export class WatchClient {
   }
 
   #receive(response: WatchResponse): void {
-    const { marks } = this.#cast;
+    const { marks } = this.#shared;
     const revision = revisionOf(response.header);
-    if (response.canceled === true) return this.#cancelled(response);
+    if (response.canceled === true) return this.#canceled(response);
     if (response.created === true) {
       if (this.#next === 0) this.#next = revision + 1;
       return;
@@ -156,8 +156,8 @@ export class WatchClient {
     this.#next = Math.max(this.#next, revision + 1);
   }
 
-  #cancelled({ compact_revision, cancel_reason }: WatchResponse): void {
-    const { verdict, ledger, marks } = this.#cast;
+  #canceled({ compact_revision, cancel_reason }: WatchResponse): void {
+    const { verdict, ledger, marks } = this.#shared;
     const compacted = clampInteger(compact_revision);
     // The permissions changed while the member checked the caller.
     if (/auth store is old|user name/.test(cancel_reason ?? '')) return this.#ended();
@@ -173,7 +173,7 @@ export class WatchClient {
   }
 
   #changed(events: readonly NonNullable<WatchResponse['events']>[number][], headerRevision: number): void {
-    const { ledger, verdict } = this.#cast;
+    const { ledger, verdict } = this.#shared;
     let at = 0;
     while (at < events.length) {
       const revision = clampInteger(events[at]?.kv?.mod_revision);
@@ -205,13 +205,13 @@ export class WatchClient {
   #expectNothing(from: number, to: number, what: string): void {
     const missing = this.#firstMatchFrom(from, to);
     if (missing === undefined) return;
-    this.#cast.verdict.violate(`${this.#name} is sent ${what}, but not what revision ${missing} changed`);
+    this.#shared.verdict.violate(`${this.#name} is sent ${what}, but not what revision ${missing} changed`);
   }
 
   #firstMatchFrom(from: number, to: number): number | undefined {
     if (this.#next === 0) return undefined;
     for (let revision = from; revision <= to; revision++) {
-      if (this.#cast.ledger.eventsOf(revision).some((event) => this.#matches(event))) return revision;
+      if (this.#shared.ledger.eventsOf(revision).some((event) => this.#matches(event))) return revision;
     }
     return undefined;
   }

@@ -26,7 +26,7 @@ export class Drive {
   failsNextSync = false;
   /** How often a sync has failed, and how often there was no room. */
   failures = 0;
-  refusals = 0;
+  rejections = 0;
   #stalledUntilMs = 0;
   #busyUntilMs = 0;
 
@@ -45,7 +45,7 @@ export class Drive {
     this.#isFull = true;
   }
 
-  makeRoom(): void {
+  makeSpace(): void {
     this.#isFull = false;
   }
 
@@ -71,7 +71,7 @@ export class Drive {
 
   async write(process: Process): Promise<void> {
     await this.#take(process, this.speed.writeMs);
-    if (this.#isFull) throw this.noRoom();
+    if (this.#isFull) throw this.diskFull();
   }
 
   async sync(process: Process): Promise<void> {
@@ -87,8 +87,8 @@ export class Drive {
   }
 
   /** The error of a write to the full drive. */
-  noRoom(): Error {
-    this.refusals++;
+  diskFull(): Error {
+    this.rejections++;
     return failure('ENOSPC', 'no space left on device');
   }
 

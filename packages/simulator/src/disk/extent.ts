@@ -1,27 +1,27 @@
 /** Bytes that grow at their end without being copied each time. */
 export class Extent {
-  #room: Buffer;
+  #buffer: Buffer;
   #length: number;
 
   constructor(bytes: Uint8Array = new Uint8Array(0)) {
-    this.#room = Buffer.from(bytes);
+    this.#buffer = Buffer.from(bytes);
     this.#length = bytes.length;
   }
 
   /** A view, valid until the next write. */
   get bytes(): Uint8Array {
-    return this.#room.subarray(0, this.#length);
+    return this.#buffer.subarray(0, this.#length);
   }
 
   write(position: number, bytes: Uint8Array): void {
     const end = position + bytes.length;
-    if (end > this.#room.length) {
-      const room = Buffer.alloc(Math.max(4096, 2 * end));
-      this.#room.copy(room, 0, 0, this.#length);
-      this.#room = room;
+    if (end > this.#buffer.length) {
+      const buffer = Buffer.alloc(Math.max(4096, 2 * end));
+      this.#buffer.copy(buffer, 0, 0, this.#length);
+      this.#buffer = buffer;
     }
-    if (position > this.#length) this.#room.fill(0, this.#length, position);
-    this.#room.set(bytes, position);
+    if (position > this.#length) this.#buffer.fill(0, this.#length, position);
+    this.#buffer.set(bytes, position);
     this.#length = Math.max(this.#length, end);
   }
 

@@ -6,7 +6,14 @@
  * chance, a background compaction, whose failure shows only at the next batch. Opening a database needs free space too.
  */
 import { OperatingError } from '@flotilla/base';
-import { type OpenDatabase, type Row, type StateDatabase, type StateDirectory, isNoRoom, spent } from '@flotilla/store';
+import {
+  type OpenDatabase,
+  type Row,
+  type StateDatabase,
+  type StateDirectory,
+  isDiskFull,
+  spent,
+} from '@flotilla/store';
 import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
 import type { Process } from '../environment/process.ts';
@@ -34,7 +41,7 @@ export function databasesOf(options: StateOptions): OpenDatabase {
     if (!stored) volume.databases.set(directory, (stored = new StoredDatabase()));
     if (stored.holder?.isAlive === true) throw new OperatingError('STATE_LOCKED', `${directory} is in use`);
     // LevelDB writes what it reads back from its log into a synced table before it opens.
-    if (drive.isFull && stored.batchCount > 0) throw drive.noRoom();
+    if (drive.isFull && stored.batchCount > 0) throw drive.diskFull();
     stored.holder = process;
     const found = stored.batchCount;
     await drive.sync(process);
@@ -52,7 +59,7 @@ function openDatabase(
   let timesFull = drive.timesFull;
   let failure: Error | undefined;
   const fail = (error: unknown): Error => {
-    if (!isNoRoom(error)) return error as Error;
+    if (!isDiskFull(error)) return error as Error;
     marks.hit('database spent by a full disk');
     return (failure = spent(directory, error));
   };
@@ -75,7 +82,7 @@ function openDatabase(
       mustBeOpen();
       onBatch?.();
       if (failure) throw failure;
-      if (compactionFailed()) throw fail(drive.noRoom());
+      if (compactionFailed()) throw fail(drive.diskFull());
       // The caller may reuse its buffers afterwards, so they are copied.
       const changes = rowChanges.map(({ key, value }) => ({
         key: new Uint8Array(key),

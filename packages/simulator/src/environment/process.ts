@@ -67,14 +67,14 @@ export class Process {
 
   /** Calls back after `delayMs` of the world's time, if the process still lives, and not while it is paused. */
   after(delayMs: number, callback: () => void): Timer {
-    let cancelled = false;
+    let canceled = false;
     const act = (): void => {
-      if (!cancelled) callback();
+      if (!canceled) callback();
     };
     const timer = this.#scheduler.after(delayMs, () => this.take(act));
     return {
       cancel() {
-        cancelled = true;
+        canceled = true;
         timer.cancel();
       },
     };

@@ -8,7 +8,7 @@ interface Happening {
   readonly atMs: number;
   readonly order: number;
   readonly act: () => void;
-  cancelled: boolean;
+  canceled: boolean;
 }
 
 /**
@@ -39,11 +39,11 @@ export class Scheduler {
   }
 
   after(delayMs: number, act: () => void): Timer {
-    const happening = { atMs: this.#nowMs + Math.max(0, delayMs), order: ++this.#order, act, cancelled: false };
+    const happening = { atMs: this.#nowMs + Math.max(0, delayMs), order: ++this.#order, act, canceled: false };
     this.#push(happening);
     return {
       cancel() {
-        happening.cancelled = true;
+        happening.canceled = true;
       },
     };
   }
@@ -77,7 +77,7 @@ export class Scheduler {
   #happenNext(limitMs: number): boolean {
     for (let next = this.#heap[0]; next && next.atMs <= limitMs; next = this.#heap[0]) {
       this.#pop();
-      if (next.cancelled) continue;
+      if (next.canceled) continue;
       this.#nowMs = next.atMs;
       this.#happened++;
       next.act();

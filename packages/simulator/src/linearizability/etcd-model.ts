@@ -79,11 +79,11 @@ export function execute(state: KeyspaceState, input: EtcdInput): { state: Keyspa
       return executeAll(state, holds ? input.success : input.failure, holds);
     }
     case 'grant': {
-      if (state.leases.has(input.lease)) return refused(state);
+      if (state.leases.has(input.lease)) return rejected(state);
       return answered({ ...state, leases: new Set([...state.leases, input.lease]) });
     }
     case 'revoke': {
-      if (!state.leases.has(input.lease)) return refused(state);
+      if (!state.leases.has(input.lease)) return rejected(state);
       const attached = [...state.keys].filter(([, { lease }]) => lease === input.lease).map(([key]) => key);
       const keys = new Map(state.keys);
       for (const key of attached) keys.delete(key);
@@ -207,7 +207,7 @@ function executeAll(
     if (operation.kind === 'range') {
       answers.push({ kind: 'range', rows: rowsOf(keys ?? state.keys, operation) });
     } else if (operation.kind === 'put') {
-      if (operation.lease !== '' && !state.leases.has(operation.lease)) return refused(state);
+      if (operation.lease !== '' && !state.leases.has(operation.lease)) return rejected(state);
       keys ??= new Map(state.keys);
       const before = keys.get(operation.key);
       keys.set(operation.key, {
@@ -233,7 +233,7 @@ function answered(state: KeyspaceState): { state: KeyspaceState; output: EtcdOut
   return { state, output: { revision: state.revision, succeeded: true, answers: [] } };
 }
 
-function refused(state: KeyspaceState): { state: KeyspaceState; output: EtcdOutput } {
+function rejected(state: KeyspaceState): { state: KeyspaceState; output: EtcdOutput } {
   return { state, output: { revision: state.revision, succeeded: false, answers: [] } };
 }
 

@@ -55,12 +55,14 @@ export function fits(mutant: Mutant): boolean {
  * Returns `count` seeds from `from` on. Seeds whose mix of faults suits the mutant come first; they are searched among
  * ten times as many seeds.
  */
-export function seedsFor({ profile, needs, plot }: Mutant, from: number, count: number): readonly number[] {
+export function seedsFor({ profile, needs, scenario }: Mutant, from: number, count: number): readonly number[] {
   const seeds = seedsFrom(from, 10 * count);
   const suits = (seed: number): boolean => {
     const plan = drawPlan(seed, new Chance(seededRandomness(seed)).fork());
     const isMixed = profile === undefined || plan.profile === profile;
-    return isMixed && (needs === undefined || has[needs](plan)) && (plot === undefined || plan.plot === plot);
+    return (
+      isMixed && (needs === undefined || has[needs](plan)) && (scenario === undefined || plan.scenario === scenario)
+    );
   };
   return [...new Set([...seeds.filter(suits).slice(0, count), ...seeds])].slice(0, count);
 }

@@ -2,7 +2,7 @@
  * Known bugs, each of which changes one expression of the compiled production code. A simulator that lets one of them
  * pass is blind to that kind of bug.
  */
-import type { PlotName } from '../run/scenario-names.ts';
+import type { ScenarioName } from '../run/scenario-names.ts';
 import type { ProfileName } from '../run/profiles.ts';
 
 export interface Mutant {
@@ -17,7 +17,7 @@ export interface Mutant {
   /** The seeds that have this trait are tried first. */
   readonly needs?: SeedTrait;
   /** The seeds with this plot are tried first. */
-  readonly plot?: PlotName;
+  readonly scenario?: ScenarioName;
 }
 
 /** Something that only some seeds have. */
@@ -160,7 +160,7 @@ export const mutants: readonly Mutant[] = [
     file: 'brain/dist/driver/applier.js',
     find: 'machine.state.logSyncedTo(raft.syncedIndex);',
     replace: '',
-    plot: 'suffix replaced on a slow disk',
+    scenario: 'suffix replaced on a slow disk',
   },
   {
     name: 'the mark is not lowered before a suffix is cut off',
@@ -193,7 +193,7 @@ export const mutants: readonly Mutant[] = [
     file: 'brain/dist/driver/leases.js',
     find: '        await reads.confirm();\n        const { lessor, store } = machine;',
     replace: '        const { lessor, store } = machine;',
-    plot: 'renewal after a pause',
+    scenario: 'renewal after a pause',
   },
   {
     name: 'a renewal does not last',
@@ -237,7 +237,7 @@ export const mutants: readonly Mutant[] = [
     file: 'brain/dist/log/durable-log.js',
     find: 'commit: this.#commitAhead(hardState, first, installing)',
     replace: 'commit: hardState.commit',
-    plot: 'suffix behind a snapshot',
+    scenario: 'suffix behind a snapshot',
   },
   {
     name: 'a late append cuts off what follows it',
@@ -323,7 +323,7 @@ export const mutants: readonly Mutant[] = [
     file: 'brain/dist/driver/forwarded-proposals.js',
     find: 'if (term < currentTerm)\n            return false;',
     replace: '',
-    plot: 'proposals of an earlier term',
+    scenario: 'proposals of an earlier term',
   },
   {
     name: 'a conf change is appended while another is not applied',
@@ -360,7 +360,7 @@ export const mutants: readonly Mutant[] = [
     file: 'raft/dist/options.js',
     find: 'log.commitTo(log.provenCommit);',
     replace: '',
-    plot: 'newcomers lose power',
+    scenario: 'newcomers lose power',
   },
   {
     name: 'the old half of a joint configuration does not count for commits',
@@ -378,14 +378,14 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a removed voter of the old half is sent away',
-    file: 'brain/dist/driver/roster.js',
+    file: 'brain/dist/driver/peer-list.js',
     find: ' || isVoter(raft.config, id))\n            return false;',
     replace: ')\n            return false;',
     needs: 'joint configurations',
   },
   {
     name: 'a removed member is sent away by one that may forget it',
-    file: 'brain/dist/driver/roster.js',
+    file: 'brain/dist/driver/peer-list.js',
     find: 'machine.state.durable.index >= this.#reconfiguredAt',
     replace: 'true',
     needs: 'changing members',
@@ -400,7 +400,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a removed member starts on its old disk',
     file: 'brain/dist/log/data-directory.js',
-    find: 'await refuseRemoved(',
+    find: 'await rejectRemoved(',
     replace: 'await (async () => undefined)(',
     needs: 'changing members',
   },
@@ -409,7 +409,7 @@ export const mutants: readonly Mutant[] = [
     file: 'brain/dist/log/data-directory.js',
     find: 'return await unlessOnlyBegun(names, () => witnessOwner(files, directory));',
     replace: 'return await witnessOwner(files, directory);',
-    plot: 'newcomers lose power',
+    scenario: 'newcomers lose power',
   },
   {
     name: 'a newcomer believes one answer',

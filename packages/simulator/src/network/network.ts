@@ -20,7 +20,7 @@ export interface NetworkPlan {
 }
 
 /** A connection breaks when its way is cut for longer than this. */
-const patienceMs = 3000;
+const timeoutMs = 3000;
 const resendMs = 50;
 
 export class Network {
@@ -154,7 +154,7 @@ export class Lane {
   #sendInOrder(deliver: () => void, broken: () => void, waitedMs: number): void {
     const { network, scheduler, from, to } = this.#options;
     if (network.isCut(from, to)) {
-      if (waitedMs >= patienceMs) return broken();
+      if (waitedMs >= timeoutMs) return broken();
       scheduler.after(resendMs, () => this.#sendInOrder(deliver, broken, waitedMs + resendMs));
       return;
     }
@@ -218,7 +218,7 @@ export class Connection {
   #reset(dead: 0 | 1): void {
     if (this.#ends[dead].diedWithoutAWord) {
       // The other end does not answer. The sender gives up after a while.
-      this.#ends[1 - dead]?.after(patienceMs, () => this.break());
+      this.#ends[1 - dead]?.after(timeoutMs, () => this.break());
       return;
     }
     this.#network.throwAt(this.#hosts[dead], this.#hosts[1 - dead] as string, () => this.break());

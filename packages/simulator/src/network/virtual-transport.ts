@@ -119,7 +119,7 @@ class Link {
         const caller = { id: this.#options.self, peerUrls };
         const isRemoved = other.receiver.standing(caller) === 'removed';
         if (isRemoved) marks.hit('removed member refused by the others');
-        const refusal = isRemoved ? undefined : other.receiver.admit(caller.id, lastIndex);
+        const rejection = isRemoved ? undefined : other.receiver.admit(caller.id, lastIndex);
         const othersLast = other.receiver.lastSyncedIndex();
         connection.send(
           1,
@@ -128,7 +128,7 @@ class Link {
             isOver = true;
             timeout.cancel();
             if (isRemoved) receiver.removed();
-            else if (refusal !== undefined) receiver.expelled(refusal);
+            else if (rejection !== undefined) receiver.expelled(rejection);
             else if (receiver.admit(this.#peer, othersLast) === undefined) return this.#opened(connection);
             connection.break();
             this.#retry(false);

@@ -7,10 +7,10 @@ import { configText } from '../checks/membership-model.ts';
 import type { Volume, VolumeCopy } from '../disk/volume.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { MemberRun } from './member-run.ts';
-import type { Surroundings } from './run-context.ts';
+import type { RunContext } from './run-context.ts';
 
 /** The error codes with which a member refuses to start on damaged files. */
-const refusals = new Set([
+const rejections = new Set([
   'DATA_CORRUPT',
   'DATA_MISSING',
   'DATA_FORMAT',
@@ -26,18 +26,18 @@ interface Copy {
   readonly config: string;
 }
 
-export class DiskFate {
+export class DiskFaults {
   readonly #volume: Volume;
-  readonly #surroundings: Surroundings;
+  readonly #runContext: RunContext;
   #copy: Copy | undefined;
   #isDamaged = false;
   #isRolledBack = false;
   #isLost = false;
   #faults = 0;
 
-  constructor(volume: Volume, surroundings: Surroundings) {
+  constructor(volume: Volume, runContext: RunContext) {
     this.#volume = volume;
-    this.#surroundings = surroundings;
+    this.#runContext = runContext;
   }
 
   /** The number of faults done to the disk. */
@@ -61,7 +61,7 @@ export class DiskFate {
   /** Copies the disk after the member has stopped in good order. */
   copy(id: NodeId, { raft }: MemberRun): void {
     const config = raft ? configText(raft.config) : '';
-    this.#copy = { volume: this.#volume.copy(), promise: this.#surroundings.durable.promiseOf(id), config };
+    this.#copy = { volume: this.#volume.copy(), promise: this.#runContext.durable.promiseOf(id), config };
   }
 
   /** Damages durable data. @returns a description */
@@ -69,7 +69,7 @@ export class DiskFate {
     this.#faults++;
     this.#isDamaged = true;
     const what = this.#volume.damage(chance);
-    this.#surroundings.marks.hit('files damaged');
+    this.#runContext.marks.hit('files damaged');
     return what;
   }
 
@@ -80,7 +80,7 @@ export class DiskFate {
    */
   rollBack(id: NodeId, { others, note }: { readonly others: readonly NodeId[]; readonly note: () => void }): void {
     const copy = this.#copy;
-    const { durable, marks, ledger } = this.#surroundings;
+    const { durable, marks, ledger } = this.#runContext;
     const isBorne =
       copy &&
       copy.config === configText(ledger.membership.now.config) &&
@@ -98,13 +98,13 @@ export class DiskFate {
   /** Whether a member that ended with this code has noticed what was done to its disk. */
   isNoticed(code: string, { isSettled }: { readonly isSettled: boolean }): boolean {
     // Without a witness file the member believes that it is new, and the others refuse its join.
-    const isRefused = refusals.has(code) || (isSettled && code === 'JOIN_FAILED');
-    if (this.#isDamaged && isRefused) return this.#lose('damage refused');
+    const isRejected = rejections.has(code) || (isSettled && code === 'JOIN_FAILED');
+    if (this.#isDamaged && isRejected) return this.#lose('damage refused');
     return this.#isRolledBack && code === 'DISK_ROLLED_BACK' && this.#lose('rolled back disk found');
   }
 
   #lose(mark: 'damage refused' | 'rolled back disk found'): true {
-    this.#surroundings.marks.hit(mark);
+    this.#runContext.marks.hit(mark);
     this.#isLost = true;
     return true;
   }

@@ -4,17 +4,17 @@
  */
 import type { RaftMoment } from '../checks/observed-raft.ts';
 
-export type Moment = RaftMoment | 'logWrite' | 'witnessWrite' | 'stateWrite' | 'snapshot';
+export type FaultPoint = RaftMoment | 'logWrite' | 'witnessWrite' | 'stateWrite' | 'snapshot';
 
-export class Moments {
-  readonly #awaited = new Map<Moment, () => void>();
+export class FaultPoints {
+  readonly #awaited = new Map<FaultPoint, () => void>();
 
   /** Calls `act` once, at the next such moment. An earlier `act` for the same moment is dropped. */
-  atNext(moment: Moment, act: () => void): void {
+  atNext(moment: FaultPoint, act: () => void): void {
     this.#awaited.set(moment, act);
   }
 
-  comes(moment: Moment): void {
+  comes(moment: FaultPoint): void {
     const act = this.#awaited.get(moment);
     this.#awaited.delete(moment);
     act?.();

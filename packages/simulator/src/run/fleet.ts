@@ -4,7 +4,7 @@ import type { DriveSpeed } from '../disk/drive.ts';
 import type { Chance } from '../environment/chance.ts';
 import { Machine } from './machine.ts';
 import { type Plan, slowButElecting } from './plan.ts';
-import type { Surroundings } from './run-context.ts';
+import type { RunContext } from './run-context.ts';
 
 const firstFreePort = 3000;
 
@@ -12,20 +12,20 @@ export class Fleet {
   /** The present machines. The list itself stays the same object. */
   readonly machines: Machine[];
   readonly #plan: Plan;
-  readonly #surroundings: Surroundings;
+  readonly #runContext: RunContext;
   readonly #chance: Chance;
   #count: number;
   #urls = 0;
 
   /** @param chance the random source for new machines */
-  constructor(machines: Machine[], options: { plan: Plan; surroundings: Surroundings; chance: Chance }) {
+  constructor(machines: Machine[], options: { plan: Plan; runContext: RunContext; chance: Chance }) {
     this.machines = machines;
     this.#plan = options.plan;
-    this.#surroundings = options.surroundings;
+    this.#runContext = options.runContext;
     this.#chance = options.chance;
     this.#count = machines.length;
     for (const { name, settings } of machines) {
-      for (const url of settings.membership.self.peerUrls) this.#surroundings.ports.place(url, name);
+      for (const url of settings.membership.self.peerUrls) this.#runContext.ports.place(url, name);
     }
   }
 
@@ -36,7 +36,7 @@ export class Fleet {
 
   /** The machine gets a URL beside those that it has. */
   place(url: string, machine: Machine): void {
-    this.#surroundings.ports.place(url, machine.name);
+    this.#runContext.ports.place(url, machine.name);
   }
 
   /** A machine with an empty disk, for a member at a URL; it stays off while it is held. */
@@ -46,9 +46,9 @@ export class Fleet {
     const driveSpeed = isSlow ? slowButElecting(this.#plan) : (this.#plan.driveSpeeds.at(-1) as DriveSpeed);
     // The member may have been moved to another URL before its data directory was created.
     const flags = (id?: bigint): BrainSettings => this.#flags(name, this.#urlOf(id) ?? url);
-    const machine = new Machine({ settings: flags(), driveSpeed, flags }, this.#chance.fork(), this.#surroundings);
+    const machine = new Machine({ settings: flags(), driveSpeed, flags }, this.#chance.fork(), this.#runContext);
     machine.isHeld = true;
-    if (this.#plan.plot === 'newcomers lose power') this.#losePowerAsItBegins(machine);
+    if (this.#plan.scenario === 'newcomers lose power') this.#losePowerAsItBegins(machine);
     this.place(url, machine);
     this.machines.push(machine);
     return machine;
@@ -56,7 +56,7 @@ export class Fleet {
 
   /** Cuts the power during the write of the witness, which is the member's first file, or just after it. */
   #losePowerAsItBegins(machine: Machine): void {
-    const { scheduler, marks } = this.#surroundings;
+    const { scheduler, marks } = this.#runContext;
     const { syncMs, writeMs } = machine.drive.speed;
     machine.atNext('witnessWrite', () =>
       scheduler.after(this.#chance.between(0, 2 * (syncMs + writeMs)), () => {
@@ -67,7 +67,7 @@ export class Fleet {
   }
 
   #urlOf(id: bigint | undefined): string | undefined {
-    return id === undefined ? undefined : this.#surroundings.ledger.membership.now.byId.get(id)?.peerUrls[0];
+    return id === undefined ? undefined : this.#runContext.ledger.membership.now.byId.get(id)?.peerUrls[0];
   }
 
   /** Removes a machine for good. */
@@ -80,9 +80,7 @@ export class Fleet {
   /** The flags that `etcdctl member add` would print, from the present members. */
   #flags(name: string, url: string): BrainSettings {
     const [template] = this.#plan.settings as [BrainSettings];
-    const urls = [...this.#surroundings.ledger.membership.now.byId.values()].map(
-      ({ peerUrls }) => peerUrls[0] as string,
-    );
+    const urls = [...this.#runContext.ledger.membership.now.byId.values()].map(({ peerUrls }) => peerUrls[0] as string);
     const others = urls.filter((other) => other !== url).map((other, i) => `other${i + 1}=${other}`);
     const own = brainSettings({
       name,

@@ -3,7 +3,7 @@ import { codeOf, messageOf } from '@flotilla/base';
 import {
   type BrainSettings,
   type Member,
-  type MemberWorld,
+  type MemberEnvironment,
   publish,
   settleMembership,
   startMember,
@@ -13,14 +13,14 @@ import { Volume } from '../disk/volume.ts';
 import type { PeerPorts } from '../network/peers.ts';
 import { Chance } from '../environment/chance.ts';
 import { Process } from '../environment/process.ts';
-import { DiskFate } from './disk-faults.ts';
+import { DiskFaults } from './disk-faults.ts';
 import { DriveFailures, type EndKind } from './drive-failures.ts';
 import type { MemberRun } from './member-run.ts';
-import { memberWorldOf } from './member-environment.ts';
-import { type Moment, Moments } from './fault-points.ts';
+import { memberEnvironmentOf } from './member-environment.ts';
+import { type FaultPoint, FaultPoints } from './fault-points.ts';
 import { servicesOf } from './services.ts';
 import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
-import type { Surroundings } from './run-context.ts';
+import type { RunContext } from './run-context.ts';
 
 /** A newcomer that could not join is started again after this time. */
 const joinAgainMs = 400;
@@ -58,28 +58,28 @@ export class Machine {
   /** Whether the operator keeps the machine off. */
   isHeld = false;
   readonly drive: Drive;
-  readonly #surroundings: Surroundings;
+  readonly #runContext: RunContext;
   readonly #chance: Chance;
   /** Decides what happens in the background of its disk. */
   readonly #background: Chance;
   readonly volume = new Volume();
-  readonly #fate: DiskFate;
+  readonly #fate: DiskFaults;
   #run: MemberRun | undefined;
   #runs = 0;
   /** The failures of the drive in this run. */
   #driveFailures: DriveFailures;
-  readonly #moments = new Moments();
+  readonly #faultPoints = new FaultPoints();
 
-  constructor({ settings, driveSpeed, flags }: MachineOptions, chance: Chance, surroundings: Surroundings) {
+  constructor({ settings, driveSpeed, flags }: MachineOptions, chance: Chance, runContext: RunContext) {
     this.settings = settings;
     this.#flags = flags;
     this.#identity = flags ? 'unknown' : 'told';
     this.#chance = chance;
-    this.#surroundings = surroundings;
-    this.#background = Chance.about(surroundings.seed, `the disk of ${settings.name}`);
-    this.drive = new Drive({ scheduler: surroundings.scheduler, chance: chance.fork(), speed: driveSpeed });
+    this.#runContext = runContext;
+    this.#background = Chance.about(runContext.seed, `the disk of ${settings.name}`);
+    this.drive = new Drive({ scheduler: runContext.scheduler, chance: chance.fork(), speed: driveSpeed });
     this.#driveFailures = new DriveFailures(this.drive);
-    this.#fate = new DiskFate(this.volume, surroundings);
+    this.#fate = new DiskFaults(this.volume, runContext);
   }
 
   get name(): string {
@@ -125,7 +125,7 @@ export class Machine {
 
   /** Whether the member belongs to the cluster, even if it has not started yet. */
   get isMember(): boolean {
-    const { byId } = this.#surroundings.ledger.membership.now;
+    const { byId } = this.#runContext.ledger.membership.now;
     if (this.isSettled) return byId.has(this.id);
     // A newcomer that has not asked yet does not know its id.
     const { peerUrls } = this.settings.membership.self;
@@ -134,13 +134,13 @@ export class Machine {
 
   /** Whether the member was removed, and has not yet reported that it knows. */
   get isStaying(): boolean {
-    const { removed } = this.#surroundings.ledger.membership;
+    const { removed } = this.#runContext.ledger.membership;
     return this.isSettled && !this.hasLeft && !this.hasLostDisk && removed.has(this.id);
   }
 
   /** True when the member knows no voter that could still inform it. */
   get isStranded(): boolean {
-    const { voters } = this.#surroundings.ledger.membership.now.config;
+    const { voters } = this.#runContext.ledger.membership.now.config;
     const { config, members } = this.member?.machine.store.membership ?? {};
     const known = config && members ? [...members.keys()] : this.settings.membership.members.map(({ id }) => id);
     return !voters.some((voter) => known.includes(voter));
@@ -165,7 +165,7 @@ export class Machine {
 
   /** Whether the member is a voter, according to the log. */
   get isVoter(): boolean {
-    return this.isSettled && this.#surroundings.ledger.membership.now.byId.get(this.id)?.isLearner === false;
+    return this.isSettled && this.#runContext.ledger.membership.now.byId.get(this.id)?.isLearner === false;
   }
 
   get leads(): boolean {
@@ -173,7 +173,7 @@ export class Machine {
   }
 
   start(): void {
-    const { scheduler, turnMs, drift, ports } = this.#surroundings;
+    const { scheduler, turnMs, drift, ports } = this.#runContext;
     if (this.#run || this.hasLostDisk || this.isHeld || scheduler.nowMs < this.#notBeforeMs) return;
     ports.dark.delete(this.name);
     const pace = 1 + drift * this.#chance.between(-1, 1);
@@ -190,13 +190,13 @@ export class Machine {
     this.#run = run;
     this.#driveFailures = new DriveFailures(this.drive);
     this.#note(`starts, run ${run.number}`);
-    const world = this.#worldOf(run);
+    const environment = this.#environmentOf(run);
     const starting = this.#flags
-      ? this.#join(run, world, this.#flags(this.isSettled ? this.id : undefined))
-      : startMember(this.settings, world);
+      ? this.#join(run, environment, this.#flags(this.isSettled ? this.id : undefined))
+      : startMember(this.settings, environment);
     starting.then(
       (member) => {
-        if (process.isAlive) this.#started(run, member, world);
+        if (process.isAlive) this.#started(run, member, environment);
       },
       (error: unknown) => {
         if (process.isAlive) this.#failed(run, error, 'refuses to start');
@@ -205,29 +205,29 @@ export class Machine {
   }
 
   /** Joins the cluster, as a process with `--initial-cluster-state=existing` does. */
-  async #join({ process }: MemberRun, world: MemberWorld, flags: BrainSettings): Promise<Member> {
-    const { ports } = this.#surroundings;
+  async #join({ process }: MemberRun, environment: MemberEnvironment, flags: BrainSettings): Promise<Member> {
+    const { ports } = this.#runContext;
     const ask = (url: string): ReturnType<PeerPorts['ask']> => ports.ask(process, url);
-    this.settings = await settleMembership(flags, { files: world.files, ask });
+    this.settings = await settleMembership(flags, { files: environment.files, ask });
     if (this.#identity === 'unknown') this.#identity = 'told';
-    return await startMember(this.settings, world);
+    return await startMember(this.settings, environment);
   }
 
-  #started(run: MemberRun, member: Member, world: MemberWorld): void {
+  #started(run: MemberRun, member: Member, environment: MemberEnvironment): void {
     this.#note(`runs from entry ${member.machine.store.appliedIndex}, revision ${member.machine.store.revision}`);
     run.member = member;
     this.#identity = 'on disk';
-    if (this.hasLeft) this.#surroundings.verdict.violate(`${this.name} was removed, and starts again`);
-    if (this.#fate.isDamaged) this.#surroundings.marks.hit('damage survived');
-    checkStart(this.name, member.machine.store, this.#surroundings);
+    if (this.hasLeft) this.#runContext.verdict.violate(`${this.name} was removed, and starts again`);
+    if (this.#fate.isDamaged) this.#runContext.marks.hit('damage survived');
+    checkStart(this.name, member.machine.store, this.#runContext);
     // A real process answers clients only after it has caught up. Here they are answered at once, which is a harder
     // test.
-    run.services = servicesOf(member, world);
+    run.services = servicesOf(member, environment);
     const publishing = new AbortController();
     const clientUrls = this.settings.advertiseClientUrls;
-    const { lastIndex: committed } = this.#surroundings.ledger;
-    publish({ member, world, clientUrls, signal: publishing.signal }).then(
-      () => checkCaughtUp(this.name, { store: member.machine.store, committed }, this.#surroundings),
+    const { lastIndex: committed } = this.#runContext.ledger;
+    publish({ member, environment, clientUrls, signal: publishing.signal }).then(
+      () => checkCaughtUp(this.name, { store: member.machine.store, committed }, this.#runContext),
       (error: unknown) => error,
     );
     run.process.onDeath(() => publishing.abort());
@@ -240,20 +240,20 @@ export class Machine {
     if (code === 'MEMBER_REMOVED' && this.#leaves()) return this.kill();
     // The cluster does not know this member yet, or nobody could be asked.
     if (code === 'JOIN_FAILED' && this.#flags) {
-      if (this.isSettled && this.#surroundings.ledger.membership.removed.has(this.id)) this.#leavesBlank();
-      this.#notBeforeMs = this.#surroundings.scheduler.nowMs + joinAgainMs;
+      if (this.isSettled && this.#runContext.ledger.membership.removed.has(this.id)) this.#leavesBlank();
+      this.#notBeforeMs = this.#runContext.scheduler.nowMs + joinAgainMs;
       return this.kill();
     }
     if (!this.#driveFailures.explain(code, how)) {
       const stack = error instanceof Error ? (error.stack ?? '') : '';
-      this.#surroundings.verdict.violate(`${this.name} ${how}: ${messageOf(error)}\n${stack}`);
+      this.#runContext.verdict.violate(`${this.name} ${how}: ${messageOf(error)}\n${stack}`);
     }
     if (this.#run === run) this.kill();
   }
 
   /** Keeps a removed member off. Returns false when the member was not removed. */
   #leaves(): boolean {
-    const { ledger, marks } = this.#surroundings;
+    const { ledger, marks } = this.#runContext;
     if (!ledger.membership.removed.has(this.id)) return false;
     marks.hit(this.hasLeft ? 'removed member does not start on its old disk' : 'removed member stopped');
     if (this.#departure === 'none') this.#departure = 'left';
@@ -273,14 +273,14 @@ export class Machine {
   #markChangeUnderWay(): void {
     const raft = this.leads ? this.#run?.raft : undefined;
     if (raft?.status().confChangePending === true) {
-      this.#surroundings.marks.hit('leader down with a conf change under way');
+      this.#runContext.marks.hit('leader down with a conf change under way');
     }
   }
 
   kill(): void {
     const run = this.#run;
     if (!run) return;
-    const { marks } = this.#surroundings;
+    const { marks } = this.#runContext;
     marks.hit('killed');
     if (this.leads) marks.hit('killed while it led');
     this.#markChangeUnderWay();
@@ -291,7 +291,7 @@ export class Machine {
   }
 
   losePower(): void {
-    const { marks, ports } = this.#surroundings;
+    const { marks, ports } = this.#runContext;
     marks.hit('power lost');
     this.#markChangeUnderWay();
     if ((this.#run?.writesUnderWay ?? 0) > 0) marks.hit('power lost during a write of the log');
@@ -325,8 +325,8 @@ export class Machine {
   }
 
   /** Calls `act` once, at the next such moment on this machine. */
-  atNext(moment: Moment, act: () => void): void {
-    this.#moments.atNext(moment, act);
+  atNext(moment: FaultPoint, act: () => void): void {
+    this.#faultPoints.atNext(moment, act);
   }
 
   /** Stops the member as SIGTERM does: it hands over leadership, then closes. */
@@ -344,7 +344,7 @@ export class Machine {
     const gone = (): void => {
       if (this.#run !== run) return;
       this.#note('has stopped');
-      this.#surroundings.marks.hit('stopped in good order');
+      this.#runContext.marks.hit('stopped in good order');
       this.#run = undefined;
       run.process.kill();
       whenGone();
@@ -356,19 +356,19 @@ export class Machine {
   }
 
   #note(what: string): void {
-    this.#surroundings.trace.note(this.name, what);
+    this.#runContext.trace.note(this.name, what);
   }
 
-  #worldOf(run: MemberRun): MemberWorld {
-    return memberWorldOf(run, {
+  #environmentOf(run: MemberRun): MemberEnvironment {
+    return memberEnvironmentOf(run, {
       name: this.name,
       id: () => this.id,
       volume: this.volume,
       drive: this.drive,
       chance: this.#chance,
       background: this.#background,
-      moments: this.#moments,
-      surroundings: this.#surroundings,
+      faultPoints: this.#faultPoints,
+      runContext: this.#runContext,
       onFailure: (error) => this.#failed(run, error, 'stops'),
     });
   }
@@ -376,6 +376,6 @@ export class Machine {
   /** Compares the member's state with the other members' states, if `index` is the last entry that it has applied. */
   compareState(index: number): void {
     const store = this.member?.machine.store;
-    if (store?.appliedIndex === index) compareState(this.name, store, this.#surroundings);
+    if (store?.appliedIndex === index) compareState(this.name, store, this.#runContext);
   }
 }

@@ -1,6 +1,6 @@
 /** The world that a machine gives a run of its member: virtual clock, files, database and transport, and raft with the checks. */
 import { type LogFields, type Logger, messageOf } from '@flotilla/base';
-import type { MemberWorld } from '@flotilla/brain';
+import type { MemberEnvironment } from '@flotilla/brain';
 import { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Drive } from '../disk/drive.ts';
 import { filesOf } from '../disk/volume-files.ts';
@@ -9,15 +9,15 @@ import type { Volume } from '../disk/volume.ts';
 import { startVirtualTransport } from '../network/virtual-transport.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { MemberRun } from './member-run.ts';
-import type { Moments } from './fault-points.ts';
+import type { FaultPoints } from './fault-points.ts';
 import { checkApplied } from './state-checks.ts';
-import type { Surroundings } from './run-context.ts';
+import type { RunContext } from './run-context.ts';
 
 /** Batches of state, marks of the witness and news come more often than in production, so that a crash finds more moments between them. */
 const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };
 
 /** The world in which a machine lives. */
-export interface Ground {
+export interface MachineContext {
   readonly name: string;
   /** A function, because a newcomer learns its id later, before its transport starts. */
   readonly id: () => bigint;
@@ -26,40 +26,43 @@ export interface Ground {
   readonly chance: Chance;
   /** Draws what goes on in the background of the disk. */
   readonly background: Chance;
-  readonly moments: Moments;
-  readonly surroundings: Surroundings;
+  readonly faultPoints: FaultPoints;
+  readonly runContext: RunContext;
   /** Called when the member can't continue. */
   readonly onFailure: (error: Error) => void;
 }
 
-export function memberWorldOf(run: MemberRun, ground: Ground): MemberWorld {
+export function memberEnvironmentOf(run: MemberRun, host: MachineContext): MemberEnvironment {
   const { process } = run;
-  const { volume, drive, moments } = ground;
-  const { marks, metrics, segmentBytes } = ground.surroundings;
-  const state = { process, volume, drive, marks, chance: ground.background };
+  const { volume, drive, faultPoints } = host;
+  const { marks, metrics, segmentBytes } = host.runContext;
+  const state = { process, volume, drive, marks, chance: host.background };
   return {
     clock: process.clock,
-    randomness: ground.chance.fork().randomness,
-    logger: loggerOf(run, ground),
-    files: memberFilesOf(run, ground),
-    openDatabase: databasesOf({ ...state, onBatch: () => moments.comes('stateWrite') }),
-    diskRoom: { isLow: () => drive.isFull },
+    randomness: host.chance.fork().randomness,
+    logger: loggerOf(run, host),
+    files: memberFilesOf(run, host),
+    openDatabase: databasesOf({ ...state, onBatch: () => faultPoints.comes('stateWrite') }),
+    diskSpace: { isLow: () => drive.isFull },
     openStateDirectory: (path) => stateDirectoryOf(state, path),
     endOfTurn: process.endOfTurn,
     soon: process.endOfTurn,
     segmentBytes,
     lag: prompt,
-    createRaft: (options) => (run.raft = observedRaft(options, run, ground)),
-    startTransport: (receiver) => startTransport(receiver, run, ground),
+    createRaft: (options) => (run.raft = observedRaft(options, run, host)),
+    startTransport: (receiver) => startTransport(receiver, run, host),
     metrics,
     onFailure: (error) => {
-      if (process.isAlive) process.after(0, () => ground.onFailure(error));
+      if (process.isAlive) process.after(0, () => host.onFailure(error));
     },
   };
 }
 
-function memberFilesOf(run: MemberRun, { volume, drive, moments, surroundings }: Ground): MemberWorld['files'] {
-  const { marks, writesOnTheSpot } = surroundings;
+function memberFilesOf(
+  run: MemberRun,
+  { volume, drive, faultPoints, runContext }: MachineContext,
+): MemberEnvironment['files'] {
+  const { marks, writesOnTheSpot } = runContext;
   return filesOf({
     process: run.process,
     volume,
@@ -67,16 +70,20 @@ function memberFilesOf(run: MemberRun, { volume, drive, moments, surroundings }:
     writesOnTheSpot,
     onUse: (what, path) => {
       if (what === 'writeNow') return marks.hit('entry written on the spot');
-      if (what === 'write') moments.comes(path.endsWith('.log') ? 'logWrite' : 'witnessWrite');
+      if (what === 'write') faultPoints.comes(path.endsWith('.log') ? 'logWrite' : 'witnessWrite');
       if (path.endsWith('.log')) run.writesUnderWay += what === 'write' ? 1 : -1;
     },
   });
 }
 
-type RaftOptions = Parameters<NonNullable<MemberWorld['createRaft']>>[0];
+type RaftOptions = Parameters<NonNullable<MemberEnvironment['createRaft']>>[0];
 
-function observedRaft(options: RaftOptions, run: MemberRun, { name, moments, surroundings }: Ground): ObservedRaft {
-  const { checks, durable, ledger, marks, transition, trace, raftLimits } = surroundings;
+function observedRaft(
+  options: RaftOptions,
+  run: MemberRun,
+  { name, faultPoints, runContext }: MachineContext,
+): ObservedRaft {
+  const { checks, durable, ledger, marks, transition, trace, raftLimits } = runContext;
   return new ObservedRaft(
     { ...options, ...raftLimits },
     {
@@ -87,22 +94,26 @@ function observedRaft(options: RaftOptions, run: MemberRun, { name, moments, sur
       marks,
       transition,
       note: (what) => trace.note(name, what),
-      onApplied: (index) => checkApplied(name, { store: run.member?.machine.store, index }, surroundings),
-      onMoment: (moment) => moments.comes(moment),
+      onApplied: (index) => checkApplied(name, { store: run.member?.machine.store, index }, runContext),
+      onMoment: (moment) => faultPoints.comes(moment),
     },
   );
 }
 
-type Receiver = Parameters<MemberWorld['startTransport']>[0];
+type Receiver = Parameters<MemberEnvironment['startTransport']>[0];
 
-function startTransport(receiver: Receiver, run: MemberRun, ground: Ground): ReturnType<MemberWorld['startTransport']> {
-  const { moments, surroundings } = ground;
-  const { ports, marks } = surroundings;
+function startTransport(
+  receiver: Receiver,
+  run: MemberRun,
+  host: MachineContext,
+): ReturnType<MemberEnvironment['startTransport']> {
+  const { faultPoints, runContext } = host;
+  const { ports, marks } = runContext;
   const watched: Receiver = {
     ...receiver,
     async receiveSnapshot(transfer) {
       run.receivesSnapshot = true;
-      moments.comes('snapshot');
+      faultPoints.comes('snapshot');
       try {
         await receiver.receiveSnapshot(transfer);
       } finally {
@@ -111,12 +122,12 @@ function startTransport(receiver: Receiver, run: MemberRun, ground: Ground): Ret
     },
   };
   const end = { process: run.process, receiver: watched };
-  const self = ground.id();
+  const self = host.id();
   ports.listen(self, end);
   return startVirtualTransport({ self, end, ports, marks });
 }
 
-function loggerOf({ process }: MemberRun, { name, surroundings: { marks, trace } }: Ground): Logger {
+function loggerOf({ process }: MemberRun, { name, runContext: { marks, trace } }: MachineContext): Logger {
   const line = (message: string, fields?: LogFields): void => {
     if (!process.isAlive) return;
     if (message.startsWith('cut bytes off')) marks.hit('log tail cut at a start');

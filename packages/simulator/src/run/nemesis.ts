@@ -61,7 +61,7 @@ export class Nemesis {
     for (const { drive, run } of machines) {
       drive.slowness = 1;
       drive.syncSlowness = 1;
-      drive.makeRoom();
+      drive.makeSpace();
       drive.failsNextSync = false;
       drive.stall(0);
       if (run?.process.isPaused === true) run.process.resume();
@@ -171,7 +171,7 @@ export class Nemesis {
       case 'fullDisk':
         marks.hit('full disk');
         target.drive.fill();
-        return this.#later(forMs, () => target.drive.makeRoom());
+        return this.#later(forMs, () => target.drive.makeSpace());
       case 'failSync':
         marks.hit('failed sync');
         target.drive.failsNextSync = true;
@@ -201,7 +201,7 @@ export class Nemesis {
       if (!isDone) act();
       isDone = true;
     };
-    target.atNext(this.#chance.pickWeighted(this.#options.plan.moments), () =>
+    target.atNext(this.#chance.pickWeighted(this.#options.plan.faultPoints), () =>
       this.#later(this.#chance.between(0, 2 * (syncMs + writeMs)), once),
     );
     this.#later(longestWaitMs, once);

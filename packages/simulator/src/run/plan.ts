@@ -4,9 +4,9 @@ import type { RaftOptions } from '@flotilla/raft';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { NetworkPlan } from '../network/network.ts';
 import { Chance } from '../environment/chance.ts';
-import type { Moment } from './fault-points.ts';
+import type { FaultPoint } from './fault-points.ts';
 import { type MembershipPlan, drawMembershipPlan } from './membership-plan.ts';
-import { type PlotName, bendToPlot, drawPlot } from './scenario-names.ts';
+import { type ScenarioName, bendToScenario, drawScenario } from './scenario-names.ts';
 import { type ProfileName, bend, profileNames } from './profiles.ts';
 
 export const faultNames = [
@@ -59,7 +59,7 @@ export interface Plan {
   /** Share of the faults that strike the leader. */
   readonly leaderShare: number;
   /** The moments at which members die, and their weights. */
-  readonly moments: readonly (readonly [weight: number, moment: Moment])[];
+  readonly faultPoints: readonly (readonly [weight: number, moment: FaultPoint])[];
   readonly clients: number;
   readonly keys: number;
   /** Mean time between two operations of a client. */
@@ -76,7 +76,7 @@ export interface Plan {
   readonly candidates: number;
   /** Absent: the members stay. */
   readonly membership: MembershipPlan | undefined;
-  readonly plot: PlotName | undefined;
+  readonly scenario: ScenarioName | undefined;
   /** Clients look for a leader that is deposed and does not know it, to renew their leases there. */
   readonly seeksDeposed: boolean;
   /** Followers write a single entry synchronously, as they do where the disk is fast. */
@@ -99,8 +99,8 @@ export function drawPlan(seed: number, chance: Chance): Plan {
   const profile = even.settings.length >= 3 && chance.happens(0.6) ? chance.pick(profileNames) : 'even';
   const bent = bend(even, profile, chance);
   const plan = bent.seeksDeposed && profile === 'deposed leaders' ? seeking(bent) : bent;
-  const plot = drawPlot(plan, Chance.about(seed, 'plot'));
-  return bendToPlot(membership ? changing(plan, membership) : plan, plot);
+  const scenario = drawScenario(plan, Chance.about(seed, 'plot'));
+  return bendToScenario(membership ? changing(plan, membership) : plan, scenario);
 }
 
 /**
@@ -122,13 +122,19 @@ function seeking(plan: Plan): Plan {
  */
 function changing(plan: Plan, { disks }: MembershipPlan): Plan {
   const faults = plan.faults.filter(([, fault]) => fault !== 'damage' && fault !== 'rollBack');
-  const moments = [...plan.moments, [4, 'reconfiguration'] as const];
+  const faultPoints = [...plan.faultPoints, [4, 'reconfiguration'] as const];
   const usual = plan.driveSpeeds.at(-1) as DriveSpeed;
   const first = disks === 'slow' ? slowButElecting(plan) : usual;
   const driveSpeeds = plan.driveSpeeds.map((_, i) => (i === 0 ? first : usual));
   // A disk is lost only when no majority can need it, and waiting for that takes time.
   const safetyMs = disks === 'lost' ? 15_000 : plan.safetyMs;
-  return { ...plan, driveSpeeds, safetyMs, faults: [...faults, [2, 'kill'], [2, 'losePower'], [2, 'cutOff']], moments };
+  return {
+    ...plan,
+    driveSpeeds,
+    safetyMs,
+    faults: [...faults, [2, 'kill'], [2, 'losePower'], [2, 'cutOff']],
+    faultPoints,
+  };
 }
 
 /**
@@ -180,7 +186,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
     faultEveryMs: chance.magnitude(300, 2000),
     faultForMs: [50, 3000],
     leaderShare: 0.5,
-    moments: [
+    faultPoints: [
       [4, 'logWrite'],
       [1, 'witnessWrite'],
       [1, 'stateWrite'],
@@ -201,7 +207,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
     locks: chance.pick([0, 0, 2, 3]),
     candidates: Chance.about(seed, 'elections').pick([0, 0, 0, 2, 3]),
     membership,
-    plot: undefined,
+    scenario: undefined,
     seeksDeposed: Chance.about(seed, 'renewals').happens(0.3),
     writesOnTheSpot: Chance.about(seed, 'writes on the spot').happens(0.25),
     hasUsers: chance.happens(0.25),

@@ -3,7 +3,7 @@
  * has at most one profile.
  */
 import type { Chance } from '../environment/chance.ts';
-import type { Moment } from './fault-points.ts';
+import type { FaultPoint } from './fault-points.ts';
 import type { FaultName, Plan } from './plan.ts';
 
 export const profileNames = [
@@ -25,7 +25,7 @@ const weights = (faults: Partial<Record<FaultName, number>>): Plan['faults'] =>
   Object.entries(faults).map(([fault, weight]) => [weight, fault as FaultName]);
 
 /** Gives the named moments a high weight, and the others a low weight. */
-function preferring(preferred: readonly Moment[]): Plan['moments'] {
+function preferring(preferred: readonly FaultPoint[]): Plan['faultPoints'] {
   return [
     ...preferred.map((moment) => [4, moment] as const),
     ...(['logWrite', 'witnessWrite', 'stateWrite', 'vote', 'election'] as const).map((moment) => [1, moment] as const),
@@ -62,7 +62,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faults: weights({ kill: 4, losePower: 6, campaign: 4, losePowerOfAll: 1, stop: 1 }),
     faultEveryMs: chance.magnitude(50, 300),
     faultForMs: [1, 60],
-    moments: preferring(['vote', 'election', 'witnessWrite']),
+    faultPoints: preferring(['vote', 'election', 'witnessWrite']),
   }),
 
   /** Leaders that are cut off with entries that nobody else has, and that lose those entries when they come back. */
@@ -72,7 +72,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faultForMs: [100, 1500],
     leaderShare: 0.8,
     thinkMs: 3 * clients,
-    moments: preferring(['truncation']),
+    faultPoints: preferring(['truncation']),
   }),
 
   /** Short logs, so that a member that was away needs a snapshot. */
@@ -83,7 +83,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     leaderShare: 0.6,
     faultEveryMs: chance.magnitude(200, 600),
     faultForMs: [200, 2000],
-    moments: preferring(['install', 'snapshot', 'stateWrite']),
+    faultPoints: preferring(['install', 'snapshot', 'stateWrite']),
   }),
 
   /** One member's disk is far behind its memory. */
@@ -95,7 +95,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faults: weights({ losePower: 6, kill: 1, stallDisk: 2, slowDisk: 1, losePowerOfAll: 2 }),
     faultEveryMs: chance.magnitude(200, 800),
     faultForMs: [10, 500],
-    moments: preferring(['stateWrite', 'logWrite']),
+    faultPoints: preferring(['stateWrite', 'logWrite']),
   }),
 
   /** Messages that come late, twice and in any order. */

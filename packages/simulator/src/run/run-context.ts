@@ -11,7 +11,7 @@ import type { Scheduler } from '../environment/scheduler.ts';
 import type { Trace } from '../environment/trace.ts';
 import type { RaftLimits } from './plan.ts';
 
-export interface Surroundings {
+export interface RunContext {
   readonly seed: number;
   readonly scheduler: Scheduler;
   readonly trace: Trace;

@@ -13,7 +13,7 @@ import { RaftChecks } from '../checks/raft-checks.ts';
 import { Verdict } from '../checks/verdict.ts';
 import { AuthClient } from '../clients/auth-client.ts';
 import { Calls } from '../clients/calls.ts';
-import type { Cast } from '../clients/client-context.ts';
+import type { ClientContext } from '../clients/client-context.ts';
 import { DiskLosses } from '../clients/disk-losses.ts';
 import { ElectionClient } from '../clients/election-client.ts';
 import { KeyClient } from '../clients/key-client.ts';
@@ -36,9 +36,9 @@ import { healingBounds } from './healing.ts';
 import { Machine } from './machine.ts';
 import { Nemesis } from './nemesis.ts';
 import { type Plan, drawPlan } from './plan.ts';
-import { Plots } from './scenarios.ts';
+import { Scenarios } from './scenarios.ts';
 import type { ProfileName } from './profiles.ts';
-import type { Surroundings } from './run-context.ts';
+import type { RunContext } from './run-context.ts';
 
 /** Plain data: it also travels between threads. */
 export interface RunReport {
@@ -90,9 +90,9 @@ class Run {
   readonly #network: Network;
   readonly #machines: readonly Machine[];
   readonly #nemesis: Nemesis;
-  readonly #plots: Plots;
+  readonly #scenarios: Scenarios;
   readonly #calls: Calls;
-  readonly #cast: Cast;
+  readonly #shared: ClientContext;
   readonly #keyClients: readonly KeyClient[];
   readonly #leaseClients: readonly LeaseClient[];
   readonly #watchClients: readonly WatchClient[];
@@ -111,7 +111,7 @@ class Run {
     this.#ledger = new Ledger({ verdict, time: scheduler, pace: this.#pace, membership });
     this.#checks = new RaftChecks(verdict, this.#ledger, this.#pace);
     this.#network = new Network({ scheduler, chance: chance.fork(), marks, plan: plan.network });
-    const surroundings: Surroundings = {
+    const runContext: RunContext = {
       ...plan,
       scheduler,
       marks,
@@ -127,15 +127,20 @@ class Run {
     };
     const machines = plan.settings.map(
       (settings, i) =>
-        new Machine({ settings, driveSpeed: plan.driveSpeeds[i] as DriveSpeed }, chance.fork(), surroundings),
+        new Machine({ settings, driveSpeed: plan.driveSpeeds[i] as DriveSpeed }, chance.fork(), runContext),
     );
     this.#machines = machines;
-    const fleet = new Fleet(machines, { plan, surroundings, chance: Chance.about(plan.seed, 'newcomers') });
+    const fleet = new Fleet(machines, { plan, runContext, chance: Chance.about(plan.seed, 'newcomers') });
     const shared = { scheduler, marks, network: this.#network, machines: this.#machines, trace: this.#trace };
-    this.#plots = new Plots({ ...shared, plan, ledger: this.#ledger, chance: Chance.about(plan.seed, 'plots') });
-    this.#nemesis = new Nemesis({ ...shared, plan, chance: chance.fork(), rests: () => this.#plots.isOn });
+    this.#scenarios = new Scenarios({
+      ...shared,
+      plan,
+      ledger: this.#ledger,
+      chance: Chance.about(plan.seed, 'plots'),
+    });
+    this.#nemesis = new Nemesis({ ...shared, plan, chance: chance.fork(), rests: () => this.#scenarios.isOn });
     this.#calls = new Calls({ ...shared, chance: chance.fork(), lostAnswers: plan.lostAnswers });
-    this.#cast = {
+    this.#shared = {
       ...shared,
       plan,
       verdict,
@@ -151,26 +156,26 @@ class Run {
     };
     const several = <T>(count: number, make: (chance: Chance, number: number) => T): T[] =>
       Array.from({ length: count }, (_, i) => make(chance.fork(), i + 1));
-    this.#keyClients = several(plan.clients, (own, number) => new KeyClient(this.#cast, own, number));
-    this.#leaseClients = several(plan.leases, (own, number) => new LeaseClient(this.#cast, own, number));
+    this.#keyClients = several(plan.clients, (own, number) => new KeyClient(this.#shared, own, number));
+    this.#leaseClients = several(plan.leases, (own, number) => new LeaseClient(this.#shared, own, number));
     this.#others = [
-      ...several(plan.locks, (own, number) => new LockClient(this.#cast, own, number)),
-      ...several(plan.hasUsers ? 1 : 0, (own) => new AuthClient(this.#cast, own)),
-      ...several(plan.hasLittleSpace ? 1 : 0, (own) => new SpaceClient(this.#cast, own)),
+      ...several(plan.locks, (own, number) => new LockClient(this.#shared, own, number)),
+      ...several(plan.hasUsers ? 1 : 0, (own) => new AuthClient(this.#shared, own)),
+      ...several(plan.hasLittleSpace ? 1 : 0, (own) => new SpaceClient(this.#shared, own)),
     ];
     const candidates = Chance.about(plan.seed, 'candidates');
     for (let i = 1; i <= plan.candidates; i++) {
-      this.#others.push(new ElectionClient(this.#cast, candidates.fork(), i));
+      this.#others.push(new ElectionClient(this.#shared, candidates.fork(), i));
     }
     if (plan.membership) {
       const own = Chance.about(plan.seed, 'changes');
       const losses =
         plan.membership.disks === 'lost'
-          ? new DiskLosses(this.#cast, Chance.about(plan.seed, 'lost disks'))
+          ? new DiskLosses(this.#shared, Chance.about(plan.seed, 'lost disks'))
           : undefined;
-      this.#others.push(new MembershipClient(this.#cast, own, { fleet, plan: plan.membership, losses }));
+      this.#others.push(new MembershipClient(this.#shared, own, { fleet, plan: plan.membership, losses }));
     }
-    this.#watchClients = several(plan.watchers, (own, number) => new WatchClient(this.#cast, own, number));
+    this.#watchClients = several(plan.watchers, (own, number) => new WatchClient(this.#shared, own, number));
   }
 
   rejected(error: unknown): void {
@@ -182,7 +187,7 @@ class Run {
   async go(): Promise<RunReport> {
     for (const machine of this.#machines) machine.start();
     this.#nemesis.start();
-    this.#plots.run().catch((error: unknown) => this.rejected(error));
+    this.#scenarios.run().catch((error: unknown) => this.rejected(error));
     for (const client of [...this.#keyClients, ...this.#leaseClients, ...this.#watchClients, ...this.#others]) {
       client.run().catch((error: unknown) => this.rejected(error));
     }
@@ -193,7 +198,7 @@ class Run {
     } catch (error) {
       this.rejected(error);
     }
-    this.#cast.isOver = true;
+    this.#shared.isOver = true;
     return this.#report();
   }
 
@@ -201,7 +206,7 @@ class Run {
     const { operations, safetyMs } = this.#plan;
     await this.#until(longestSafetyMs, () => {
       const enough =
-        this.#cast.acknowledged >= operations && this.#checks.leaderChanges >= 3 && this.#nemesis.kinds >= 3;
+        this.#shared.acknowledged >= operations && this.#checks.leaderChanges >= 3 && this.#nemesis.kinds >= 3;
       return enough && this.#scheduler.nowMs >= safetyMs;
     });
   }
@@ -209,10 +214,10 @@ class Run {
   async #liveness(): Promise<void> {
     const { heartbeatMs, electionTicks } = this.#plan.settings[0] as Plan['settings'][number];
     this.#trace.note('!', 'everything heals');
-    this.#plots.end();
+    this.#scenarios.end();
     this.#nemesis.heal();
     this.#calls.isUnreliable = false;
-    this.#cast.isOver = true;
+    this.#shared.isOver = true;
     const drives = this.#machines.map(({ drive }) => drive);
     const { servesWithinMs, stepsWithinMs } = healingBounds(this.#plan, { drives, nowMs: this.#scheduler.nowMs });
     let served = false;
@@ -264,7 +269,7 @@ class Run {
     for (const client of this.#leaseClients) client.check();
     for (const client of this.#watchClients) client.check();
     const verdict = checkEtcdHistory(
-      [...this.#cast.history, ...this.#cast.underWay, ...this.#leaseEnds(), ...this.#foreignChanges()],
+      [...this.#shared.history, ...this.#shared.underWay, ...this.#leaseEnds(), ...this.#foreignChanges()],
       {
         written: this.#written(),
         leases: this.#ledger.leaseChanges.map(({ lease }) => lease),
@@ -279,7 +284,7 @@ class Run {
   }
 
   /** Leases end without a call of the key clients, and take their keys along. */
-  #leaseEnds(): Cast['history'] {
+  #leaseEnds(): ClientContext['history'] {
     const changes = this.#ledger.leaseChanges.filter(({ deletes }) => deletes);
     return changes.map(({ kind, lease, stamp, revision }) => ({
       client: 0,
@@ -289,7 +294,7 @@ class Run {
     }));
   }
 
-  #foreignChanges(): Cast['history'] {
+  #foreignChanges(): ClientContext['history'] {
     return this.#ledger.foreignChanges.map(({ input, stamp, output }) => ({
       client: 0,
       input,
@@ -304,7 +309,7 @@ class Run {
     for (let revision = 2; revision <= this.#ledger.revision; revision++) {
       for (const { row } of this.#ledger.eventsOf(revision)) if (row) written.set(row.value, revision);
     }
-    for (const { input, result } of this.#cast.history) {
+    for (const { input, result } of this.#shared.history) {
       if (!result && input.kind === 'put' && written.has(input.value)) {
         this.#marks.hit('write of unknown outcome that happened');
       }
@@ -318,7 +323,7 @@ class Run {
   }
 
   #report(): RunReport {
-    const { acknowledged } = this.#cast;
+    const { acknowledged } = this.#shared;
     const { leaderChanges } = this.#checks;
     const { kinds } = this.#nemesis;
     return {

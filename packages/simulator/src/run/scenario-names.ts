@@ -2,7 +2,7 @@
 import type { Chance } from '../environment/chance.ts';
 import type { Plan } from './plan.ts';
 
-const plotNames = [
+const scenarioNames = [
   'suffix replaced on a slow disk',
   'suffix behind a snapshot',
   'proposals of an earlier term',
@@ -10,18 +10,18 @@ const plotNames = [
   'newcomers lose power',
 ] as const;
 
-export type PlotName = (typeof plotNames)[number];
+export type ScenarioName = (typeof scenarioNames)[number];
 
 /** Plots about newcomers need a changing membership. Plots that replace a leader need two other members. */
-export function drawPlot({ membership, settings }: Plan, chance: Chance): PlotName | undefined {
+export function drawScenario({ membership, settings }: Plan, chance: Chance): ScenarioName | undefined {
   if (!chance.happens(0.25)) return undefined;
   if (membership) return 'newcomers lose power';
-  return settings.length >= 3 ? chance.pick(plotNames.slice(0, -1)) : undefined;
+  return settings.length >= 3 ? chance.pick(scenarioNames.slice(0, -1)) : undefined;
 }
 
 type Bend = (plan: Plan) => Partial<Plan>;
 
-const bends: Readonly<Record<PlotName, Bend>> = {
+const bends: Readonly<Record<ScenarioName, Bend>> = {
   'suffix replaced on a slow disk': ({ thinkMs, clients }) => ({ thinkMs: Math.min(thinkMs, 4 * clients) }),
   'suffix behind a snapshot': ({ settings, thinkMs, clients }) => ({
     settings: settings.map((one) => ({ ...one, snapshotCount: 20, catchUpEntries: 1 })),
@@ -39,6 +39,6 @@ const bends: Readonly<Record<PlotName, Bend>> = {
   'newcomers lose power': () => ({}),
 };
 
-export function bendToPlot(plan: Plan, plot: PlotName | undefined): Plan {
-  return plot ? { ...plan, ...bends[plot](plan), plot } : plan;
+export function bendToScenario(plan: Plan, scenario: ScenarioName | undefined): Plan {
+  return scenario ? { ...plan, ...bends[scenario](plan), scenario } : plan;
 }

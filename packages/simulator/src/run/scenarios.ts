@@ -10,9 +10,9 @@ import type { Scheduler } from '../environment/scheduler.ts';
 import type { Trace } from '../environment/trace.ts';
 import type { Machine } from './machine.ts';
 import type { Plan } from './plan.ts';
-import type { PlotName } from './scenario-names.ts';
+import type { ScenarioName } from './scenario-names.ts';
 
-export interface PlotsOptions {
+export interface ScenariosOptions {
   readonly plan: Plan;
   readonly chance: Chance;
   readonly scheduler: Scheduler;
@@ -27,15 +27,15 @@ export interface PlotsOptions {
 const mostPlays = 6;
 const lookMs = 5;
 /** The longest time that a plot waits for its next step. */
-const patienceMs = 5000;
+const timeoutMs = 5000;
 
-export class Plots {
-  readonly #options: PlotsOptions;
+export class Scenarios {
+  readonly #options: ScenariosOptions;
   readonly #chance: Chance;
   #isOn = false;
   #isOver = false;
 
-  constructor(options: PlotsOptions) {
+  constructor(options: ScenariosOptions) {
     this.#options = options;
     this.#chance = options.chance;
   }
@@ -48,12 +48,12 @@ export class Plots {
   /** Plays the plot repeatedly, with pauses for other faults. */
   async run(): Promise<void> {
     const { plan, network, machines, trace } = this.#options;
-    const play = plan.plot && this.#plays[plan.plot];
+    const play = plan.scenario && this.#plays[plan.scenario];
     for (let played = 0; play && played < mostPlays && !this.#isOver;) {
       await this.#wait(this.#chance.between(500, 2500));
       const leader = machines.find(({ leads }) => leads);
       if (this.#isOver || !leader) continue;
-      trace.note('!', `plot of ${leader.name}: ${plan.plot}`);
+      trace.note('!', `plot of ${leader.name}: ${plan.scenario}`);
       played++;
       this.#isOn = true;
       await play(leader);
@@ -70,7 +70,7 @@ export class Plots {
     this.#isOn = false;
   }
 
-  readonly #plays: Readonly<Record<PlotName, ((leader: Machine) => Promise<void>) | undefined>> = {
+  readonly #plays: Readonly<Record<ScenarioName, ((leader: Machine) => Promise<void>) | undefined>> = {
     'suffix replaced on a slow disk': (leader) => this.#suffixReplacedSlowly(leader),
     'suffix behind a snapshot': (leader) => this.#suffixBehindSnapshot(leader),
     'proposals of an earlier term': (leader) => this.#lateProposals(leader),
@@ -190,7 +190,7 @@ export class Plots {
   /** Waits for the condition. Returns false after a timeout, or when everything heals meanwhile. */
   async #until(condition: () => boolean): Promise<boolean> {
     const { scheduler } = this.#options;
-    const limitMs = scheduler.nowMs + patienceMs;
+    const limitMs = scheduler.nowMs + timeoutMs;
     while (!condition()) {
       if (this.#isOver || scheduler.nowMs >= limitMs) return false;
       await this.#wait(lookMs);

@@ -2,7 +2,7 @@
 import {
   type Guards,
   type Member,
-  type MemberWorld,
+  type MemberEnvironment,
   authHandlers,
   clusterGuards,
   clusterHandlers,
@@ -16,7 +16,7 @@ import {
   lockHandlers,
   maintenanceGuards,
   maintenanceHandlers,
-  refusedByLearners,
+  rejectedByLearners,
   watchHandlers,
 } from '@flotilla/brain';
 import {
@@ -44,24 +44,24 @@ export interface Services {
   readonly cluster: Required<ReturnType<typeof clusterHandlers>>;
 }
 
-export function servicesOf(member: Member, world: MemberWorld): Services {
+export function servicesOf(member: Member, environment: MemberEnvironment): Services {
   const mounted = <T extends ServiceTable>(
     table: T,
     handlers: Handlers<T>,
     guards: Guards = {},
   ): Required<Handlers<T>> =>
-    refusedByLearners(member, { table, handlers: guarded(member, { table, handlers, guards }) }) as Required<
+    rejectedByLearners(member, { table, handlers: guarded(member, { table, handlers, guards }) }) as Required<
       Handlers<T>
     >;
-  const clientOf = localClient(member, world);
+  const clientOf = localClient(member, environment);
   return {
     kv: mounted(kvService, kvHandlers(member), kvGuards),
-    lease: mounted(leaseService, leaseHandlers(member, world), leaseGuards),
-    watch: mounted(watchService, watchHandlers(member, world.clock)),
+    lease: mounted(leaseService, leaseHandlers(member, environment), leaseGuards),
+    watch: mounted(watchService, watchHandlers(member, environment.clock)),
     maintenance: mounted(maintenanceService, maintenanceHandlers(member), maintenanceGuards),
     auth: mounted(authService, authHandlers(member)),
     lock: mounted(lockService, lockHandlers(member, clientOf)),
     election: mounted(electionService, electionHandlers(member, clientOf)),
-    cluster: mounted(clusterService, clusterHandlers(member, world), clusterGuards),
+    cluster: mounted(clusterService, clusterHandlers(member, environment), clusterGuards),
   };
 }

@@ -3,7 +3,7 @@ import type { Member } from '@flotilla/brain';
 import { hashState } from '@flotilla/store';
 import { rangeOutput, rangeRequest } from '../clients/requests.ts';
 import type { KeyRow } from '../linearizability/etcd-model.ts';
-import type { Surroundings } from './run-context.ts';
+import type { RunContext } from './run-context.ts';
 
 type Store = Member['machine']['store'];
 
@@ -14,19 +14,19 @@ const stateCheckEntries = 16;
 export function checkApplied(
   who: string,
   { store, index }: { readonly store: Store | undefined; readonly index: number },
-  surroundings: Surroundings,
+  runContext: RunContext,
 ): void {
-  const { ledger, verdict } = surroundings;
+  const { ledger, verdict } = runContext;
   if (!store || store.appliedIndex !== index) return;
   const revision = ledger.revisionAfter(index);
   if (revision !== store.revision) {
     verdict.violate(`${who} is at revision ${store.revision} after entry ${index}, the model at ${revision}`);
   }
-  if (index % stateCheckEntries === 0) compareState(who, store, surroundings);
+  if (index % stateCheckEntries === 0) compareState(who, store, runContext);
 }
 
 /** Checks that the state read from the files is one that existed. */
-export function checkStart(who: string, store: Store, { ledger, verdict }: Surroundings): void {
+export function checkStart(who: string, store: Store, { ledger, verdict }: RunContext): void {
   const { revision, appliedIndex } = store;
   const caller = { name: 'root', authRevision: store.auth.revision };
   const outcome = store.range(rangeRequest({ key: 'k', end: 'l' }, { serializable: true }), caller);
@@ -44,14 +44,14 @@ export function checkStart(who: string, store: Store, { ledger, verdict }: Surro
 export function checkCaughtUp(
   who: string,
   { store, committed }: { readonly store: Store; readonly committed: number },
-  { verdict }: Surroundings,
+  { verdict }: RunContext,
 ): void {
   if (store.appliedIndex >= committed) return;
   verdict.violate(`${who} is ready at entry ${store.appliedIndex}, and ${committed} was committed when it started`);
 }
 
 /** Compares the states after the last applied entry. */
-export function compareState(who: string, store: Store, { verdict, stateHashes }: Surroundings): void {
+export function compareState(who: string, store: Store, { verdict, stateHashes }: RunContext): void {
   const { appliedIndex } = store;
   const hash = hashState(store);
   const known = stateHashes.get(appliedIndex) ?? hash;

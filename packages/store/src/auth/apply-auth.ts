@@ -12,10 +12,10 @@ import type { StoreErrorCode } from '../errors.ts';
 import { type AuthState, type Role, root, sortNames } from './auth-state.ts';
 import { fromMessage, namesKeys, sameKeys, toMessage } from './permission.ts';
 
-type Refused = StoreErrorCode | undefined;
+type Rejected = StoreErrorCode | undefined;
 
 /** Applies an entry. */
-export function applyAuth(auth: AuthState, type: AuthEntryType, body: Uint8Array): Refused {
+export function applyAuth(auth: AuthState, type: AuthEntryType, body: Uint8Array): Rejected {
   switch (type) {
     case 'authEnable':
       return enable(auth);
@@ -60,7 +60,7 @@ export function authenticate(
   return { token };
 }
 
-function enable(auth: AuthState): Refused {
+function enable(auth: AuthState): Rejected {
   if (auth.enabled) return undefined;
   const user = auth.user(root);
   if (!user) return 'rootUserMissing';
@@ -69,14 +69,14 @@ function enable(auth: AuthState): Refused {
   return undefined;
 }
 
-function disable(auth: AuthState): Refused {
+function disable(auth: AuthState): Rejected {
   if (!auth.enabled) return undefined;
   auth.setEnabled(false);
   auth.advance();
   return undefined;
 }
 
-function addUser(auth: AuthState, { name, hashedPassword, options }: etcdserverpb.AuthUserAddRequest): Refused {
+function addUser(auth: AuthState, { name, hashedPassword, options }: etcdserverpb.AuthUserAddRequest): Rejected {
   if (name === '') return 'userNameEmpty';
   if (auth.user(name)) return 'userExists';
   const noPassword = options?.no_password === true;
@@ -87,7 +87,7 @@ function addUser(auth: AuthState, { name, hashedPassword, options }: etcdserverp
   return undefined;
 }
 
-function deleteUser(auth: AuthState, { name }: etcdserverpb.AuthUserDeleteRequest): Refused {
+function deleteUser(auth: AuthState, { name }: etcdserverpb.AuthUserDeleteRequest): Rejected {
   if (auth.enabled && name === root) return 'invalidAuthManagement';
   if (!auth.user(name)) return 'userNotFound';
   auth.deleteUser(name);
@@ -99,7 +99,7 @@ function deleteUser(auth: AuthState, { name }: etcdserverpb.AuthUserDeleteReques
 function changePassword(
   auth: AuthState,
   { name, hashedPassword }: etcdserverpb.AuthUserChangePasswordRequest,
-): Refused {
+): Rejected {
   const user = auth.user(name);
   if (!user) return 'userNotFound';
   const passwordHash = user.noPassword ? noBytes : decodeHash(hashedPassword);
@@ -111,7 +111,7 @@ function changePassword(
 }
 
 /** The role root can be granted before anybody has added it. */
-function grantRole(auth: AuthState, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Refused {
+function grantRole(auth: AuthState, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Rejected {
   const user = auth.user(name);
   if (!user) return 'userNotFound';
   if (role !== root && !auth.role(role)) return 'roleNotFound';
@@ -121,7 +121,7 @@ function grantRole(auth: AuthState, { user: name, role }: etcdserverpb.AuthUserG
   return undefined;
 }
 
-function revokeRole(auth: AuthState, { name, role }: etcdserverpb.AuthUserRevokeRoleRequest): Refused {
+function revokeRole(auth: AuthState, { name, role }: etcdserverpb.AuthUserRevokeRoleRequest): Rejected {
   if (auth.enabled && name === root && role === root) return 'invalidAuthManagement';
   const user = auth.user(name);
   if (!user) return 'userNotFound';
@@ -131,7 +131,7 @@ function revokeRole(auth: AuthState, { name, role }: etcdserverpb.AuthUserRevoke
   return undefined;
 }
 
-function addRole(auth: AuthState, { name }: etcdserverpb.AuthRoleAddRequest): Refused {
+function addRole(auth: AuthState, { name }: etcdserverpb.AuthRoleAddRequest): Rejected {
   if (name === '') return 'roleNameEmpty';
   if (auth.role(name)) return 'roleExists';
   auth.putRole({ name, permissions: [] });
@@ -139,7 +139,7 @@ function addRole(auth: AuthState, { name }: etcdserverpb.AuthRoleAddRequest): Re
   return undefined;
 }
 
-function deleteRole(auth: AuthState, { role }: etcdserverpb.AuthRoleDeleteRequest): Refused {
+function deleteRole(auth: AuthState, { role }: etcdserverpb.AuthRoleDeleteRequest): Rejected {
   if (auth.enabled && role === root) return 'invalidAuthManagement';
   if (!auth.role(role)) return 'roleNotFound';
   auth.deleteRole(role);
@@ -155,7 +155,7 @@ function deleteRole(auth: AuthState, { role }: etcdserverpb.AuthRoleDeleteReques
  * As in etcd, a grant is compared only with the first permission that has the same start key. If the ranges are equal,
  * it replaces that one.
  */
-function grantPermission(auth: AuthState, { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest): Refused {
+function grantPermission(auth: AuthState, { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest): Rejected {
   if (!perm) return 'permissionNotGiven';
   const permission = fromMessage(perm);
   if (!namesKeys(permission)) return 'invalidAuthManagement';
@@ -172,7 +172,7 @@ function grantPermission(auth: AuthState, { name, perm }: etcdserverpb.AuthRoleG
   return undefined;
 }
 
-function revokePermission(auth: AuthState, request: etcdserverpb.AuthRoleRevokePermissionRequest): Refused {
+function revokePermission(auth: AuthState, request: etcdserverpb.AuthRoleRevokePermissionRequest): Rejected {
   const role = auth.role(request.role);
   if (!role) return 'roleNotFound';
   const revoked = { key: request.key, rangeEnd: request.range_end };

@@ -62,9 +62,9 @@ export interface AuthView {
   userNames(): readonly string[];
   roleNames(): readonly string[];
   /** Why the caller may not do what root may; undefined: it may. */
-  refusedAdmin(caller: Caller | undefined): StoreErrorCode | undefined;
+  rejectedAdmin(caller: Caller | undefined): StoreErrorCode | undefined;
   /** Why the caller may not read or write these keys; undefined: it may. */
-  refusedKeys(caller: Caller | undefined, keys: RequestedKeys, access: 'read' | 'write'): StoreErrorCode | undefined;
+  rejectedKeys(caller: Caller | undefined, keys: RequestedKeys, access: 'read' | 'write'): StoreErrorCode | undefined;
   observe(observer: AuthObserver): () => void;
 }
 
@@ -122,7 +122,7 @@ export class AuthState implements AuthView {
     return sortNames(this.#roles.keys());
   }
 
-  refusedAdmin(caller: Caller | undefined): StoreErrorCode | undefined {
+  rejectedAdmin(caller: Caller | undefined): StoreErrorCode | undefined {
     if (!this.#enabled) return undefined;
     if (!caller || caller.name === '') return 'userNameEmpty';
     const user = this.#users.get(caller.name);
@@ -130,7 +130,7 @@ export class AuthState implements AuthView {
     return user.roles.includes(root) ? undefined : 'permissionDenied';
   }
 
-  refusedKeys(
+  rejectedKeys(
     caller: Caller | undefined,
     { key, range_end }: RequestedKeys,
     access: 'read' | 'write',

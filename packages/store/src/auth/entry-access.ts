@@ -5,19 +5,19 @@
 import { etcdserverpb, toId } from '@flotilla/wire';
 import { type EntryType, isAuthEntry } from '../entry.ts';
 import type { StoreErrorCode } from '../errors.ts';
-import { type Access, refusedDeleteRange, refusedLeaseKeys, refusedPut, refusedTxn } from './request-access.ts';
+import { type Access, rejectedDeleteRange, rejectedLeaseKeys, rejectedPut, rejectedTxn } from './request-access.ts';
 
-export function refusedEntry(access: Access, type: EntryType, body: Uint8Array): StoreErrorCode | undefined {
-  if (isAuthEntry(type)) return access.auth.refusedAdmin(access.caller);
+export function rejectedEntry(access: Access, type: EntryType, body: Uint8Array): StoreErrorCode | undefined {
+  if (isAuthEntry(type)) return access.auth.rejectedAdmin(access.caller);
   switch (type) {
     case 'put':
-      return refusedPut(access, etcdserverpb.PutRequest.decode(body));
+      return rejectedPut(access, etcdserverpb.PutRequest.decode(body));
     case 'deleteRange':
-      return refusedDeleteRange(access, etcdserverpb.DeleteRangeRequest.decode(body));
+      return rejectedDeleteRange(access, etcdserverpb.DeleteRangeRequest.decode(body));
     case 'txn':
-      return refusedTxn(access, etcdserverpb.TxnRequest.decode(body));
+      return rejectedTxn(access, etcdserverpb.TxnRequest.decode(body));
     case 'leaseRevoke':
-      return refusedLeaseKeys(access, toId(etcdserverpb.LeaseRevokeRequest.decode(body).ID), 'write');
+      return rejectedLeaseKeys(access, toId(etcdserverpb.LeaseRevokeRequest.decode(body).ID), 'write');
     default:
       return undefined;
   }

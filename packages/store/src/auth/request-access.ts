@@ -4,7 +4,7 @@ import type { StoreErrorCode } from '../errors.ts';
 import type { LeaseView } from '../leases/lease-table.ts';
 import type { AuthView, Caller } from './auth-state.ts';
 
-type Refused = StoreErrorCode | undefined;
+type Rejected = StoreErrorCode | undefined;
 type RequestOp = etcdserverpb.RequestOp.$Properties;
 
 /** The caller, and the state on which the answer depends. */
@@ -14,55 +14,55 @@ export interface Access {
   readonly caller: Caller | undefined;
 }
 
-export function refusedRange({ auth, caller }: Access, request: etcdserverpb.RangeRequest.$Properties): Refused {
-  return auth.refusedKeys(caller, request, 'read');
+export function rejectedRange({ auth, caller }: Access, request: etcdserverpb.RangeRequest.$Properties): Rejected {
+  return auth.rejectedKeys(caller, request, 'read');
 }
 
 /** A caller who attaches a lease must be able to revoke it, and so to write all of its keys. */
-export function refusedPut(access: Access, request: etcdserverpb.PutRequest.$Properties): Refused {
+export function rejectedPut(access: Access, request: etcdserverpb.PutRequest.$Properties): Rejected {
   const { auth, caller } = access;
   const keys = { key: request.key ?? null };
   return (
-    auth.refusedKeys(caller, keys, 'write') ??
-    refusedLeaseKeys(access, toId(request.lease), 'write') ??
-    (request.prev_kv === true ? auth.refusedKeys(caller, keys, 'read') : undefined)
+    auth.rejectedKeys(caller, keys, 'write') ??
+    rejectedLeaseKeys(access, toId(request.lease), 'write') ??
+    (request.prev_kv === true ? auth.rejectedKeys(caller, keys, 'read') : undefined)
   );
 }
 
-export function refusedDeleteRange(
+export function rejectedDeleteRange(
   { auth, caller }: Access,
   request: etcdserverpb.DeleteRangeRequest.$Properties,
-): Refused {
-  const refused = auth.refusedKeys(caller, request, 'write');
-  return refused ?? (request.prev_kv === true ? auth.refusedKeys(caller, request, 'read') : undefined);
+): Rejected {
+  const rejected = auth.rejectedKeys(caller, request, 'write');
+  return rejected ?? (request.prev_kv === true ? auth.rejectedKeys(caller, request, 'read') : undefined);
 }
 
 /** Both branches are checked, whichever is taken. */
-export function refusedTxn(access: Access, request: etcdserverpb.TxnRequest.$Properties): Refused {
+export function rejectedTxn(access: Access, request: etcdserverpb.TxnRequest.$Properties): Rejected {
   for (const compare of request.compare ?? []) {
-    const refused = access.auth.refusedKeys(access.caller, compare, 'read');
-    if (refused) return refused;
+    const rejected = access.auth.rejectedKeys(access.caller, compare, 'read');
+    if (rejected) return rejected;
   }
   for (const op of [...(request.success ?? []), ...(request.failure ?? [])]) {
-    const refused = refusedOp(access, op);
-    if (refused) return refused;
+    const rejected = rejectedOp(access, op);
+    if (rejected) return rejected;
   }
   return undefined;
 }
 
-function refusedOp(access: Access, op: RequestOp): Refused {
-  if (op.request_range) return refusedRange(access, op.request_range);
-  if (op.request_put) return refusedPut(access, op.request_put);
-  if (op.request_delete_range) return refusedDeleteRange(access, op.request_delete_range);
-  return op.request_txn ? refusedTxn(access, op.request_txn) : undefined;
+function rejectedOp(access: Access, op: RequestOp): Rejected {
+  if (op.request_range) return rejectedRange(access, op.request_range);
+  if (op.request_put) return rejectedPut(access, op.request_put);
+  if (op.request_delete_range) return rejectedDeleteRange(access, op.request_delete_range);
+  return op.request_txn ? rejectedTxn(access, op.request_txn) : undefined;
 }
 
 /** A lease that does not exist, and one without keys, is never refused. */
-export function refusedLeaseKeys({ auth, leases, caller }: Access, id: bigint, access: 'read' | 'write'): Refused {
-  if (id === 0n || auth.refusedAdmin(caller) === undefined) return undefined;
+export function rejectedLeaseKeys({ auth, leases, caller }: Access, id: bigint, access: 'read' | 'write'): Rejected {
+  if (id === 0n || auth.rejectedAdmin(caller) === undefined) return undefined;
   for (const key of leases.keys(id)) {
-    const refused = auth.refusedKeys(caller, { key }, access);
-    if (refused) return refused;
+    const rejected = auth.rejectedKeys(caller, { key }, access);
+    if (rejected) return rejected;
   }
   return undefined;
 }

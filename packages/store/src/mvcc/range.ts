@@ -2,7 +2,7 @@
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../bytes.ts';
 import { type Interval, intervalOf } from '../interval.ts';
-import { type Outcome, type Refusal, refuse } from '../outcome.ts';
+import { type Outcome, type Rejection, reject } from '../outcome.ts';
 import { type KeyVersion, toMessage } from './key-value.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -27,11 +27,11 @@ interface Found<T> {
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
 /** The revision that a request is about, where 0 or less is the newest; or why it is refused. */
-export function revisionOf(view: ReadView, request: RangeRequest): number | Refusal {
+export function revisionOf(view: ReadView, request: RangeRequest): number | Rejection {
   const asked = clampInteger(request.revision);
-  if (asked > view.revision) return refuse('futureRevision');
+  if (asked > view.revision) return reject('futureRevision');
   const revision = asked <= 0 ? view.revision : asked;
-  return revision < view.compactRevision ? refuse('compacted') : revision;
+  return revision < view.compactRevision ? reject('compacted') : revision;
 }
 
 export function range(view: ReadView, request: RangeRequest): Outcome<RangeResponse> {

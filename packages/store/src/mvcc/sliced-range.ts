@@ -15,7 +15,7 @@ import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { noBytes } from '../bytes.ts';
 import { type Framed, framedLength, writeFramed } from '../framing.ts';
 import { type Interval, intervalOf } from '../interval.ts';
-import { type Outcome, refuse } from '../outcome.ts';
+import { type Outcome, reject } from '../outcome.ts';
 import { type EncodedHeader, encodedRange } from './encoded-range.ts';
 import type { KeyId } from './key-table.ts';
 import { decodeKeyVersion, encodeInto, encodedLength } from './key-value.ts';
@@ -86,7 +86,7 @@ function* oneAttempt(
   const pieces = [header];
   for (;;) {
     const { keyspace, compactRevision } = viewOf();
-    if (revision < compactRevision) return clampInteger(request.revision) > 0 ? refuse('compacted') : undefined;
+    if (revision < compactRevision) return clampInteger(request.revision) > 0 ? reject('compacted') : undefined;
     const piece = reading.read(keyspace, limits);
     if (piece.length > 0) pieces.push(piece);
     if (reading.isDone) break;

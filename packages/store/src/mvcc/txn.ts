@@ -7,7 +7,7 @@ import { assert } from '@flotilla/base';
 import { compareBytes, noBytes } from '../bytes.ts';
 import type { StoreErrorCode } from '../errors.ts';
 import { type Interval, contains, intervalOf } from '../interval.ts';
-import { type Outcome, refuse } from '../outcome.ts';
+import { type Outcome, reject } from '../outcome.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';
 import { type RangeRequest, type ReadView, range } from './range.ts';
@@ -33,8 +33,8 @@ const { CompareResult, CompareTarget } = etcdserverpb.Compare;
 /** Runs a txn that `checkTxn` let pass and that changes nothing. */
 export function applyReadOnlyTxn(view: ReadView, request: TxnRequest): Outcome<TxnResponse> {
   const branch = chooseBranch(view, request);
-  const refused = refusedOperation(view, branch);
-  const outcome = refused ? refuse(refused) : runBranch(view, branch);
+  const rejected = rejectedOperation(view, branch);
+  const outcome = rejected ? reject(rejected) : runBranch(view, branch);
   view.keyspace.counts.endRun();
   return outcome;
 }
@@ -43,9 +43,9 @@ export function applyReadOnlyTxn(view: ReadView, request: TxnRequest): Outcome<T
 export function applyTxn(view: ReadView, request: TxnRequest): Outcome<TxnResponse> {
   const { counts } = view.keyspace;
   const branch = chooseBranch(view, request);
-  const refused = refusedOperation(view, branch) ?? refusedAfterDelete(branch, []);
+  const rejected = rejectedOperation(view, branch) ?? rejectedAfterDelete(branch, []);
   counts.endRun();
-  if (refused) return refuse(refused);
+  if (rejected) return reject(rejected);
   const outcome = runBranch(view, branch);
   counts.endRun();
   return outcome;
@@ -58,9 +58,9 @@ function runBranch(view: ReadView, branch: Branch): Outcome<TxnResponse> {
 }
 
 /** Why a put by itself is refused, if it is. */
-export function refusedSinglePut(view: ReadView, put: PutRequest): StoreErrorCode | undefined {
-  const refused = refusedLease(view, put);
-  if (refused || hasWhatItKeeps(view, put)) return refused;
+export function rejectedSinglePut(view: ReadView, put: PutRequest): StoreErrorCode | undefined {
+  const rejected = rejectedLease(view, put);
+  if (rejected || hasWhatItKeeps(view, put)) return rejected;
   view.keyspace.counts.ranges++;
   return 'keyNotFound';
 }
@@ -138,27 +138,27 @@ function differenceOf(keyspace: Keyspace, compare: Compare, id: KeyId | undefine
  * Returns the first refusal among the branch's operations, in order, including nested txns. For a put the lease is
  * checked before the key. All checks use the state before the txn. A delete is never refused.
  */
-function refusedOperation(view: ReadView, branch: Branch): StoreErrorCode | undefined {
+function rejectedOperation(view: ReadView, branch: Branch): StoreErrorCode | undefined {
   for (let i = 0; i < branch.ops.length; i++) {
     const op = branch.ops[i] as RequestOp;
     const nested = branch.nested?.[i];
-    const refused = nested ? refusedOperation(view, nested) : refusedAlone(view, op);
-    if (refused) return refused;
+    const rejected = nested ? rejectedOperation(view, nested) : rejectedAlone(view, op);
+    if (rejected) return rejected;
   }
   return undefined;
 }
 
-function refusedAlone(
+function rejectedAlone(
   view: ReadView,
   { request_put: put, request_range: request }: RequestOp,
 ): StoreErrorCode | undefined {
   if (put) {
-    const refused = refusedLease(view, put);
-    if (refused) return refused;
+    const rejected = rejectedLease(view, put);
+    if (rejected) return rejected;
     if (keeps(put) || put.prev_kv === true) view.keyspace.counts.ranges++;
     return hasWhatItKeeps(view, put) ? undefined : 'keyNotFound';
   }
-  return request ? refusedRevision(view, request) : undefined;
+  return request ? rejectedRevision(view, request) : undefined;
 }
 
 /** A put with `ignore_value` or `ignore_lease` needs an existing key. */
@@ -175,28 +175,28 @@ function keeps(put: PutRequest): boolean {
  * only while it runs the operations, so it comes after all other refusals.
  * @param deleted the intervals that earlier operations delete; this function adds to it
  */
-function refusedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCode | undefined {
+function rejectedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCode | undefined {
   for (let i = 0; i < branch.ops.length; i++) {
     const op = branch.ops[i] as RequestOp;
     const nested = branch.nested?.[i];
     const put = op.request_put;
     if (put && keeps(put) && deleted.some((interval) => contains(interval, put.key ?? noBytes))) return 'keyNotFound';
-    const refused = nested && refusedAfterDelete(nested, deleted);
-    if (refused) return refused;
+    const rejected = nested && rejectedAfterDelete(nested, deleted);
+    if (rejected) return rejected;
     const request = op.request_delete_range;
     if (request) deleted.push(intervalOf(request.key, request.range_end));
   }
   return undefined;
 }
 
-function refusedLease(view: ReadView, put: PutRequest): StoreErrorCode | undefined {
+function rejectedLease(view: ReadView, put: PutRequest): StoreErrorCode | undefined {
   if (!put.lease) return undefined;
   const id = toId(put.lease);
   return id !== 0n && !view.keyspace.leases.get(id) ? 'leaseNotFound' : undefined;
 }
 
 /** Inside a txn only 0 means the newest revision: a negative one is compared like any other. */
-function refusedRevision(view: ReadView, request: RangeRequest): StoreErrorCode | undefined {
+function rejectedRevision(view: ReadView, request: RangeRequest): StoreErrorCode | undefined {
   const revision = clampInteger(request.revision);
   if (revision > view.revision) return 'futureRevision';
   return revision !== 0 && revision < view.compactRevision ? 'compacted' : undefined;

@@ -5,19 +5,19 @@
  */
 import { OperatingError, codeOf } from '@flotilla/base';
 
-const codes = new Set(['ENOSPC', 'EDQUOT', 'STATE_NO_ROOM', 'STATE_SPENT']);
+const codes = new Set(['ENOSPC', 'EDQUOT', 'STATE_DISK_FULL', 'STATE_SPENT']);
 
 /** The messages of the operating systems under LevelDB, which passes on the text and not the code. */
 const text = /no space left on device|dis[ck] quota exceeded|not enough space on the disk/i;
 
 /** LevelDB found no room, as far as its message tells. */
-export function tellsNoRoom(message: string): boolean {
+export function isDiskFullMessage(message: string): boolean {
   return text.test(message);
 }
 
 /** The error for a write that changed nothing. It can be retried on the same database. */
-export function noRoom(where: string, cause: unknown): OperatingError {
-  return new OperatingError('STATE_NO_ROOM', `no room on the disk for ${where}: make room, then start again`, {
+export function diskFull(where: string, cause: unknown): OperatingError {
+  return new OperatingError('STATE_DISK_FULL', `no room on the disk for ${where}: make room, then start again`, {
     cause,
   });
 }
@@ -28,6 +28,6 @@ export function spent(where: string, cause: unknown): OperatingError {
 }
 
 /** Whether a write of the state failed because the disk is full. */
-export function isNoRoom(error: unknown): boolean {
+export function isDiskFull(error: unknown): boolean {
   return codes.has(codeOf(error) ?? '');
 }

@@ -2,7 +2,7 @@
 import { Level } from 'level';
 import { OperatingError, assert, codeOf, messageOf, syncDirectory } from '@flotilla/base';
 import { checkTables } from './leveldb-files/check-tables.ts';
-import { noRoom, spent, tellsNoRoom } from './disk-full.ts';
+import { diskFull, spent, isDiskFullMessage } from './disk-full.ts';
 import { stateDamaged, stateLocked } from './rows.ts';
 import type {
   OpenDatabaseOptions,
@@ -43,7 +43,7 @@ export interface LevelDatabase extends Omit<StateDatabase, 'snapshot'> {
 }
 
 /**
- * @throws OperatingError `STATE_LOCKED` when another process has it open, `STATE_NO_ROOM` when its disk has none, `STATE_DAMAGED`
+ * @throws OperatingError `STATE_LOCKED` when another process has it open, `STATE_DISK_FULL` when its disk has none, `STATE_DAMAGED`
  *   when it cannot be opened, or a table is not as it was written.
  */
 export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptions): Promise<LevelDatabase> {
@@ -66,7 +66,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
   }
   let failure: unknown;
   return {
-    get: (key) => readOrRefuse(directory, () => level.getSync(key)),
+    get: (key) => readOrReject(directory, () => level.getSync(key)),
     async batch(changes, { sync }) {
       // Refuse writes after a failed one: at its next start LevelDB silently drops everything after a half-written
       // record.
@@ -74,7 +74,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
       try {
         await level.batch(changes.map(operationOf), { sync: sync && syncs });
       } catch (error) {
-        throw (failure = tellsNoRoom(messageOf(error)) ? spent(directory, error) : error) as Error;
+        throw (failure = isDiskFullMessage(messageOf(error)) ? spent(directory, error) : error) as Error;
       }
     },
     snapshot: () => snapshotOf(level, directory),
@@ -113,7 +113,7 @@ function snapshotOf(level: Level<Uint8Array, Uint8Array>, directory: string): Le
     }
   }
   return {
-    get: (key) => readOrRefuse(directory, () => level.getSync(key, { ...encoding, snapshot })),
+    get: (key) => readOrReject(directory, () => level.getSync(key, { ...encoding, snapshot })),
     rows,
     close: () => snapshot.close(),
   };
@@ -125,7 +125,7 @@ type Result = { readonly entries: [Uint8Array, Uint8Array][] } | { readonly erro
 const toEntries = (entries: [Uint8Array, Uint8Array][]): Result => ({ entries });
 const toError = (error: unknown): Result => ({ error });
 
-function readOrRefuse<T>(directory: string, read: () => T): T {
+function readOrReject<T>(directory: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -141,6 +141,6 @@ function readFailure(directory: string, error: unknown): OperatingError {
 function openFailure(directory: string, error: unknown): OperatingError {
   const cause = error instanceof Error ? error.cause : undefined;
   if (codeOf(cause) === 'LEVEL_LOCKED') return stateLocked(directory, cause);
-  if (tellsNoRoom(messageOf(cause))) return noRoom(directory, error);
+  if (isDiskFullMessage(messageOf(cause))) return diskFull(directory, error);
   return stateDamaged(`${directory} cannot be opened (${messageOf(cause ?? error)})`, error);
 }

@@ -14,34 +14,34 @@
 import { join } from 'node:path';
 import { OperatingError, codeOf, endAll } from '@flotilla/base';
 import { generationName, recordGeneration } from './generations.ts';
-import { isNoRoom, spent } from './disk-full.ts';
+import { isDiskFull, spent } from './disk-full.ts';
 import { decodeHead, headKey, openRow, stateDamaged } from './rows.ts';
 import type { OpenDatabase, RowChange, StateDatabase, StateSnapshot } from './state-database.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 /** The rule for writes that find no room on the disk of the state. */
-export interface StateRoom {
+export interface DiskSpacePolicy {
   /** Repeats the failed `write` for as long as the disk is full. @throws the last error of `write` */
   repeat<T>(failed: unknown, write: () => Promise<T>): Promise<T>;
 }
 
-/** The `StateRoom` that does not wait: the write fails at once. */
-export const impatience: StateRoom = { repeat: (failed) => Promise.reject(failed as Error) };
+/** The `DiskSpacePolicy` that does not wait: the write fails at once. */
+export const failFast: DiskSpacePolicy = { repeat: (failed) => Promise.reject(failed as Error) };
 
 /** Runs `write`, and repeats it for as long as `room` waits for disk space. */
-export async function patiently<T>(room: StateRoom, write: () => Promise<T>): Promise<T> {
+export async function retryOnDiskFull<T>(diskSpace: DiskSpacePolicy, write: () => Promise<T>): Promise<T> {
   try {
     return await write();
   } catch (error) {
-    if (!isNoRoom(error)) throw error;
-    return await room.repeat(error, write);
+    if (!isDiskFull(error)) throw error;
+    return await diskSpace.repeat(error, write);
   }
 }
 
-export interface LastingOptions {
+export interface RetryingOptions {
   readonly directory: StateDirectory;
   readonly openDatabase: OpenDatabase;
-  readonly room: StateRoom;
+  readonly diskSpace: DiskSpacePolicy;
   /** A number that no generation has yet. */
   readonly nextNumber: () => number;
   /** Called when a database that is no longer needed could not be removed. */
@@ -54,8 +54,8 @@ export interface NumberedDatabase {
   readonly database: StateDatabase;
 }
 
-export class LastingDatabase implements StateDatabase {
-  readonly #options: LastingOptions;
+export class RetryingDatabase implements StateDatabase {
+  readonly #options: RetryingOptions;
   /** Whether this generation is the current one. If not, the expected rows are not known yet. */
   readonly #isCurrent: boolean;
   #now: NumberedDatabase;
@@ -74,7 +74,7 @@ export class LastingDatabase implements StateDatabase {
   /** Old databases that are being closed and removed. */
   readonly #leaving = new Set<Promise<void>>();
 
-  constructor(now: NumberedDatabase, { isCurrent, ...options }: LastingOptions & { readonly isCurrent: boolean }) {
+  constructor(now: NumberedDatabase, { isCurrent, ...options }: RetryingOptions & { readonly isCurrent: boolean }) {
     this.#now = now;
     this.#options = options;
     this.#isCurrent = isCurrent;
@@ -94,7 +94,7 @@ export class LastingDatabase implements StateDatabase {
     const head = changes.findLast(({ key }) => Buffer.compare(key, headKey) === 0)?.value;
     // Copy the head, because the caller reuses the batch's memory afterwards.
     this.#nextHead = head && Uint8Array.from(head);
-    await patiently(this.#options.room, () => this.#try((database) => database.batch(changes, options)));
+    await retryOnDiskFull(this.#options.diskSpace, () => this.#try((database) => database.batch(changes, options)));
   }
 
   snapshot(): StateSnapshot {
@@ -113,7 +113,7 @@ export class LastingDatabase implements StateDatabase {
   }
 
   compact(): Promise<void> {
-    return patiently(this.#options.room, () => this.#try((database) => database.compact()));
+    return retryOnDiskFull(this.#options.diskSpace, () => this.#try((database) => database.compact()));
   }
 
   /**

@@ -163,7 +163,7 @@ export function stateLocked(directory: string, cause?: unknown): OperatingError 
 }
 
 /** Adds the database's directory to the error that refused it. */
-export function refusedAt(directory: string, error: unknown): unknown {
+export function rejectedAt(directory: string, error: unknown): unknown {
   if (!(error instanceof OperatingError) || error.message.includes(directory)) return error;
   return new OperatingError(error.code, `${directory}: ${error.message}`, { cause: error });
 }

@@ -31,7 +31,7 @@ export interface StateDatabase {
   /**
    * Applies all changes or none; batches take effect in order. With `sync`, this batch and all earlier ones are durable
    * when the promise resolves. The caller may then reuse the memory of the changes.
-   * @throws an error that `isNoRoom` recognises when the disk is full; the batch may be retried. After `STATE_SPENT`
+   * @throws an error that `isDiskFull` recognises when the disk is full; the batch may be retried. After `STATE_SPENT`
    * every batch fails, and only reads work, until the database is opened again.
    */
   batch(changes: readonly RowChange[], options: { sync: boolean }): Promise<void>;

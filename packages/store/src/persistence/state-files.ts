@@ -7,10 +7,16 @@ import type { InitialMembership } from '../membership.ts';
 import type { Store } from '../store.ts';
 import { findGeneration, generationName, recordGeneration } from './generations.ts';
 import { openDiskDatabase } from './disk-database.ts';
-import { LastingDatabase, type NumberedDatabase, type StateRoom, impatience, patiently } from './retrying-database.ts';
+import {
+  RetryingDatabase,
+  type NumberedDatabase,
+  type DiskSpacePolicy,
+  failFast,
+  retryOnDiskFull,
+} from './retrying-database.ts';
 import { initialMembershipRows } from './membership-rows.ts';
 import { loadState } from './load-state.ts';
-import { isNoRoom } from './disk-full.ts';
+import { isDiskFull } from './disk-full.ts';
 import { RowLedger } from './row-ledger.ts';
 import {
   type Head,
@@ -22,7 +28,7 @@ import {
   formatVersion,
   headKey,
   openRow,
-  refusedAt,
+  rejectedAt,
   sealRow,
   stateDamaged,
 } from './rows.ts';
@@ -59,7 +65,7 @@ export interface OpenStateOptions {
    */
   readonly defer?: (slice: () => void, tookMs: number) => void;
   /** Waits for room on a full disk, and repeats the failed write. Default: a full disk is a failure like any other. */
-  readonly room?: StateRoom;
+  readonly diskSpace?: DiskSpacePolicy;
 }
 
 export interface EntryPosition {
@@ -131,7 +137,7 @@ export interface OpenedState {
 }
 
 /** The parts that stay the same over generations. */
-interface Surroundings {
+interface Dependencies {
   readonly identity: Identity;
   readonly initialMembership: InitialMembership | undefined;
   readonly directory: StateDirectory;
@@ -141,7 +147,7 @@ interface Surroundings {
   readonly onFailure: (error: unknown) => void;
   readonly onWrite: (durationMs: number) => void;
   readonly lagMs: number;
-  readonly room: StateRoom;
+  readonly diskSpace: DiskSpacePolicy;
   /** A number that no generation has yet. */
   readonly nextNumber: () => number;
 }
@@ -156,7 +162,7 @@ const receiveBatchBytes = 1024 * 1024;
  */
 export async function openState(options: OpenStateOptions): Promise<OpenedState> {
   const { clusterId, memberId, clock, onFailure } = options;
-  const surroundings: Surroundings = {
+  const dependencies: Dependencies = {
     identity: { clusterId, memberId },
     initialMembership: options.initialMembership,
     directory: (options.openDirectory ?? openStateDirectory)(options.directory),
@@ -166,18 +172,18 @@ export async function openState(options: OpenStateOptions): Promise<OpenedState>
     onFailure,
     onWrite: options.onWrite ?? (() => undefined),
     lagMs: options.lagMs ?? defaultLagMs,
-    room: options.room ?? impatience,
+    diskSpace: options.diskSpace ?? failFast,
     nextNumber: () => ++lastNumber,
   };
-  const current = await findGeneration(surroundings.directory);
+  const current = await findGeneration(dependencies.directory);
   let lastNumber = current ?? 1;
-  if (current !== undefined) return openGeneration(surroundings, current, options.onLocked);
-  return createFirstGeneration(surroundings, options.onLocked);
+  if (current !== undefined) return openGeneration(dependencies, current, options.onLocked);
+  return createFirstGeneration(dependencies, options.onLocked);
 }
 
-async function createFirstGeneration(surroundings: Surroundings, onLocked?: () => void): Promise<OpenedState> {
-  const { directory, identity, initialMembership } = surroundings;
-  const database = await openDatabaseOf(surroundings, { number: 1, createIfMissing: true });
+async function createFirstGeneration(dependencies: Dependencies, onLocked?: () => void): Promise<OpenedState> {
+  const { directory, identity, initialMembership } = dependencies;
+  const database = await openDatabaseOf(dependencies, { number: 1, createIfMissing: true });
   try {
     const ledger = new RowLedger();
     const members = initialMembershipRows(ledger, initialMembership);
@@ -188,7 +194,7 @@ async function createFirstGeneration(surroundings: Surroundings, onLocked?: () =
     await database.close();
     throw error;
   }
-  return stateOf(surroundings, { number: 1, database }, onLocked);
+  return stateOf(dependencies, { number: 1, database }, onLocked);
 }
 
 const emptyHead: Head = {
@@ -210,53 +216,53 @@ function formatRow(identity: Identity): RowChange {
 }
 
 function openDatabaseOf(
-  { directory, openDatabase }: Surroundings,
+  { directory, openDatabase }: Dependencies,
   { number, createIfMissing }: { number: number; createIfMissing: boolean },
 ): Promise<StateDatabase> {
   return openDatabase({ directory: join(directory.path, generationName(number)), createIfMissing });
 }
 
-async function openGeneration(surroundings: Surroundings, number: number, onLocked?: () => void): Promise<OpenedState> {
-  const database = await openDatabaseOf(surroundings, { number, createIfMissing: false });
-  return stateOf(surroundings, { number, database }, onLocked);
+async function openGeneration(dependencies: Dependencies, number: number, onLocked?: () => void): Promise<OpenedState> {
+  const database = await openDatabaseOf(dependencies, { number, createIfMissing: false });
+  return stateOf(dependencies, { number, database }, onLocked);
 }
 
 /** Builds the state from a database. The state owns that database from then on. */
 async function stateOf(
-  surroundings: Surroundings,
+  dependencies: Dependencies,
   opened: NumberedDatabase,
   onLocked?: () => void,
 ): Promise<OpenedState> {
-  const database = new LastingDatabase(opened, { ...surroundings, isCurrent: true });
+  const database = new RetryingDatabase(opened, { ...dependencies, isCurrent: true });
   try {
     onLocked?.();
-    const meter = createSizeMeter(surroundings, () => database.number);
-    const [{ machine, ledger, head, format }] = await Promise.all([loadState(database, surroundings), meter.measure()]);
-    if (format < formatVersion) await database.batch([formatRow(surroundings.identity)], { sync: true });
+    const meter = createSizeMeter(dependencies, () => database.number);
+    const [{ machine, ledger, head, format }] = await Promise.all([loadState(database, dependencies), meter.measure()]);
+    if (format < formatVersion) await database.batch([formatRow(dependencies.identity)], { sync: true });
     const onWritten = (durationMs: number): void => {
-      surroundings.onWrite(durationMs);
+      dependencies.onWrite(durationMs);
       meter.measureIfOld();
     };
-    const writer = new StateWriter({ ...surroundings, machine, database, ledger, head, onWritten });
-    const state = filesOf(surroundings, { machine, database, ledger, writer, meter });
+    const writer = new StateWriter({ ...dependencies, machine, database, ledger, head, onWritten });
+    const state = filesOf(dependencies, { machine, database, ledger, writer, meter });
     return { store: machine, state };
   } catch (error) {
     await database.close();
-    throw refusedAt(join(surroundings.directory.path, generationName(opened.number)), error);
+    throw rejectedAt(join(dependencies.directory.path, generationName(opened.number)), error);
   }
 }
 
 interface OpenGeneration {
   readonly machine: StateMachine;
-  readonly database: LastingDatabase;
+  readonly database: RetryingDatabase;
   readonly ledger: RowLedger;
   readonly writer: StateWriter;
   readonly meter: SizeMeter;
 }
 
-function filesOf(surroundings: Surroundings, open: OpenGeneration): StateFiles {
+function filesOf(dependencies: Dependencies, open: OpenGeneration): StateFiles {
   const { machine, database, ledger, writer, meter } = open;
-  const emptyBytes = firstRows(surroundings.identity, emptyHead).reduce(
+  const emptyBytes = firstRows(dependencies.identity, emptyHead).reduce(
     (sum, { key, value }) => sum + key.length + (value?.length ?? 0),
     0,
   );
@@ -302,9 +308,9 @@ function filesOf(surroundings: Surroundings, open: OpenGeneration): StateFiles {
     get sizeInUseBytes() {
       return ledger.bytes + emptyBytes;
     },
-    exportSnapshot: () => exportSnapshot(database, surroundings.identity),
+    exportSnapshot: () => exportSnapshot(database, dependencies.identity),
     receiveSnapshot: (position) =>
-      receiveSnapshot(surroundings, {
+      receiveSnapshot(dependencies, {
         position,
         supersedeOld: () => database.supersede(),
         async retireOld() {
@@ -312,14 +318,14 @@ function filesOf(surroundings: Surroundings, open: OpenGeneration): StateFiles {
           await database.remove();
         },
       }),
-    close: () => (closing ??= shut(() => writer.flush().catch(unlessNoRoom))),
+    close: () => (closing ??= shut(() => writer.flush().catch(unlessDiskFull))),
   };
   return files;
 }
 
 /** Ignores a full disk while the state is closed: the log still holds the last writes. */
-function unlessNoRoom(error: unknown): void {
-  if (!isNoRoom(error) && !(error instanceof Error && isNoRoom(error.cause))) throw error as Error;
+function unlessDiskFull(error: unknown): void {
+  if (!isDiskFull(error) && !(error instanceof Error && isDiskFull(error.cause))) throw error as Error;
 }
 
 function exportSnapshot(database: StateDatabase, { clusterId }: Identity): ExportedSnapshot {
@@ -337,16 +343,16 @@ function exportSnapshot(database: StateDatabase, { clusterId }: Identity): Expor
 }
 
 async function receiveSnapshot(
-  surroundings: Surroundings,
+  dependencies: Dependencies,
   target: {
     readonly position: EntryPosition;
     readonly supersedeOld: () => Promise<void>;
     readonly retireOld: () => Promise<void>;
   },
 ): Promise<IncomingSnapshot> {
-  const { directory, identity, room } = surroundings;
+  const { directory, identity, diskSpace } = dependencies;
   const { position, supersedeOld, retireOld } = target;
-  const database = await beginGeneration(surroundings);
+  const database = await beginGeneration(dependencies);
   const reader = new SnapshotReader({ clusterId: identity.clusterId });
   let waiting: RowChange[] = [];
   let waitingBytes = 0;
@@ -389,8 +395,8 @@ async function receiveSnapshot(
       await database.close();
       await supersedeOld();
       const { number } = database;
-      await patiently(room, () => recordGeneration(directory, number));
-      replace(await patiently(room, () => openGeneration(surroundings, number)));
+      await retryOnDiskFull(diskSpace, () => recordGeneration(directory, number));
+      replace(await retryOnDiskFull(diskSpace, () => openGeneration(dependencies, number)));
       await retireOld();
     },
     abort,
@@ -398,13 +404,13 @@ async function receiveSnapshot(
 }
 
 /** Creates an empty generation. It is not current yet. */
-async function beginGeneration(surroundings: Surroundings): Promise<LastingDatabase> {
-  const { directory, nextNumber } = surroundings;
+async function beginGeneration(dependencies: Dependencies): Promise<RetryingDatabase> {
+  const { directory, nextNumber } = dependencies;
   const number = nextNumber();
   await directory.removeGeneration(generationName(number));
   try {
-    const database = await openDatabaseOf(surroundings, { number, createIfMissing: true });
-    return new LastingDatabase({ number, database }, { ...surroundings, isCurrent: false });
+    const database = await openDatabaseOf(dependencies, { number, createIfMissing: true });
+    return new RetryingDatabase({ number, database }, { ...dependencies, isCurrent: false });
   } catch (error) {
     await directory.removeGeneration(generationName(number));
     throw error;

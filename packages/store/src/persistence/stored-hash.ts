@@ -6,7 +6,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { RecordCursor } from '../mvcc/page.ts';
-import { type Outcome, refuse } from '../outcome.ts';
+import { type Outcome, reject } from '../outcome.ts';
 import type { StateMachine } from '../state-machine.ts';
 import { isKept } from '../state-hash.ts';
 import { decodeHead, headKey, nameOf, openRow, stateDamaged } from './rows.ts';
@@ -44,7 +44,7 @@ export async function hashStored(options: HashOptions): Promise<Outcome<StoredHa
   for (;;) {
     await settled();
     const { compactRevision } = machine;
-    if (upTo < compactRevision) return refuse('compacted');
+    if (upTo < compactRevision) return reject('compacted');
     const snapshot = database.snapshot();
     try {
       const hash = await hashSnapshot(snapshot, options);

@@ -110,7 +110,7 @@ class Feed {
     const [first] = watchers;
     if (!first) return;
     const { sink } = first.options;
-    if (sink.hasRoom) sink.sendEvents(watchers, batch);
+    if (sink.hasSpace) sink.sendEvents(watchers, batch);
     else for (const watcher of watchers) this.#behind.set(watcher, batch.firstRevision);
   }
 }

@@ -157,7 +157,7 @@ class Hub implements WatchHub {
     if (watcher.isSynced) this.#synced.remove(watcher);
   }
 
-  roomMade(): void {
+  spaceMade(): void {
     this.#scheduleSlice();
   }
 
@@ -231,7 +231,7 @@ class Hub implements WatchHub {
       if (watcher.nextRevision < compactRevision) {
         this.#behind.delete(watcher);
         sink.sendCompacted(watcher, compactRevision);
-      } else if (sink.hasRoom && chosen.push(watcher) === watchersPerSlice) {
+      } else if (sink.hasSpace && chosen.push(watcher) === watchersPerSlice) {
         break;
       }
     }

@@ -31,7 +31,7 @@ export interface WatchStreamOptions {
 /** One Watch call. */
 export interface WatchStream {
   /** @param refusal if given, the request creates no watcher and is answered with this reason */
-  receive(request: etcdserverpb.WatchRequest.$Properties, refusal?: string): void;
+  receive(request: etcdserverpb.WatchRequest.$Properties, rejection?: string): void;
   /** Ends the call, with the status of the error if there is one; what waited is not sent any more. */
   close(error?: Error): void;
 }
@@ -46,7 +46,7 @@ export interface StreamHub {
   add(watcher: Watcher): void;
   remove(watcher: Watcher): void;
   /** The client has read, and watchers of the stream may go on. */
-  roomMade(): void;
+  spaceMade(): void;
   /** A stream has taken events, once for each watcher. */
   eventsTaken(count: number): void;
   closed(stream: QueuedStream): void;
@@ -91,7 +91,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     this.#options = options;
   }
 
-  get hasRoom(): boolean {
+  get hasSpace(): boolean {
     if (!this.#isBlocked) return true;
     const { maxQueuedBytes = queueBytesMax + this.watchers.size * queueBytesPerWatcher } = this.#hub;
     return this.#queuedBytes < maxQueuedBytes;
@@ -102,9 +102,9 @@ export class QueuedStream implements WatchStream, WatcherSink {
     return this.#queuedEvents;
   }
 
-  receive(request: etcdserverpb.WatchRequest.$Properties, refusal?: string): void {
+  receive(request: etcdserverpb.WatchRequest.$Properties, rejection?: string): void {
     if (this.#isClosed) return;
-    if (request.create_request) this.#create(request.create_request, refusal);
+    if (request.create_request) this.#create(request.create_request, rejection);
     else if (request.cancel_request) this.#cancel(clampInteger(request.cancel_request.watch_id));
     else if (request.progress_request) this.#progressOfAll();
   }
@@ -164,12 +164,12 @@ export class QueuedStream implements WatchStream, WatcherSink {
     this.#answer({ header: this.#header(0), watch_id, canceled: true, compact_revision: compactRevision });
   }
 
-  #create(request: CreateRequest, refusal: string | undefined): void {
+  #create(request: CreateRequest, rejection: string | undefined): void {
     const interval = watchInterval(request);
     const startRevision = clampInteger(request.start_revision);
     const askedId = clampInteger(request.watch_id);
     if (startRevision < 0) return this.#refuse(textOf('compacted'));
-    if (refusal !== undefined) return this.#refuse(refusal);
+    if (rejection !== undefined) return this.#refuse(rejection);
     if (interval.end && compareBytes(interval.start, interval.end) >= 0) {
       return this.#refuse('mvcc: watcher range is empty');
     }
@@ -239,7 +239,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     for (const watcher of this.watchers.values()) {
       const { id, wantsProgress } = watcher.options;
       if (!wantsProgress) continue;
-      if (watcher.isQuiet && isAt(watcher, revision) && this.hasRoom) {
+      if (watcher.isQuiet && isAt(watcher, revision) && this.hasSpace) {
         this.#answer({ header: this.#header(revision), watch_id: id });
       }
       watcher.isQuiet = true;
@@ -288,7 +288,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
       this.#queue = [];
       this.#next = 0;
     }
-    if (this.hasRoom) this.#hub.roomMade();
+    if (this.hasSpace) this.#hub.spaceMade();
   }
 }
 

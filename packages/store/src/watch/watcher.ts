@@ -5,7 +5,7 @@ import type { EventBatch } from './event-batch.ts';
 /** The receiver of a watcher's responses. */
 export interface WatcherSink {
   /** Whether another response may be queued. */
-  readonly hasRoom: boolean;
+  readonly hasSpace: boolean;
   /**
    * @param watchers each gets the whole batch. Pass a single watcher, or so few that their responses total some tens of
    * KiB.

@@ -38,7 +38,7 @@ const request = fc.record({
 });
 
 t.test('it is the range of its first step, or later because of a compaction', (t) => {
-  const seen = { same: 0, sliced: 0, refused: 0, later: 0 };
+  const seen = { same: 0, sliced: 0, rejected: 0, later: 0 };
   const property = fc.property(
     fc.array(operation, { minLength: 1, maxLength: 30 }),
     request,
@@ -66,7 +66,7 @@ t.test('it is the range of its first step, or later because of a compaction', (t
       if (steps > 0) seen.sliced++;
       if (!first.ok) return !found.ok && found.error.code === first.error.code;
       if (!found.ok) {
-        seen.refused++;
+        seen.rejected++;
         return found.error.code === 'compacted' && revision > 0 && revision < store.compactRevision;
       }
       if (bytesOf(found.response) === bytesOf([first.response])) {

@@ -39,17 +39,17 @@ t.test('an empty operation is "key not found", an empty key in a compare "not pr
 t.test('no branch may write a key twice', (t) => {
   const duplicate = { code: 'duplicateKey' };
   const check = (success: RequestOp[]) => [checkTxn({ success }, 128), checkTxn({ failure: success }, 128)];
-  const refused = [duplicate, duplicate];
+  const rejected = [duplicate, duplicate];
   const passes = [undefined, undefined];
-  t.same(check([put('a'), put('a')]), refused, 'two puts');
-  t.same(check([put('b'), remove('a', 'c')]), refused, 'a put inside a deleted range');
-  t.same(check([remove('a', 'c'), put('b')]), refused, 'in any order');
-  t.same(check([remove('a'), put('a')]), refused);
+  t.same(check([put('a'), put('a')]), rejected, 'two puts');
+  t.same(check([put('b'), remove('a', 'c')]), rejected, 'a put inside a deleted range');
+  t.same(check([remove('a', 'c'), put('b')]), rejected, 'in any order');
+  t.same(check([remove('a'), put('a')]), rejected);
   t.same(check([remove('a', 'c'), remove('b', 'd'), remove('a', 'c')]), passes, 'deletes may overlap');
   t.same(check([nested([put('a')], [put('a')])]), passes, 'nested then and else');
-  t.same(check([nested([put('a')]), put('a')]), refused, 'a nested put counts');
-  t.same(check([nested([remove('a')]), put('a')]), refused, 'a nested delete counts');
-  t.same(check([nested([put('a')]), nested([put('a')])]), refused, 'between siblings too');
+  t.same(check([nested([put('a')]), put('a')]), rejected, 'a nested put counts');
+  t.same(check([nested([remove('a')]), put('a')]), rejected, 'a nested delete counts');
+  t.same(check([nested([put('a')]), nested([put('a')])]), rejected, 'between siblings too');
   t.same(check([put('c'), remove('a', 'c')]), passes, 'the end is not inside');
   t.end();
 });

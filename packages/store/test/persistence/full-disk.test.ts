@@ -8,11 +8,11 @@ import {
   type OpenStateOptions,
   type OpenedState,
   type StateDatabase,
-  type StateRoom,
+  type DiskSpacePolicy,
   createMemoryDatabases,
   createMemoryStateDirectory,
   hashState,
-  isNoRoom,
+  isDiskFull,
   openDiskDatabase,
   openState,
   spent,
@@ -28,7 +28,7 @@ class TestDisk {
   /** Whether a batch that finds no room is written all the same: nobody knows. */
   writesAnyhow = false;
   /** Databases that open while it is full are refused. */
-  refusals = 0;
+  rejections = 0;
   /** Those that wait for room. */
   readonly #waiting: (() => void)[] = [];
   #isOver = false;
@@ -40,18 +40,18 @@ class TestDisk {
   /** LevelDB as it is on a full disk: once a batch has failed it takes none any more. */
   over(open: OpenDatabase): OpenDatabase {
     return async (options) => {
-      if (this.isFull) throw this.#refusal();
+      if (this.isFull) throw this.#rejection();
       const database = await open(options);
       let failure: Error | undefined;
       const held: StateDatabase = {
         get: (key) => database.get(key),
         snapshot: () => database.snapshot(),
-        compact: () => (failure || this.isFull ? Promise.reject((failure ??= this.#refusal())) : database.compact()),
+        compact: () => (failure || this.isFull ? Promise.reject((failure ??= this.#rejection())) : database.compact()),
         close: () => database.close(),
         batch: async (changes, how) => {
           if (failure) throw failure;
           if (!this.isFull) return await database.batch(changes, how);
-          failure = this.#refusal();
+          failure = this.#rejection();
           if (this.writesAnyhow) await database.batch(changes, how);
           throw failure;
         },
@@ -60,10 +60,10 @@ class TestDisk {
     };
   }
 
-  readonly room: StateRoom = {
+  readonly diskSpace: DiskSpacePolicy = {
     repeat: async (failed, write) => {
       for (let error = failed; ;) {
-        if (this.#isOver || !isNoRoom(error)) throw error as Error;
+        if (this.#isOver || !isDiskFull(error)) throw error as Error;
         await new Promise<void>((resolve) => this.#waiting.push(resolve));
         try {
           return await write();
@@ -79,7 +79,7 @@ class TestDisk {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  makeRoom(): void {
+  makeSpace(): void {
     this.isFull = false;
     this.retry();
   }
@@ -94,8 +94,8 @@ class TestDisk {
     while (!this.waits) await nextTurn();
   }
 
-  #refusal(): Error {
-    this.refusals++;
+  #rejection(): Error {
+    this.rejections++;
     return spent('a test', new Error('no space left on device'));
   }
 }
@@ -114,7 +114,11 @@ function onLevel(directory: string, disk: TestDisk): TestState {
   const failures: unknown[] = [];
   const onFailure = (error: unknown): void => void failures.push(error);
   mkdirSync(directory, { recursive: true });
-  const options = optionsFor(directory, { openDatabase: disk.over(openDiskDatabase), room: disk.room, onFailure });
+  const options = optionsFor(directory, {
+    openDatabase: disk.over(openDiskDatabase),
+    diskSpace: disk.diskSpace,
+    onFailure,
+  });
   const generations = (): string[] => readdirSync(directory).filter((name) => name.startsWith('generation'));
   return { options, failures, generations };
 }
@@ -126,7 +130,7 @@ function inMemory(_directory: string, disk: TestDisk): TestState {
   const options = optionsFor('/state', {
     openDatabase: disk.over(databases.open),
     openDirectory: () => directory,
-    room: disk.room,
+    diskSpace: disk.diskSpace,
     onFailure: (error) => void failures.push(error),
   });
   const generations = (): string[] => [...databases.batches.keys()].map((path) => path.slice('/state/'.length));
@@ -165,7 +169,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
         await disk.waiting();
         t.notOk(isWritten);
         t.equal(state.durable.index, durable, 'the log keeps what is not on disk');
-        disk.makeRoom();
+        disk.makeSpace();
         await written;
         t.equal(state.durable.index, store.appliedIndex);
         t.same(rangeOf(store, { key: Buffer.from('k3'), revision: before }), expected);
@@ -230,10 +234,10 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
     target.state.logSyncedTo(target.store.appliedIndex);
     const flushed = target.state.flush().catch((error: unknown) => error);
     await disk.waiting();
-    const refusals = disk.refusals;
+    const rejections = disk.rejections;
     const installed: Promise<OpenedState> = finished(incoming);
-    await settles(() => disk.refusals > refusals);
-    disk.makeRoom();
+    await settles(() => disk.rejections > rejections);
+    disk.makeSpace();
     while (!(await Promise.race([installed.then(() => true), nextTurn(false)]))) disk.retry();
     const received = await installed;
     await flushed;
@@ -257,7 +261,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
     disk.isFull = true;
     const defragmented = opened.state.defragment();
     await disk.waiting();
-    disk.makeRoom();
+    disk.makeSpace();
     await defragmented;
     await applyAndFlush(opened, entriesOf(1));
     const expected = hashState(opened.store);
@@ -314,7 +318,7 @@ t.test('a state that lost batches to the full disk stops, and says that the log 
     optionsFor('/state', {
       openDatabase: disk.over(databases.open),
       openDirectory: () => forgetful,
-      room: disk.room,
+      diskSpace: disk.diskSpace,
       onFailure: (error) => void failures.push(error),
     }),
   );
@@ -324,7 +328,7 @@ t.test('a state that lost batches to the full disk stops, and says that the log 
   state.logSyncedTo(store.appliedIndex);
   const flushed = state.flush();
   await disk.waiting();
-  disk.makeRoom();
+  disk.makeSpace();
   await t.rejects(flushed, { code: 'STATE_WRITE_FAILED', message: /lost batches.*start again/ });
   t.equal(failures.length, 1);
   await t.rejects(state.close(), { code: 'STATE_WRITE_FAILED' });
@@ -344,7 +348,11 @@ t.test('the record of a copy that could not be written is written later', async 
       if (recordsFail-- > 0) throw Object.assign(new Error('a test'), { code: 'ENOSPC' });
     },
   });
-  const options = optionsFor('/state', { openDatabase: disk.over(databases.open), openDirectory, room: disk.room });
+  const options = optionsFor('/state', {
+    openDatabase: disk.over(databases.open),
+    openDirectory,
+    diskSpace: disk.diskSpace,
+  });
   const { store, state } = await openState(options);
   disk.isFull = true;
   applyAll(store, [put('a')]);
@@ -352,7 +360,7 @@ t.test('the record of a copy that could not be written is written later', async 
   const flushed = state.flush();
   await disk.waiting();
   recordsFail = 2;
-  disk.makeRoom();
+  disk.makeSpace();
   for (let i = 0; i < 2; i++) {
     await disk.waiting();
     t.equal(databases.batches.size, 2, 'both stay while nobody knows which counts');

@@ -8,7 +8,7 @@ import {
   compactAll,
   copyWith,
   flipped,
-  isRefusal,
+  isRejection,
   manifestIn,
   memoryDirectory,
   openLevel,
@@ -33,7 +33,7 @@ async function makeDatabase(directory: string, { edits, keyOf }: { edits: number
   return { name: manifestIn(directory), rows: rows.sort() };
 }
 
-function refusedAt(name: string, offset?: number) {
+function rejectedAt(name: string, offset?: number) {
   const place = offset === undefined ? `(${name}|CURRENT|is missing|cannot be)` : `${name}, offset ${offset}: `;
   return { code: 'STATE_DAMAGED', message: new RegExp(`${place}.*Replace this member`) };
 }
@@ -46,20 +46,20 @@ t.test('a manifest of several blocks is read', async (t) => {
   const [table] = tablesIn(join(root, 'whole')) as [string];
   const whole = readFileSync(join(root, 'whole', table));
   copyWith(join(root, 'whole'), join(root, 'damaged'), { name: table, bytes: flipped(whole, 30, 4) });
-  t.match(await openingOf(join(root, 'damaged')), refusedAt(table, 0), 'to its end: the last table is checked');
+  t.match(await openingOf(join(root, 'damaged')), rejectedAt(table, 0), 'to its end: the last table is checked');
 
   const randomness = seededRandomness(3);
   for (let i = 0; i < 60; i++) {
     const offset = Math.floor(randomness.next() * bytes.length);
     copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: flipped(bytes, offset, 1 << (i % 8)) });
-    t.match(await openingOf(join(root, 'trial')), refusedAt(name), `a flip at ${offset}`);
+    t.match(await openingOf(join(root, 'trial')), rejectedAt(name), `a flip at ${offset}`);
   }
 
   // A whole record in a later block, behind a block of zeros: LevelDB would forget what was between.
   const zeros = Buffer.from(bytes);
   zeros.fill(0, 0, blockBytes);
   copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: zeros });
-  t.match(await openingOf(join(root, 'trial')), refusedAt(name, 0));
+  t.match(await openingOf(join(root, 'trial')), rejectedAt(name, 0));
   t.strictSame(await openingOf(join(root, 'whole')), rows);
 });
 
@@ -76,7 +76,7 @@ t.test('a manifest of a small database', async (t) => {
     async (t) => {
       for (let length = 0; length < bytes.length; length++) {
         const found = await open({ name, bytes: bytes.subarray(0, length) });
-        if ('code' in found) t.match(found, refusedAt(name), `cut off at ${length}`);
+        if ('code' in found) t.match(found, rejectedAt(name), `cut off at ${length}`);
         else
           t.ok(
             found.every((row) => rows.includes(row)),
@@ -99,37 +99,37 @@ t.test('a manifest of a small database', async (t) => {
 
   t.test('is refused, or as if it were cut off, when a bit of any byte is flipped', async (t) => {
     const wrong: unknown[] = [];
-    let refusals = 0;
+    let rejections = 0;
     // Every third bit.
     for (let bit = 0; bit < 8 * bytes.length; bit += 3) {
       const found = await open({ name, bytes: flipped(bytes, bit >> 3, 1 << (bit & 7)) });
-      if (isRefusal(found, trial)) refusals++;
+      if (isRejection(found, trial)) rejections++;
       else if (!cutOff.some((other) => isDeepStrictEqual(found, other))) wrong.push({ bit, found });
     }
     t.strictSame(wrong, []);
-    t.ok(refusals > 2 * bytes.length, `${refusals} refusals`);
+    t.ok(rejections > 2 * bytes.length, `${rejections} refusals`);
   });
 
   t.test('is refused when it has zeros and then records in a later block', async (t) => {
     const padded = Buffer.concat([bytes, Buffer.alloc(blockBytes - bytes.length), bytes]);
-    t.match(await open({ name, bytes: padded }), refusedAt(name, bytes.length));
+    t.match(await open({ name, bytes: padded }), rejectedAt(name, bytes.length));
   });
 
   t.test('is refused when it is missing, or is not the one that CURRENT names', async (t) => {
     const current = readFileSync(join(directory, 'CURRENT'));
     for (let bit = 0; bit < 8 * current.length; bit++) {
       const changed = flipped(current, bit >> 3, 1 << (bit & 7));
-      t.match(await open({ name: 'CURRENT', bytes: changed }), refusedAt(name), `a flip of bit ${bit}`);
+      t.match(await open({ name: 'CURRENT', bytes: changed }), rejectedAt(name), `a flip of bit ${bit}`);
     }
     for (let length = 0; length < current.length; length++) {
-      t.match(await open({ name: 'CURRENT', bytes: current.subarray(0, length) }), refusedAt(name));
+      t.match(await open({ name: 'CURRENT', bytes: current.subarray(0, length) }), rejectedAt(name));
     }
   });
 
   t.test('leaves the directory as it was when it is refused', async (t) => {
     copyWith(directory, trial, { name, bytes: flipped(bytes, 0, 1) });
     const before = readdirSync(trial).map((file) => [file, readFileSync(join(trial, file), 'hex')]);
-    t.match(await openingOf(trial), refusedAt(name, 0));
+    t.match(await openingOf(trial), rejectedAt(name, 0));
     t.strictSame(
       readdirSync(trial).map((file) => [file, readFileSync(join(trial, file), 'hex')]),
       before,

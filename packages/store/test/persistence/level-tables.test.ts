@@ -9,7 +9,7 @@ import {
   compactAll,
   copyWith,
   flipped,
-  isRefusal,
+  isRejection,
   memoryDirectory,
   openLevel,
   openingOf,
@@ -54,7 +54,7 @@ for (const compression of [true, false]) {
     // Where nothing is compressed, bytes are many and alike.
     const step = compression ? 1 : 7;
     const openWith = trialsOf(directory, trial);
-    const refused = (text: string) => ({ code: 'STATE_DAMAGED', message: new RegExp(`${text}.*Replace this member`) });
+    const rejected = (text: string) => ({ code: 'STATE_DAMAGED', message: new RegExp(`${text}.*Replace this member`) });
 
     t.test('a database of several tables is opened, again and again', async (t) => {
       t.ok(tables.length > 1, `${tables.length} tables`);
@@ -74,7 +74,7 @@ for (const compression of [true, false]) {
         const mask = 1 << Math.floor(8 * randomness.next());
         const found = await openWith({ name, bytes: flipped(whole, offset, mask) });
         if (isDeepStrictEqual(found, rows)) harmless.push(offset);
-        else if (!isRefusal(found, `${name}, offset`)) wrong.push({ offset, found });
+        else if (!isRejection(found, `${name}, offset`)) wrong.push({ offset, found });
       }
       t.strictSame(wrong, []);
       // Zeros fill a footer up, between what it says and its last eight bytes.
@@ -94,7 +94,7 @@ for (const compression of [true, false]) {
         for (let i = 0; i < 100; i++) {
           const offset = Math.floor(randomness.next() * (whole.length - footerBytes));
           const found = await openWith({ name, bytes: flipped(whole, offset, 1 << (i % 8)) });
-          if (!isRefusal(found, `${name}, offset`)) wrong.push({ name, offset, found });
+          if (!isRejection(found, `${name}, offset`)) wrong.push({ name, offset, found });
         }
       }
       t.strictSame(wrong, []);
@@ -106,7 +106,7 @@ for (const compression of [true, false]) {
       for (const length of [0, 1, 47, 48, 300, whole.length - footerBytes, whole.length - 1]) {
         t.match(
           await openWith({ name, bytes: whole.subarray(0, length) }),
-          refused(`${name} ends at offset ${length},`),
+          rejected(`${name} ends at offset ${length},`),
         );
       }
     });
@@ -114,7 +114,7 @@ for (const compression of [true, false]) {
     t.test('a table that is missing is refused', async (t) => {
       copyWith(directory, trial, { name: 'LOG', bytes: Buffer.of() });
       rmSync(join(trial, tables[0] as string));
-      t.match(await openingOf(trial), refused(`${tables[0] as string} is missing`));
+      t.match(await openingOf(trial), rejected(`${tables[0] as string} is missing`));
     });
 
     t.test('bytes behind the end of a table change nothing', async (t) => {

@@ -142,12 +142,12 @@ t.test('a batch that vanished from the middle is noticed', async (t) => {
   for (let at = 0; at < entries.length; at += 20) await applyAndFlush(opened, entries.slice(at, at + 20));
   await opened.state.close();
   const whole = [...machine.batches()];
-  let refused = 0;
+  let rejected = 0;
   for (let lost = 1; lost < whole.length - 1; lost++) {
     machine.batches().splice(0, Infinity, ...whole.toSpliced(lost, 1));
     const result = await machine.open().catch((error: unknown) => (error as { code: unknown }).code);
     if (result === 'STATE_DAMAGED') {
-      refused++;
+      rejected++;
       continue;
     }
     // A batch may vanish without loss when later ones wrote all of its rows anew: then the state is whole.
@@ -155,7 +155,7 @@ t.test('a batch that vanished from the middle is noticed', async (t) => {
     t.equal(hashState(store), hashState(opened.store));
     await state.close();
   }
-  t.ok(refused > whole.length / 2, `${refused} of ${whole.length} losses were real`);
+  t.ok(rejected > whole.length / 2, `${rejected} of ${whole.length} losses were real`);
 });
 
 t.test('a flipped bit or a cut in any row is refused', async (t) => {

@@ -300,8 +300,8 @@ t.test('a full disk under a value file changes nothing, and what is written late
   const database = await openOn(directory, { createFile });
   await database.batch([...puts({ a: 1, b: 1 }), small('s', '1')], { sync: true });
   isFull = true;
-  const refused = database.batch([...puts({ a: 2, c: 2 }), deletion('b'), small('s', '2')], { sync: true });
-  await t.rejects(refused, { code: 'ENOSPC' });
+  const rejected = database.batch([...puts({ a: 2, c: 2 }), deletion('b'), small('s', '2')], { sync: true });
+  await t.rejects(rejected, { code: 'ENOSPC' });
   t.strictSame(await contentOf(database), { a: 'a@1', b: 'b@1', s: '1' });
   isFull = false;
   await database.batch(puts({ a: 3, c: 3 }), { sync: true });

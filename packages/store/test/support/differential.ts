@@ -54,8 +54,8 @@ export function expectedOf(level: string): (asked: Operation, ours: unknown) => 
   return (asked, ours) => {
     if (checkOperation(asked)) return ours;
     const outcome = model.execute(asked);
-    const isRefusal = typeof ours === 'object' && ours !== null && 'status' in ours;
-    return isRefusal && asked.type === 'txn' && !outcome.ok ? ourAnswer(asked, outcome) : ours;
+    const isRejection = typeof ours === 'object' && ours !== null && 'status' in ours;
+    return isRejection && asked.type === 'txn' && !outcome.ok ? ourAnswer(asked, outcome) : ours;
   };
 }
 

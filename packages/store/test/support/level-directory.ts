@@ -53,7 +53,7 @@ export async function openingOf(directory: string): Promise<Opening> {
 }
 
 /** Whether it was refused with these words and the way out. */
-export function isRefusal(found: Opening, words: string): boolean {
+export function isRejection(found: Opening, words: string): boolean {
   if (!('code' in found)) return false;
   return found.code === 'STATE_DAMAGED' && found.message.includes(words) && /Replace this member/.test(found.message);
 }

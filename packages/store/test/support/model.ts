@@ -21,7 +21,7 @@ export interface ModelChange {
 const latin = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString('latin1');
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
-class Refused extends Error {
+class Rejected extends Error {
   readonly code: StoreErrorCode;
   constructor(code: StoreErrorCode) {
     super(code);
@@ -58,7 +58,7 @@ export class Model {
       if (this.changes.length > before.changes.length) this.revision++;
       return { ok: true, response, revision: this.revision };
     } catch (error) {
-      if (!(error instanceof Refused)) throw error;
+      if (!(error instanceof Rejected)) throw error;
       Object.assign(this, before);
       return { ok: false, error: { code: error.code } };
     }
@@ -91,18 +91,18 @@ export class Model {
         return this.#txn(request, next);
       case 'compact': {
         const revision = clampInteger(request.revision);
-        if (revision <= this.compacted) throw new Refused('compacted');
-        if (revision > this.revision) throw new Refused('futureRevision');
+        if (revision <= this.compacted) throw new Rejected('compacted');
+        if (revision > this.revision) throw new Rejected('futureRevision');
         this.compacted = revision;
         return {};
       }
       case 'leaseGrant':
-        if (this.leases.has(toId(request.ID))) throw new Refused('leaseExists');
+        if (this.leases.has(toId(request.ID))) throw new Rejected('leaseExists');
         this.leases.add(toId(request.ID));
         return { ID: fromId(toId(request.ID)), TTL: clampInteger(request.TTL) };
       case 'leaseRevoke': {
         const id = toId(request.ID);
-        if (!this.leases.delete(id)) throw new Refused('leaseNotFound');
+        if (!this.leases.delete(id)) throw new Rejected('leaseNotFound');
         for (const change of this.#live(this.keysIn(bytes(''), bytes('\0'))))
           if (change.lease === id) this.#bury(change, next);
         return {};
@@ -116,9 +116,9 @@ export class Model {
 
   #range(request: etcdserverpb.RangeRequest.$Properties, newest: number) {
     const asked = clampInteger(request.revision);
-    if (asked > newest) throw new Refused('futureRevision');
+    if (asked > newest) throw new Rejected('futureRevision');
     const revision = asked <= 0 ? newest : asked;
-    if (revision < this.compacted) throw new Refused('compacted');
+    if (revision < this.compacted) throw new Rejected('compacted');
     const all = this.#live(this.keysIn(request.key, request.range_end), revision);
     if (request.count_only === true) return { count: all.length };
 
@@ -177,7 +177,7 @@ export class Model {
   }
 
   #checkLease({ lease }: etcdserverpb.PutRequest.$Properties): void {
-    if (toId(lease) !== 0n && !this.leases.has(toId(lease))) throw new Refused('leaseNotFound');
+    if (toId(lease) !== 0n && !this.leases.has(toId(lease))) throw new Rejected('leaseNotFound');
   }
 
   /** All compares are decided before the first write, so the path is drawn first. */
@@ -208,13 +208,13 @@ export class Model {
 
   #checkKey({ key, ignore_value, ignore_lease }: etcdserverpb.PutRequest.$Properties): void {
     const keeps = ignore_value === true || ignore_lease === true;
-    if (keeps && !this.at(latin(key), Infinity)) throw new Refused('keyNotFound');
+    if (keeps && !this.at(latin(key), Infinity)) throw new Rejected('keyNotFound');
   }
 
   #checkRevision({ revision }: etcdserverpb.RangeRequest.$Properties): void {
     const asked = clampInteger(revision);
-    if (asked > this.revision) throw new Refused('futureRevision');
-    if (asked !== 0 && asked < this.compacted) throw new Refused('compacted');
+    if (asked > this.revision) throw new Rejected('futureRevision');
+    if (asked !== 0 && asked < this.compacted) throw new Rejected('compacted');
   }
 
   #path(request: etcdserverpb.TxnRequest.$Properties): Path {

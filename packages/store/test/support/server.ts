@@ -106,8 +106,8 @@ export function entryOf(operation: Operation): Uint8Array | undefined {
 
 /** Runs an operation as a member of one would. */
 export function execute(store: Store, operation: Operation): AnyOutcome {
-  const refused = checkOperation(operation);
-  if (refused) return { ok: false, error: refused };
+  const rejected = checkOperation(operation);
+  if (rejected) return { ok: false, error: rejected };
   const { type, request } = operation;
   if (type === 'range') return store.range(request);
   const data = entryOf(operation);

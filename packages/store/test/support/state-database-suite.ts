@@ -42,7 +42,7 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
   t.test('a second opener is refused while the first has it', async (t) => {
     const options = { directory: directory('locked'), createIfMissing: true };
     const database = await open(options);
-    const error: unknown = await open(options).catch((refusal: unknown) => refusal);
+    const error: unknown = await open(options).catch((rejection: unknown) => rejection);
     t.ok(isCode(error, 'STATE_LOCKED'), 'it says that it is locked');
     await database.close();
   });

@@ -8,19 +8,24 @@ const furniture: Subject = {
   controllers: ['serviceaccount-controller', 'root-ca-certificate-publisher-controller'],
   nodes: 0,
   settings: () => ({ rootCa: 'PEM' }),
-  arrange: (world) => create(world, namespaces, { metadata: { name: 'team-0' }, spec: {} }),
+  arrange: (environment) => create(environment, namespaces, { metadata: { name: 'team-0' }, spec: {} }),
   edits: {
-    'create a namespace': (world, dice) =>
-      create(world, namespaces, { metadata: { name: `team-${dice % 3}` }, spec: {} }),
-    'delete an account': (world, dice) => deleteOne(world, serviceAccounts, dice),
-    'delete an authority': (world, dice) => deleteOne(world, configMaps, dice),
-    'forge an authority': (world) =>
-      merge(world, configMaps, { data: { 'ca.crt': 'forged' } }, { namespace: 'team-0', name: 'kube-root-ca.crt' }),
+    'create a namespace': (environment, dice) =>
+      create(environment, namespaces, { metadata: { name: `team-${dice % 3}` }, spec: {} }),
+    'delete an account': (environment, dice) => deleteOne(environment, serviceAccounts, dice),
+    'delete an authority': (environment, dice) => deleteOne(environment, configMaps, dice),
+    'forge an authority': (environment) =>
+      merge(
+        environment,
+        configMaps,
+        { data: { 'ca.crt': 'forged' } },
+        { namespace: 'team-0', name: 'kube-root-ca.crt' },
+      ),
   },
-  async problems(world) {
-    const names = namesOf(await all(world, namespaces));
-    const accounts = (await all(world, serviceAccounts)).map(({ metadata }) => metadata.namespace);
-    const authorities = (await all(world, configMaps)).map(({ data }) => data?.['ca.crt']);
+  async problems(environment) {
+    const names = namesOf(await all(environment, namespaces));
+    const accounts = (await all(environment, serviceAccounts)).map(({ metadata }) => metadata.namespace);
+    const authorities = (await all(environment, configMaps)).map(({ data }) => data?.['ca.crt']);
     return differences({ accounts, authorities }, { accounts: names, authorities: names.map(() => 'PEM') });
   },
   known: [
@@ -38,18 +43,19 @@ const quota: Subject = {
   name: 'a quota tells what its namespace holds',
   controllers: ['resourcequota-controller'],
   nodes: 0,
-  arrange: (world) => create(world, resourceQuotas, { metadata: at, spec: { hard: { configmaps: '10' } } }),
+  arrange: (environment) => create(environment, resourceQuotas, { metadata: at, spec: { hard: { configmaps: '10' } } }),
   edits: {
-    'create a map': (world, dice) =>
-      create(world, configMaps, {
+    'create a map': (environment, dice) =>
+      create(environment, configMaps, {
         metadata: { namespace: dice % 5 === 0 ? 'other' : 'default', name: `map-${dice % 4}` },
       }),
-    'delete a map': (world, dice) => deleteOne(world, configMaps, dice),
-    limit: (world, dice) => merge(world, resourceQuotas, { spec: { hard: { configmaps: String(dice % 10) } } }),
+    'delete a map': (environment, dice) => deleteOne(environment, configMaps, dice),
+    limit: (environment, dice) =>
+      merge(environment, resourceQuotas, { spec: { hard: { configmaps: String(dice % 10) } } }),
   },
-  async problems(world) {
-    const { spec, status } = await world.client.resource(resourceQuotas).get(at);
-    const { items } = await world.client.resource(configMaps).list({ namespace: at.namespace });
+  async problems(environment) {
+    const { spec, status } = await environment.client.resource(resourceQuotas).get(at);
+    const { items } = await environment.client.resource(configMaps).list({ namespace: at.namespace });
     return differences({ ...status }, { hard: spec?.hard, used: { configmaps: String(items.length) } });
   },
 };
@@ -58,25 +64,29 @@ const aggregation: Subject = {
   name: 'an aggregated role has the rules of the roles that it selects, through other aggregated roles too',
   controllers: ['clusterrole-aggregation-controller'],
   nodes: 0,
-  async arrange(world) {
+  async arrange(environment) {
     const selecting = (into: string) => ({ clusterRoleSelectors: [{ matchLabels: { into } }] });
     const view = { name: 'view', labels: { into: 'edit' } };
-    await create(world, clusterRoles, { metadata: view, rules: [], aggregationRule: selecting('view') });
-    await create(world, clusterRoles, { metadata: { name: 'edit' }, rules: [], aggregationRule: selecting('edit') });
+    await create(environment, clusterRoles, { metadata: view, rules: [], aggregationRule: selecting('view') });
+    await create(environment, clusterRoles, {
+      metadata: { name: 'edit' },
+      rules: [],
+      aggregationRule: selecting('edit'),
+    });
   },
   edits: {
-    'create a role': (world, dice) =>
-      create(world, clusterRoles, {
+    'create a role': (environment, dice) =>
+      create(environment, clusterRoles, {
         metadata: { name: `part-${dice % 3}`, labels: { into: dice % 2 === 0 ? 'view' : 'edit' } },
         rules: [{ apiGroups: [''], resources: [`part-${dice % 3}`], verbs: ['get'] }],
       }),
     'delete a role': ({ client }, dice) =>
       ignoringGone(client.resource(clusterRoles).delete({ name: `part-${dice % 3}` })),
-    'empty a role': (world, dice) =>
-      merge(world, clusterRoles, { rules: null }, { name: dice % 2 === 0 ? 'view' : 'edit' }),
+    'empty a role': (environment, dice) =>
+      merge(environment, clusterRoles, { rules: null }, { name: dice % 2 === 0 ? 'view' : 'edit' }),
   },
-  async problems(world) {
-    const roles = await all(world, clusterRoles);
+  async problems(environment) {
+    const roles = await all(environment, clusterRoles);
     const parts = roles.filter(({ aggregationRule }) => !aggregationRule);
     const resourcesOf = (name: string): readonly string[] =>
       roles

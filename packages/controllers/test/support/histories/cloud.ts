@@ -3,7 +3,7 @@ import { type Node, nodes, services } from '@flotilla/api';
 import { type CloudProvider, type Route, localCloud } from '@flotilla/controllers';
 import { all, create, deleteOne, differences, merge, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
 const states = ['running', 'shutDown', 'gone'] as const;
 const prefix = 'node.cloudprovider.kubernetes.io/';
@@ -12,9 +12,9 @@ const prefix = 'node.cloudprovider.kubernetes.io/';
 const machines = new Map<string, (typeof states)[number]>();
 const stateOf = ({ metadata }: Node): (typeof states)[number] => machines.get(metadata.name) ?? 'running';
 
-function createNode(world: World, name: string): Promise<void> {
+function createNode(environment: Environment, name: string): Promise<void> {
   const taints = [{ key: `${prefix}uninitialized`, effect: 'NoSchedule' }];
-  return create(world, nodes, { metadata: { name }, spec: { taints } });
+  return create(environment, nodes, { metadata: { name }, spec: { taints } });
 }
 
 const instances: Subject = {
@@ -32,13 +32,13 @@ const instances: Subject = {
     };
     return { cloud };
   },
-  arrange: (world) => createNode(world, 'stays'),
+  arrange: (environment) => createNode(environment, 'stays'),
   edits: {
-    'create a node': (world, dice) => createNode(world, `node-${dice % 2}`),
+    'create a node': (environment, dice) => createNode(environment, `node-${dice % 2}`),
     'change a machine': (_, dice) => Promise.resolve(machines.set(`node-${dice % 2}`, pick(states, dice) ?? 'gone')),
   },
-  async problems(world) {
-    const present = await all(world, nodes);
+  async problems(environment) {
+    const present = await all(environment, nodes);
     const ofNodes = present.flatMap((node) => {
       const { metadata, spec } = node;
       const ttl = metadata.annotations?.['node.alpha.kubernetes.io/ttl'];
@@ -75,15 +75,18 @@ const routes: Subject = {
   },
   arrange: () => Promise.resolve(),
   edits: {
-    'create a node'(world, dice) {
+    'create a node'(environment, dice) {
       const podCIDR = `10.0.${dice % 4}.0/24`;
-      return create(world, nodes, { metadata: { name: `node-${dice % 3}` }, spec: { podCIDR, podCIDRs: [podCIDR] } });
+      return create(environment, nodes, {
+        metadata: { name: `node-${dice % 3}` },
+        spec: { podCIDR, podCIDRs: [podCIDR] },
+      });
     },
-    'delete a node': (world, dice) => deleteOne(world, nodes, dice),
+    'delete a node': (environment, dice) => deleteOne(environment, nodes, dice),
     'lose a route': (_, dice) => Promise.resolve(table.delete(pick([...table.keys()], dice) ?? '')),
   },
-  async problems(world) {
-    const present = await all(world, nodes);
+  async problems(environment) {
+    const present = await all(environment, nodes);
     const wanted = present.map(({ metadata, spec }) => `${metadata.name} ${spec.podCIDR}`);
     const unrouted = present.filter(({ status }) => status?.conditions?.[0]?.reason !== 'RouteCreated').length;
     return differences({ routes: [...table.keys()].sort(), unrouted }, { routes: wanted, unrouted: 0 });
@@ -98,20 +101,20 @@ const loadBalancers: Subject = {
   settings: () => ({ cloud: localCloud('127.12.0.0/30') }),
   arrange: () => Promise.resolve(),
   edits: {
-    'create a service': (world, dice) =>
-      create(world, services, {
+    'create a service': (environment, dice) =>
+      create(environment, services, {
         metadata: { namespace: 'default', name: `web-${dice % 4}` },
         spec: { type: 'LoadBalancer', ports: [{ port: 80 }] },
       }),
-    'delete a service': (world, dice) => deleteOne(world, services, dice),
-    async 'change a type'(world, dice) {
-      const service = pick(await all(world, services), dice);
+    'delete a service': (environment, dice) => deleteOne(environment, services, dice),
+    async 'change a type'(environment, dice) {
+      const service = pick(await all(environment, services), dice);
       const type = service?.spec.type === 'NodePort' ? 'LoadBalancer' : 'NodePort';
-      if (service) await merge(world, services, { spec: { type } }, service.metadata);
+      if (service) await merge(environment, services, { spec: { type } }, service.metadata);
     },
   },
-  async problems(world) {
-    const present = await all(world, services);
+  async problems(environment) {
+    const present = await all(environment, services);
     const ips = present.flatMap(({ status }) => status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
     const wanted = Math.min(2, present.filter(({ spec }) => spec.type === 'LoadBalancer').length);
     return differences({ given: ips.length, different: new Set(ips).size }, { given: wanted, different: wanted });

@@ -27,38 +27,39 @@ import {
   template,
 } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
 const selector = { matchLabels: { app: 'web' } };
 
-function createReplicaSet({ client }: World): Promise<unknown> {
+function createReplicaSet({ client }: Environment): Promise<unknown> {
   const spec = { replicas: 3, selector, template };
   return client.resource(replicaSets).create({ apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: at, spec });
 }
-const scale = (world: World, dice: number): Promise<void> =>
-  merge(world, replicaSets, { spec: { replicas: dice % 6 } });
+const scale = (environment: Environment, dice: number): Promise<void> =>
+  merge(environment, replicaSets, { spec: { replicas: dice % 6 } });
 
 const endpointSlice: Subject = {
   name: 'a Service has an endpoint for each of its pods',
   controllers: ['endpointslice-controller', 'endpoints-controller', 'replicaset-controller'],
   nodes: 2,
-  async arrange(world) {
-    await createReplicaSet(world);
+  async arrange(environment) {
+    await createReplicaSet(environment);
     // As `kubectl create service` names a port.
     const spec = { selector: { app: 'web' }, ports: [{ name: '80-8080', port: 80, targetPort: 8080 }] };
-    await world.client.resource(services).create({ apiVersion: 'v1', kind: 'Service', metadata: at, spec });
+    await environment.client.resource(services).create({ apiVersion: 'v1', kind: 'Service', metadata: at, spec });
   },
   edits: {
     scale,
     'delete a pod': deletePod,
-    select: (world, dice) => merge(world, services, { spec: { selector: { app: dice % 3 === 0 ? 'none' : 'web' } } }),
+    select: (environment, dice) =>
+      merge(environment, services, { spec: { selector: { app: dice % 3 === 0 ? 'none' : 'web' } } }),
   },
-  async problems(world) {
-    const service = await world.client.resource(services).get(at);
-    const ready = (await livingPods(world)).filter(isReady).map(({ metadata }) => metadata.name);
+  async problems(environment) {
+    const service = await environment.client.resource(services).get(at);
+    const ready = (await livingPods(environment)).filter(isReady).map(({ metadata }) => metadata.name);
     const wanted = service.spec.selector?.['app'] === 'web' ? ready.sort() : [];
-    const sliced = (await all(world, endpointSlices)).flatMap((slice) => slice.endpoints);
-    const listed = (await all(world, endpoints)).flatMap(({ subsets = [] }) =>
+    const sliced = (await all(environment, endpointSlices)).flatMap((slice) => slice.endpoints);
+    const listed = (await all(environment, endpoints)).flatMap(({ subsets = [] }) =>
       subsets.flatMap((one) => one.addresses ?? []),
     );
     const actual = {
@@ -73,20 +74,21 @@ const disruption: Subject = {
   name: 'a PodDisruptionBudget tells how many pods may go',
   controllers: ['disruption-controller', 'replicaset-controller'],
   nodes: 2,
-  async arrange(world) {
-    await createReplicaSet(world);
+  async arrange(environment) {
+    await createReplicaSet(environment);
     const spec = { selector, minAvailable: '50%' };
     const budget = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata: at, spec };
-    await world.client.resource(podDisruptionBudgets).create(budget);
+    await environment.client.resource(podDisruptionBudgets).create(budget);
   },
   edits: {
     scale,
     'delete a pod': deletePod,
-    limit: (world, dice) => merge(world, podDisruptionBudgets, { spec: { minAvailable: dice % 2 === 0 ? 2 : '50%' } }),
+    limit: (environment, dice) =>
+      merge(environment, podDisruptionBudgets, { spec: { minAvailable: dice % 2 === 0 ? 2 : '50%' } }),
   },
-  async problems(world) {
-    const { spec, status } = await world.client.resource(podDisruptionBudgets).get(at);
-    const count = (await livingPods(world)).length;
+  async problems(environment) {
+    const { spec, status } = await environment.client.resource(podDisruptionBudgets).get(at);
+    const count = (await livingPods(environment)).length;
     const needed = typeof spec.minAvailable === 'number' ? spec.minAvailable : Math.ceil(count / 2);
     const allowed = Math.max(0, count - needed);
     return differences({ ...status }, { disruptionsAllowed: allowed, currentHealthy: count, expectedPods: count });
@@ -96,7 +98,12 @@ const disruption: Subject = {
 const mapNames = ['a', 'b', 'c', 'd', 'e'];
 
 /** Creates a map, unless there is one of that name. */
-function createOwned(world: World, name: string, owners: readonly ConfigMap[], { blocks = true } = {}): Promise<void> {
+function createOwned(
+  environment: Environment,
+  name: string,
+  owners: readonly ConfigMap[],
+  { blocks = true } = {},
+): Promise<void> {
   const ownerReferences = owners.map(({ metadata }): OwnerReference => ({
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -104,32 +111,32 @@ function createOwned(world: World, name: string, owners: readonly ConfigMap[], {
     uid: metadata.uid ?? '',
     blockOwnerDeletion: blocks,
   }));
-  return create(world, configMaps, { metadata: { namespace: 'default', name, ownerReferences } });
+  return create(environment, configMaps, { metadata: { namespace: 'default', name, ownerReferences } });
 }
 
 const garbage: Subject = {
   name: 'what has no owner left goes, and nothing else',
   controllers: ['garbage-collector-controller'],
   nodes: 0,
-  async arrange(world) {
+  async arrange(environment) {
     // Each of the first maps is owned by all before it. No edit deletes `root`, so `kept` always has an owner.
-    for (const name of ['a', 'b', 'c']) await createOwned(world, name, await all(world, configMaps));
-    await createOwned(world, 'root', []);
-    await createOwned(world, 'kept', await all(world, configMaps));
+    for (const name of ['a', 'b', 'c']) await createOwned(environment, name, await all(environment, configMaps));
+    await createOwned(environment, 'root', []);
+    await createOwned(environment, 'kept', await all(environment, configMaps));
   },
   edits: {
-    async create(world, dice) {
-      const owners = (await all(world, configMaps)).filter((_, i) => (dice >> i) % 2 === 0);
-      await createOwned(world, mapNames[dice % 5] ?? 'a', owners, { blocks: dice % 3 === 0 });
+    async create(environment, dice) {
+      const owners = (await all(environment, configMaps)).filter((_, i) => (dice >> i) % 2 === 0);
+      await createOwned(environment, mapNames[dice % 5] ?? 'a', owners, { blocks: dice % 3 === 0 });
     },
-    delete: (world, dice) => {
+    delete: (environment, dice) => {
       const propagationPolicy = ['Background', 'Foreground', 'Orphan'][dice % 3] ?? 'Background';
       const one = { namespace: 'default', name: mapNames[dice % 5] ?? 'a' };
-      return ignoringGone(world.client.resource(configMaps).delete(one, { propagationPolicy }));
+      return ignoringGone(environment.client.resource(configMaps).delete(one, { propagationPolicy }));
     },
   },
-  async problems(world) {
-    const present = await all(world, configMaps);
+  async problems(environment) {
+    const present = await all(environment, configMaps);
     const uids = new Set(present.map(({ metadata }) => metadata.uid));
     const ownerless = present.filter(({ metadata: { ownerReferences = [] } }) => {
       return ownerReferences.length > 0 && !ownerReferences.some(({ uid }) => uids.has(uid));
@@ -143,28 +150,28 @@ const garbage: Subject = {
   },
 };
 
-async function fillNamespace(world: World, dice: number): Promise<void> {
+async function fillNamespace(environment: Environment, dice: number): Promise<void> {
   const name = `team-${dice % 3}`;
-  await create(world, namespaces, { metadata: { name }, spec: {} });
+  await create(environment, namespaces, { metadata: { name }, spec: {} });
   // The server in memory has no admission, which would refuse this.
-  if (isTerminating(await world.client.resource(namespaces).get({ name }))) return;
-  await create(world, configMaps, { metadata: { namespace: name, name: `map-${dice % 7}` } });
+  if (isTerminating(await environment.client.resource(namespaces).get({ name }))) return;
+  await create(environment, configMaps, { metadata: { namespace: name, name: `map-${dice % 7}` } });
 }
 
 const namespace: Subject = {
   name: 'a Namespace that is deleted takes all with it, and nothing else',
   controllers: ['namespace-controller'],
   nodes: 0,
-  async arrange(world) {
-    for (const dice of [0, 1]) await fillNamespace(world, dice);
+  async arrange(environment) {
+    for (const dice of [0, 1]) await fillNamespace(environment, dice);
   },
   edits: {
-    create: (world, dice) => ignoringGone(fillNamespace(world, dice)),
+    create: (environment, dice) => ignoringGone(fillNamespace(environment, dice)),
     delete: ({ client }, dice) => ignoringGone(client.resource(namespaces).delete({ name: `team-${dice % 3}` })),
   },
-  async problems(world) {
-    const present = await all(world, namespaces);
-    const filled = new Set((await all(world, configMaps)).map(({ metadata }) => metadata.namespace));
+  async problems(environment) {
+    const present = await all(environment, namespaces);
+    const filled = new Set((await all(environment, configMaps)).map(({ metadata }) => metadata.namespace));
     const actual = { dying: present.filter(isTerminating).length, filled: [...filled] };
     return differences(actual, { dying: 0, filled: namesOf(present) });
   },
@@ -180,21 +187,24 @@ const nodeLifecycle: Subject = {
   restMs: 240_000,
   arrange: createReplicaSet,
   edits: {
-    silence: (world, dice) => Promise.resolve(world.nodes?.pause(`node-${dice % 2}`)),
-    recover: (world, dice) => Promise.resolve(world.nodes?.resume(`node-${dice % 2}`)),
+    silence: (environment, dice) => Promise.resolve(environment.nodes?.pause(`node-${dice % 2}`)),
+    recover: (environment, dice) => Promise.resolve(environment.nodes?.resume(`node-${dice % 2}`)),
     'time passes': ({ clock }, dice) => clock.advance((dice % 90) * 1000),
     scale,
   },
-  async problems(world) {
-    const states = (await all(world, nodes)).map(({ metadata, spec, status }) => {
+  async problems(environment) {
+    const states = (await all(environment, nodes)).map(({ metadata, spec, status }) => {
       const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status;
       return [metadata.name, ready, (spec.taints ?? []).length] as const;
     });
-    const { replicas } = (await world.client.resource(replicaSets).get(at)).spec;
+    const { replicas } = (await environment.client.resource(replicaSets).get(at)).spec;
     const silent = new Set(states.filter(([, ready]) => ready !== 'True').map(([name]) => name));
-    const stranded = (await all(world, pods)).filter(({ spec }) => silent.has(spec.nodeName ?? '')).length;
+    const stranded = (await all(environment, pods)).filter(({ spec }) => silent.has(spec.nodeName ?? '')).length;
     const actual = { odd: states.filter(([, ready, taints]) => (ready === 'True') !== (taints === 0)), stranded };
-    return differences({ ...actual, pods: (await livingPods(world)).length }, { odd: [], stranded: 0, pods: replicas });
+    return differences(
+      { ...actual, pods: (await livingPods(environment)).length },
+      { odd: [], stranded: 0, pods: replicas },
+    );
   },
 };
 

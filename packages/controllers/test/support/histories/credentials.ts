@@ -13,7 +13,7 @@ import { makeCertificate } from '@flotilla/base/certificate';
 import { requests } from '../certificate-requests.ts';
 import { all, at, create, deleteOne, differences, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
 const hourMs = 3_600_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -23,13 +23,13 @@ const serviceAccountKey = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   .toString();
 
 function createToken(
-  world: World,
+  environment: Environment,
   name: string,
   { account, labels = {} }: { account: string; labels?: Record<string, string> },
 ): Promise<void> {
   const annotations = { 'kubernetes.io/service-account.name': account };
   const metadata = { ...at, name, annotations, labels };
-  return create(world, secrets, { metadata, type: 'kubernetes.io/service-account-token' });
+  return create(environment, secrets, { metadata, type: 'kubernetes.io/service-account-token' });
 }
 
 const accountTokens: Subject = {
@@ -38,16 +38,17 @@ const accountTokens: Subject = {
   nodes: 0,
   worksOutside: true,
   settings: () => ({ serviceAccountKey }),
-  arrange: (world) => create(world, serviceAccounts, { metadata: { ...at, name: 'robot-0' } }),
+  arrange: (environment) => create(environment, serviceAccounts, { metadata: { ...at, name: 'robot-0' } }),
   edits: {
-    'create an account': (world, dice) =>
-      create(world, serviceAccounts, { metadata: { ...at, name: `robot-${dice % 2}` } }),
-    'delete an account': (world, dice) => deleteOne(world, serviceAccounts, dice),
-    'ask for a token': (world, dice) => createToken(world, `token-${dice % 3}`, { account: `robot-${dice % 2}` }),
+    'create an account': (environment, dice) =>
+      create(environment, serviceAccounts, { metadata: { ...at, name: `robot-${dice % 2}` } }),
+    'delete an account': (environment, dice) => deleteOne(environment, serviceAccounts, dice),
+    'ask for a token': (environment, dice) =>
+      createToken(environment, `token-${dice % 3}`, { account: `robot-${dice % 2}` }),
   },
-  async problems(world) {
-    const uids = (await all(world, serviceAccounts)).map(({ metadata }) => metadata.uid);
-    const wrong = (await all(world, secrets)).filter(
+  async problems(environment) {
+    const uids = (await all(environment, serviceAccounts)).map(({ metadata }) => metadata.uid);
+    const wrong = (await all(environment, secrets)).filter(
       ({ metadata, data }) =>
         !data?.['token'] || !uids.includes(metadata.annotations?.['kubernetes.io/service-account.uid']),
     );
@@ -70,26 +71,26 @@ const legacyCleaning: Subject = {
   nodes: 0,
   // The cleaner looks at each token once a day.
   restMs: 25 * hourMs,
-  async arrange(world) {
-    await create(world, configMaps, { metadata: legacyTokenTracking, data: { since: longAgo } });
-    await create(world, serviceAccounts, {
+  async arrange(environment) {
+    await create(environment, configMaps, { metadata: legacyTokenTracking, data: { since: longAgo } });
+    await create(environment, serviceAccounts, {
       metadata: at,
       secrets: Object.keys(legacyTokens).map((name) => ({ name })),
     });
-    await createToken(world, 'by-hand', { account: at.name, labels: { ...legacyTokens['goes'] } });
+    await createToken(environment, 'by-hand', { account: at.name, labels: { ...legacyTokens['goes'] } });
     for (const [name, labels] of Object.entries(legacyTokens))
-      await createToken(world, name, { account: at.name, labels });
+      await createToken(environment, name, { account: at.name, labels });
   },
   edits: {
-    'create a token'(world, dice) {
+    'create a token'(environment, dice) {
       const [name, labels] = pick(Object.entries(legacyTokens), dice) ?? ['', {}];
-      return createToken(world, name, { account: at.name, labels });
+      return createToken(environment, name, { account: at.name, labels });
     },
-    'take the mark off': (world) =>
-      merge(world, secrets, { metadata: { labels: { [invalidSince]: null } } }, { ...at, name: 'is-marked' }),
+    'take the mark off': (environment) =>
+      merge(environment, secrets, { metadata: { labels: { [invalidSince]: null } } }, { ...at, name: 'is-marked' }),
   },
-  async problems(world) {
-    const present = await all(world, secrets);
+  async problems(environment) {
+    const present = await all(environment, secrets);
     const marked = present.filter(({ metadata }) => metadata.labels?.[invalidSince] !== undefined);
     return differences(
       { present: namesOf(present), marked: namesOf(marked) },
@@ -100,46 +101,47 @@ const legacyCleaning: Subject = {
 
 const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' };
 const tokenAt = (id: string) => ({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
-const expiring = ({ clock }: World, inMs: number) => ({ expiration: base64(timestamp(clock.wallMs() + inMs)) });
+const expiring = ({ clock }: Environment, inMs: number) => ({ expiration: base64(timestamp(clock.wallMs() + inMs)) });
 /** The tokens that were given a long life in the history that runs. */
 const prolonged = new Set<string>();
 
-function createBootstrapToken(world: World, dice: number): Promise<void> {
+function createBootstrapToken(environment: Environment, dice: number): Promise<void> {
   const id = `token${dice % 3}`;
   const words = { 'token-id': base64(id), 'token-secret': base64('secret'), 'usage-bootstrap-signing': base64('true') };
-  const data = { ...words, ...expiring(world, 3000) };
-  return create(world, secrets, { metadata: tokenAt(id), type: 'bootstrap.kubernetes.io/token', data });
+  const data = { ...words, ...expiring(environment, 3000) };
+  return create(environment, secrets, { metadata: tokenAt(id), type: 'bootstrap.kubernetes.io/token', data });
 }
 
 const bootstrapTokens: Subject = {
   name: 'a bootstrap token signs for the cluster until it is over, and then goes',
   controllers: ['token-cleaner-controller', 'bootstrap-signer-controller'],
   nodes: 0,
-  async arrange(world) {
+  async arrange(environment) {
     prolonged.clear();
-    await create(world, configMaps, { metadata: clusterInfo, data: { kubeconfig: 'text' } });
+    await create(environment, configMaps, { metadata: clusterInfo, data: { kubeconfig: 'text' } });
   },
   edits: {
     'create a token': createBootstrapToken,
-    async 'prolong a token'(world, dice) {
-      const secret = pick(await all(world, secrets), dice);
+    async 'prolong a token'(environment, dice) {
+      const secret = pick(await all(environment, secrets), dice);
       if (!secret) return;
-      await world.client
+      await environment.client
         .resource(secrets)
-        .update({ ...secret, data: { ...secret.data, ...expiring(world, hourMs) } })
+        .update({ ...secret, data: { ...secret.data, ...expiring(environment, hourMs) } })
         .then(
           () => prolonged.add(secret.metadata.name.slice(-6)),
           // The cleaner was faster.
           () => undefined,
         );
     },
-    'forge a signature': (world) => merge(world, configMaps, { data: { 'jws-kubeconfig-forged': 'x' } }, clusterInfo),
+    'forge a signature': (environment) =>
+      merge(environment, configMaps, { data: { 'jws-kubeconfig-forged': 'x' } }, clusterInfo),
   },
-  async problems(world) {
+  async problems(environment) {
     const ids = [...prolonged].sort();
-    const { data = {} } = await world.client.resource(configMaps).get(clusterInfo);
+    const { data = {} } = await environment.client.resource(configMaps).get(clusterInfo);
     return differences(
-      { tokens: namesOf(await all(world, secrets)), keys: Object.keys(data).sort() },
+      { tokens: namesOf(await all(environment, secrets)), keys: Object.keys(data).sort() },
       { tokens: ids.map((id) => tokenAt(id).name), keys: [...ids.map((id) => `jws-kubeconfig-${id}`), 'kubeconfig'] },
     );
   },
@@ -155,10 +157,10 @@ const bootstrapTokens: Subject = {
 
 let authority: ReturnType<typeof makeCertificate> | undefined;
 
-function askForCertificate(world: World, name: string, request: string): Promise<void> {
+function askForCertificate(environment: Environment, name: string, request: string): Promise<void> {
   const signerName = 'kubernetes.io/kube-apiserver-client-kubelet';
   const spec = { request, signerName, usages: ['digital signature', 'client auth'] };
-  return create(world, certificateSigningRequests, { metadata: { name }, spec });
+  return create(environment, certificateSigningRequests, { metadata: { name }, spec });
 }
 
 const certificates: Subject = {
@@ -177,18 +179,18 @@ const certificates: Subject = {
   },
   arrange: () => Promise.resolve(),
   edits: {
-    'a kubelet asks': (world) => askForCertificate(world, 'kubelet', requests.node),
-    'a user asks': (world) => askForCertificate(world, 'user', requests.user),
-    'delete a request': (world, dice) => deleteOne(world, certificateSigningRequests, dice),
+    'a kubelet asks': (environment) => askForCertificate(environment, 'kubelet', requests.node),
+    'a user asks': (environment) => askForCertificate(environment, 'user', requests.user),
+    'delete a request': (environment, dice) => deleteOne(environment, certificateSigningRequests, dice),
   },
-  async problems(world) {
-    const present = await all(world, certificateSigningRequests);
+  async problems(environment) {
+    const present = await all(environment, certificateSigningRequests);
     const signed = namesOf(present.filter(({ status }) => status?.certificate !== undefined));
     const names = namesOf(present);
-    await world.clock.advance(2 * hourMs);
-    const afterHours = namesOf(await all(world, certificateSigningRequests));
-    await world.clock.advance(23 * hourMs);
-    const afterDay = namesOf(await all(world, certificateSigningRequests));
+    await environment.clock.advance(2 * hourMs);
+    const afterHours = namesOf(await all(environment, certificateSigningRequests));
+    await environment.clock.advance(23 * hourMs);
+    const afterDay = namesOf(await all(environment, certificateSigningRequests));
     const only = (wanted: string): readonly string[] => names.filter((name) => name === wanted);
     return differences(
       { signed, afterHours, afterDay },

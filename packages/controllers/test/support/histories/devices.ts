@@ -12,9 +12,9 @@ import {
 } from '../devices.ts';
 import { all, differences, ignoringGone, livingPods, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
-const freshName = ({ server }: World): string => `web-${server.history.revision}`;
+const freshName = ({ server }: Environment): string => `web-${server.history.revision}`;
 
 const claims: Subject = {
   name: 'a living pod has exactly one claim from its template, and only living pods hold claims',
@@ -26,28 +26,29 @@ const claims: Subject = {
     await createPod(client, 'first', fromTemplate, 'n1');
   },
   edits: {
-    'create a pod': (world, dice) =>
-      createPod(world.client, freshName(world), dice % 3 === 0 ? shared : fromTemplate, 'n1'),
-    async 'end a pod'(world, dice) {
-      const pod = pick(await livingPods(world), dice);
-      if (pod && dice % 3 === 0) await world.client.resource(pods).delete(pod.metadata, { gracePeriodSeconds: 0 });
-      else if (pod) await finishPod(world.client, pod.metadata.name);
+    'create a pod': (environment, dice) =>
+      createPod(environment.client, freshName(environment), dice % 3 === 0 ? shared : fromTemplate, 'n1'),
+    async 'end a pod'(environment, dice) {
+      const pod = pick(await livingPods(environment), dice);
+      if (pod && dice % 3 === 0)
+        await environment.client.resource(pods).delete(pod.metadata, { gracePeriodSeconds: 0 });
+      else if (pod) await finishPod(environment.client, pod.metadata.name);
     },
-    async 'allocate the claims'(world) {
-      const waiting = (await all(world, resourceClaims)).filter(
+    async 'allocate the claims'(environment) {
+      const waiting = (await all(environment, resourceClaims)).filter(
         (one) => !one.status?.allocation && !isTerminating(one),
       );
-      for (const claim of waiting) await ignoringGone(allocate(world.client, claim));
+      for (const claim of waiting) await ignoringGone(allocate(environment.client, claim));
     },
-    async 'delete a claim'(world, dice) {
-      const claim = pick(await all(world, resourceClaims), dice);
-      if (claim) await ignoringGone(world.client.resource(resourceClaims).delete(claim.metadata));
+    async 'delete a claim'(environment, dice) {
+      const claim = pick(await all(environment, resourceClaims), dice);
+      if (claim) await ignoringGone(environment.client.resource(resourceClaims).delete(claim.metadata));
     },
     'delay the claims': ({ server }) => Promise.resolve(server.history.holdWatches('resource.k8s.io/resourceclaims')),
   },
-  async problems(world) {
-    const [everyPod, everyClaim] = [await all(world, pods), await all(world, resourceClaims)];
-    const living = new Set((await livingPods(world)).map(({ metadata }) => metadata.uid));
+  async problems(environment) {
+    const [everyPod, everyClaim] = [await all(environment, pods), await all(environment, resourceClaims)];
+    const living = new Set((await livingPods(environment)).map(({ metadata }) => metadata.uid));
     const ofPods = everyPod.flatMap((pod) => {
       const owned = everyClaim.filter((claim) => isControlledBy(claim, pod)).map(({ metadata }) => metadata.name);
       const needsOne = !isFinished(pod) && pod.spec.resourceClaims?.[0]?.resourceClaimTemplateName !== undefined;
@@ -84,13 +85,13 @@ const taints: Subject = {
   edits: {
     'taint the device': ({ client }) => putSlice(client, [taint]),
     'mend the device': ({ client }) => putSlice(client, []),
-    'create a pod': (world) =>
-      createPod(world.client, freshName(world), { name: 'gpu', resourceClaimName: 'briefly' }, 'n1'),
+    'create a pod': (environment) =>
+      createPod(environment.client, freshName(environment), { name: 'gpu', resourceClaimName: 'briefly' }, 'n1'),
   },
-  async problems(world) {
-    const [slice] = await all(world, resourceSlices);
-    const living = (await livingPods(world)).map(({ metadata }) => metadata.name);
-    if (!slice) return differences({ living: living.length }, { living: (await all(world, pods)).length });
+  async problems(environment) {
+    const [slice] = await all(environment, resourceSlices);
+    const living = (await livingPods(environment)).map(({ metadata }) => metadata.name);
+    if (!slice) return differences({ living: living.length }, { living: (await all(environment, pods)).length });
     const isTainted = (slice.spec.devices?.[0]?.taints ?? []).length > 0;
     return differences(
       { living: isTainted ? living : living.filter((name) => name === 'always') },

@@ -1,7 +1,7 @@
 /** Edits that many histories share. */
 import { type Kind, type KubeObject, type Pod, isFinished, pods } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
 export const at = { namespace: 'default', name: 'web' };
 
@@ -12,7 +12,7 @@ export const template = {
 
 /** Merges something into an object that may be gone. */
 export async function merge<T extends KubeObject>(
-  { client }: World,
+  { client }: Environment,
   type: ResourceType<T>,
   body: unknown,
   name: { readonly namespace?: string | undefined; readonly name: string } = at,
@@ -30,7 +30,7 @@ export async function ignoringGone(write: Promise<unknown>): Promise<void> {
 
 /** Creates an object, unless its name is taken. */
 export async function create<T extends KubeObject>(
-  { client }: World,
+  { client }: Environment,
   type: Kind<T>,
   fields: Omit<T, 'apiVersion' | 'kind'>,
 ): Promise<void> {
@@ -43,12 +43,12 @@ export async function create<T extends KubeObject>(
 
 /** Deletes one of the objects of a kind, if there are any. */
 export async function deleteOne<T extends KubeObject>(
-  world: World,
+  environment: Environment,
   type: ResourceType<T>,
   dice: number,
 ): Promise<void> {
-  const object = pick(await all(world, type), dice);
-  if (object) await ignoringGone(world.client.resource(type).delete(object.metadata));
+  const object = pick(await all(environment, type), dice);
+  if (object) await ignoringGone(environment.client.resource(type).delete(object.metadata));
 }
 
 export function pick<T>(items: readonly T[], dice: number): T | undefined {
@@ -63,19 +63,21 @@ export function withImage(dice: number): unknown {
   return { spec: { template: { spec: { containers: [{ name: 'web', image: `web:${dice % 3}` }] } } } };
 }
 
-export async function all<T extends KubeObject>({ client }: World, type: ResourceType<T>): Promise<readonly T[]> {
+export async function all<T extends KubeObject>({ client }: Environment, type: ResourceType<T>): Promise<readonly T[]> {
   return (await client.resource(type).list()).items;
 }
 
 /** Pods that live on: not ended, not being deleted. */
-export async function livingPods(world: World): Promise<readonly Pod[]> {
-  return (await all(world, pods)).filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined);
+export async function livingPods(environment: Environment): Promise<readonly Pod[]> {
+  return (await all(environment, pods)).filter(
+    (pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined,
+  );
 }
 
-export async function deletePod(world: World, dice: number): Promise<void> {
-  const pod = pick(await livingPods(world), dice);
+export async function deletePod(environment: Environment, dice: number): Promise<void> {
+  const pod = pick(await livingPods(environment), dice);
   const { namespace, name = '' } = pod?.metadata ?? {};
-  if (pod) await ignoringGone(world.client.resource(pods).delete({ namespace, name }));
+  if (pod) await ignoringGone(environment.client.resource(pods).delete({ namespace, name }));
 }
 
 export function isReady({ status }: Pod): boolean {

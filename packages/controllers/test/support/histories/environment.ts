@@ -21,7 +21,7 @@ import { type Load, clientUnderLoad, noLoad } from '../load.ts';
 import { type Disturbances, disturbedTransport } from './disturbed-transport.ts';
 import { createQuietElections, endlessTtlSeconds } from './quiet-elections.ts';
 
-export interface World {
+export interface Environment {
   readonly server: MemoryServer;
   readonly client: ApiClient;
   readonly clock: ManualClock;
@@ -44,7 +44,7 @@ export interface World {
   close(): Promise<void>;
 }
 
-export interface WorldOptions {
+export interface EnvironmentOptions {
   readonly seed: number;
   readonly controllers: readonly string[];
   readonly leaseDurationSeconds: number;
@@ -65,7 +65,7 @@ interface Manager {
   cut(): void;
 }
 
-export async function createWorld(options: WorldOptions): Promise<World> {
+export async function createEnvironment(options: EnvironmentOptions): Promise<Environment> {
   const { seed, controllers, nodes: count, leaseDurationSeconds, worksOutside = false } = options;
   const { through = (transport) => transport } = options;
   const everStarted: RunningControllers[] = [];
@@ -112,7 +112,7 @@ export async function createWorld(options: WorldOptions): Promise<World> {
     return { running, cut: () => transport.close() };
   };
   const managers = [start(0), start(1)];
-  const restartManager: World['restartManager'] = async (which, how) => {
+  const restartManager: Environment['restartManager'] = async (which, how) => {
     const place = which % managers.length;
     const old = managers[place];
     if (how === 'kill') old?.cut();

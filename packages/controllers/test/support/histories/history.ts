@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { pick } from './edits.ts';
 import { leanTransport } from './lean-transport.ts';
 import { leaseTtlMs } from './quiet-elections.ts';
-import { type World, createWorld } from './environment.ts';
+import { type Environment, createEnvironment } from './environment.ts';
 
 export interface Subject {
   readonly name: string;
@@ -21,11 +21,11 @@ export interface Subject {
   /** A short lease makes nodes send heartbeats often. Default: so long that they send none. */
   readonly leaseDurationSeconds?: number;
   /** Creates the objects that exist before the first step. */
-  arrange(world: World): Promise<unknown>;
+  arrange(environment: Environment): Promise<unknown>;
   /** Name → an edit by a user or a machine. `dice` is a large random number for the choices within an edit. */
-  readonly edits: Readonly<Record<string, (world: World, dice: number) => Promise<unknown>>>;
+  readonly edits: Readonly<Record<string, (environment: Environment, dice: number) => Promise<unknown>>>;
   /** @returns the violations of the invariant when the cluster is at rest. */
-  problems(world: World): Promise<readonly string[]>;
+  problems(environment: Environment): Promise<readonly string[]>;
   /** The longest time until the cluster is at rest. Default: 3 minutes. */
   readonly restMs?: number;
   /** Histories that broke the invariant once. Every run begins with them. */
@@ -79,7 +79,7 @@ function stepsOf({ edits }: Subject, most: number): fc.Arbitrary<Step[]> {
 async function live(subject: Subject, seed: number, steps: readonly Step[]): Promise<readonly string[]> {
   const { controllers, nodes, leaseDurationSeconds = 40_000, restMs = 180_000, worksOutside = false } = subject;
   const settings = (await subject.settings?.()) ?? {};
-  const world = await createWorld({
+  const environment = await createEnvironment({
     seed,
     controllers,
     nodes,
@@ -89,42 +89,42 @@ async function live(subject: Subject, seed: number, steps: readonly Step[]): Pro
     through: leanTransport,
   });
   try {
-    await subject.arrange(world);
+    await subject.arrange(environment);
     for (const step of steps) {
-      await take(subject, world, step);
-      await world.clock.advance(step.thenMs);
+      await take(subject, environment, step);
+      await environment.clock.advance(step.thenMs);
     }
-    world.server.history.releaseWatches();
-    world.disturb('kill', 0);
-    world.disturb('conflict', 0);
-    world.disturb('lost answer', 0);
-    await world.clock.advance(restMs);
-    return [...(await subject.problems(world)), ...world.crashes];
+    environment.server.history.releaseWatches();
+    environment.disturb('kill', 0);
+    environment.disturb('conflict', 0);
+    environment.disturb('lost answer', 0);
+    await environment.clock.advance(restMs);
+    return [...(await subject.problems(environment)), ...environment.crashes];
   } finally {
-    await world.close();
+    await environment.close();
   }
 }
 
-async function take({ edits }: Subject, world: World, { act, dice }: Step): Promise<void> {
-  const { history } = world.server;
+async function take({ edits }: Subject, environment: Environment, { act, dice }: Step): Promise<void> {
+  const { history } = environment.server;
   const edit = edits[act];
-  if (edit) return void (await edit(world, dice));
+  if (edit) return void (await edit(environment, dice));
   switch (act as Fault) {
     case 'depose the leader':
-      return world.deposeLeader();
+      return environment.deposeLeader();
     case 'stop a manager':
-      return await world.restartManager(dice, 'stop');
+      return await environment.restartManager(dice, 'stop');
     case 'kill a manager':
-      await world.restartManager(dice, 'kill');
+      await environment.restartManager(dice, 'kill');
       // Mostly its lease runs out before the history goes on. Otherwise the next steps may meet no leader.
-      return await world.clock.advance(dice % 3 === 0 ? 0 : leaseTtlMs);
+      return await environment.clock.advance(dice % 3 === 0 ? 0 : leaseTtlMs);
     case 'kill the leader at a write':
-      return world.disturb('kill', 1 + (dice % 5));
+      return environment.disturb('kill', 1 + (dice % 5));
     case 'lose a watch':
       return history.breakWatches(new Error('the watch was lost'));
     case 'delay a watch':
       history.releaseWatches();
-      return history.holdWatches(pick(world.collections(), dice) ?? '/pods');
+      return history.holdWatches(pick(environment.collections(), dice) ?? '/pods');
     case 'lose events':
       // Events that were held back never arrive, and neither do those that happen until the caches have listed again.
       history.breakWatches(new Error('the watch was lost'));
@@ -132,8 +132,8 @@ async function take({ edits }: Subject, world: World, { act, dice }: Step): Prom
       history.tick();
       return history.compact();
     case 'conflicts':
-      return world.disturb('conflict', 1 + (dice % 3));
+      return environment.disturb('conflict', 1 + (dice % 3));
     case 'lost answers':
-      return world.disturb('lost answer', 1 + (dice % 3));
+      return environment.disturb('lost answer', 1 + (dice % 3));
   }
 }

@@ -17,15 +17,15 @@ import {
 import { policyOf } from '../policies.ts';
 import { all, at, create, deletePod, differences, ignoringGone, merge, namesOf, template } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
 const nothing = (): Promise<void> => Promise.resolve();
 
-const createPod = (world: World, name: string, spec: Partial<Pod['spec']>): Promise<void> =>
-  create(world, pods, { metadata: { ...at, name }, spec: { ...template.spec, ...spec } });
-const createNode = (world: World, dice: number): Promise<void> =>
-  create(world, nodes, { metadata: { name: `node-${dice % 5}` }, spec: {} });
-const deleteNode = ({ client }: World, dice: number): Promise<void> =>
+const createPod = (environment: Environment, name: string, spec: Partial<Pod['spec']>): Promise<void> =>
+  create(environment, pods, { metadata: { ...at, name }, spec: { ...template.spec, ...spec } });
+const createNode = (environment: Environment, dice: number): Promise<void> =>
+  create(environment, nodes, { metadata: { name: `node-${dice % 5}` }, spec: {} });
+const deleteNode = ({ client }: Environment, dice: number): Promise<void> =>
   ignoringGone(client.resource(nodes).delete({ name: `node-${dice % 5}` }));
 
 const ttlAfterFinished: Subject = {
@@ -56,9 +56,9 @@ const ttlAfterFinished: Subject = {
       await client.resource(jobs).updateStatus({ ...job, status: { startTime: now, conditions } });
     },
   },
-  async problems(world) {
+  async problems(environment) {
     // No garbage collector runs, so a job that is deleted in the foreground stays to be seen.
-    const present = await all(world, jobs);
+    const present = await all(environment, jobs);
     const deleted = present.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
     const due = present.filter(({ metadata, status }) => metadata.name === 'short' && status?.conditions);
     return differences({ count: present.length, deleted: namesOf(deleted) }, { count: 3, deleted: namesOf(due) });
@@ -69,18 +69,18 @@ const podGc: Subject = {
   name: 'the pods of a node that is gone go, and no others',
   controllers: ['pod-garbage-collector-controller'],
   nodes: 0,
-  async arrange(world) {
-    await createNode(world, 4);
-    await createPod(world, 'stays', { nodeName: 'node-4' });
+  async arrange(environment) {
+    await createNode(environment, 4);
+    await createPod(environment, 'stays', { nodeName: 'node-4' });
   },
   edits: {
-    'create a pod': (world, dice) => createPod(world, `web-${dice % 7}`, { nodeName: `node-${dice % 3}` }),
-    'create a node': (world, dice) => createNode(world, dice % 3),
-    'delete a node': (world, dice) => deleteNode(world, dice % 3),
+    'create a pod': (environment, dice) => createPod(environment, `web-${dice % 7}`, { nodeName: `node-${dice % 3}` }),
+    'create a node': (environment, dice) => createNode(environment, dice % 3),
+    'delete a node': (environment, dice) => deleteNode(environment, dice % 3),
   },
-  async problems(world) {
-    const known = new Set((await all(world, nodes)).map(({ metadata }) => metadata.name));
-    const present = await all(world, pods);
+  async problems(environment) {
+    const known = new Set((await all(environment, nodes)).map(({ metadata }) => metadata.name));
+    const present = await all(environment, pods);
     const stranded = present.filter(({ spec }) => !known.has(spec.nodeName ?? '')).length;
     const stays = present.some((pod) => pod.metadata.name === 'stays' && !isFinished(pod));
     return differences({ stranded, stays }, { stranded: 0, stays: true });
@@ -92,12 +92,12 @@ const nodeIpam: Subject = {
   controllers: ['node-ipam-controller'],
   nodes: 0,
   settings: () => ({ clusterCidrs: [{ cidr: '10.0.0.0/22', nodePrefixLength: 24 }] }),
-  async arrange(world) {
-    for (let i = 0; i < 3; i++) await createNode(world, i);
+  async arrange(environment) {
+    for (let i = 0; i < 3; i++) await createNode(environment, i);
   },
   edits: { 'create a node': createNode, 'delete a node': deleteNode },
-  async problems(world) {
-    const present = await all(world, nodes);
+  async problems(environment) {
+    const present = await all(environment, nodes);
     const ranges = present.flatMap(({ spec }) => spec.podCIDR ?? []);
     const wanted = Math.min(4, present.length);
     return differences({ given: ranges.length, different: new Set(ranges).size }, { given: wanted, different: wanted });
@@ -121,20 +121,21 @@ const mirroring: Subject = {
     await client.resource(endpoints).create(endpointsOf(0));
   },
   edits: {
-    write: (world, dice) => merge(world, endpoints, { subsets: endpointsOf(dice).subsets }),
-    select: (world, dice) => merge(world, services, { spec: { selector: dice % 3 === 0 ? { app: 'web' } : null } }),
-    async 'delete a slice'(world) {
-      const [slice] = await all(world, endpointSlices);
-      if (slice) await ignoringGone(world.client.resource(endpointSlices).delete(slice.metadata));
+    write: (environment, dice) => merge(environment, endpoints, { subsets: endpointsOf(dice).subsets }),
+    select: (environment, dice) =>
+      merge(environment, services, { spec: { selector: dice % 3 === 0 ? { app: 'web' } : null } }),
+    async 'delete a slice'(environment) {
+      const [slice] = await all(environment, endpointSlices);
+      if (slice) await ignoringGone(environment.client.resource(endpointSlices).delete(slice.metadata));
     },
   },
-  async problems(world) {
-    const { selector } = (await world.client.resource(services).get(at)).spec;
-    const { subsets = [] } = await world.client.resource(endpoints).get(at);
+  async problems(environment) {
+    const { selector } = (await environment.client.resource(services).get(at)).spec;
+    const { subsets = [] } = await environment.client.resource(endpoints).get(at);
     const written = subsets.flatMap(({ addresses = [], ports }) =>
       addresses.map(({ ip }) => `${ip} ${ports?.[0]?.port}`),
     );
-    const shown = (await all(world, endpointSlices)).flatMap((slice) =>
+    const shown = (await all(environment, endpointSlices)).flatMap((slice) =>
       slice.endpoints.map(({ addresses }) => `${addresses[0]} ${slice.ports?.[0]?.port}`),
     );
     return differences({ shown: shown.sort() }, { shown: selector ? [] : written.sort() });
@@ -151,16 +152,16 @@ const ephemeralVolumes: Subject = {
   arrange: nothing,
   edits: {
     // No garbage collector runs, so a name is not used again: the claim of the earlier pod would be in the way.
-    'create a pod': (world) => createPod(world, `web-${world.server.history.revision}`, { volumes }),
+    'create a pod': (environment) => createPod(environment, `web-${environment.server.history.revision}`, { volumes }),
     'delete a pod': deletePod,
-    async 'delete a claim'(world) {
-      const [claim] = await all(world, persistentVolumeClaims);
-      if (claim) await ignoringGone(world.client.resource(persistentVolumeClaims).delete(claim.metadata));
+    async 'delete a claim'(environment) {
+      const [claim] = await all(environment, persistentVolumeClaims);
+      if (claim) await ignoringGone(environment.client.resource(persistentVolumeClaims).delete(claim.metadata));
     },
   },
-  async problems(world) {
-    const owners = new Set((await all(world, persistentVolumeClaims)).map((claim) => controllerOf(claim)?.uid));
-    const without = (await all(world, pods)).filter(({ metadata }) => !owners.has(metadata.uid)).length;
+  async problems(environment) {
+    const owners = new Set((await all(environment, persistentVolumeClaims)).map((claim) => controllerOf(claim)?.uid));
+    const without = (await all(environment, pods)).filter(({ metadata }) => !owners.has(metadata.uid)).length;
     return differences({ without }, { without: 0 });
   },
 };
@@ -171,13 +172,18 @@ const policyStatus: Subject = {
   nodes: 0,
   arrange: ({ client }) => client.resource(validatingAdmissionPolicies).create(policyOf({ expression: 'true' })),
   edits: {
-    'change the policy'(world, dice) {
+    'change the policy'(environment, dice) {
       const expression = `object.spec.${dice % 2 === 0 ? 'replicas' : 'copies'} < ${dice}`;
-      return merge(world, validatingAdmissionPolicies, { spec: { validations: [{ expression }] } }, { name: 'policy' });
+      return merge(
+        environment,
+        validatingAdmissionPolicies,
+        { spec: { validations: [{ expression }] } },
+        { name: 'policy' },
+      );
     },
   },
-  async problems(world) {
-    return (await all(world, validatingAdmissionPolicies)).flatMap(({ metadata, spec, status }) =>
+  async problems(environment) {
+    return (await all(environment, validatingAdmissionPolicies)).flatMap(({ metadata, spec, status }) =>
       differences(
         { generation: status?.observedGeneration, warns: status?.typeChecking?.expressionWarnings !== undefined },
         { generation: metadata.generation, warns: spec.validations?.[0]?.expression.includes('copies') },

@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api';
 import { all, create, deleteOne, differences, ignoringGone, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
-import type { World } from './environment.ts';
+import type { Environment } from './environment.ts';
 
 const binding: Subject = {
   name: 'a claim and its volume belong to each other alone',
@@ -55,9 +55,9 @@ const binding: Subject = {
     'delete a volume': ({ client }, dice) =>
       ignoringGone(client.resource(persistentVolumes).delete({ name: `volume-${dice % 4}` })),
   },
-  async problems(world) {
-    const claims = await all(world, persistentVolumeClaims);
-    const volumes = await all(world, persistentVolumes);
+  async problems(environment) {
+    const claims = await all(environment, persistentVolumeClaims);
+    const volumes = await all(environment, persistentVolumes);
     const pairs = claims
       .filter(({ status }) => status?.phase === 'Bound')
       .map(({ metadata, spec }) => `${spec.volumeName} ${metadata.uid}`);
@@ -84,10 +84,10 @@ const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { sto
 let directory = '';
 
 /** Puts a file into the volume of each claim that has one. */
-async function writeData(world: World): Promise<void> {
-  for (const { spec } of await all(world, persistentVolumeClaims)) {
+async function writeData(environment: Environment): Promise<void> {
+  for (const { spec } of await all(environment, persistentVolumeClaims)) {
     if (spec.volumeName === undefined) continue;
-    const volume = await world.client.resource(persistentVolumes).get({ name: spec.volumeName });
+    const volume = await environment.client.resource(persistentVolumes).get({ name: spec.volumeName });
     writeFileSync(join(volume.spec.hostPath?.path ?? '', 'data'), '');
   }
 }
@@ -106,27 +106,31 @@ const localVolumes: Subject = {
     const remove = (path: string): Promise<void> => Promise.resolve(rmSync(path, { recursive: true, force: true }));
     return { localVolumes: { directory, remove } };
   },
-  arrange: (world) => create(world, storageClasses, { metadata: { name: 'local' }, provisioner: localProvisioner }),
+  arrange: (environment) =>
+    create(environment, storageClasses, { metadata: { name: 'local' }, provisioner: localProvisioner }),
   edits: {
-    claim: (world, dice) =>
-      create(world, persistentVolumeClaims, {
+    claim: (environment, dice) =>
+      create(environment, persistentVolumeClaims, {
         metadata: { namespace: 'default', name: `claim-${dice % 2}` },
         spec: { ...claimSpec, storageClassName: 'local' },
       }),
-    async grow(world, dice) {
-      const claim = pick(await all(world, persistentVolumeClaims), dice);
+    async grow(environment, dice) {
+      const claim = pick(await all(environment, persistentVolumeClaims), dice);
       if (claim?.status?.phase !== 'Bound') return;
-      const spec = { resources: { requests: { storage: `${world.server.history.revision}Gi` } } };
-      await merge(world, persistentVolumeClaims, { spec }, claim.metadata);
+      const spec = { resources: { requests: { storage: `${environment.server.history.revision}Gi` } } };
+      await merge(environment, persistentVolumeClaims, { spec }, claim.metadata);
     },
-    async 'delete a claim'(world, dice) {
-      await writeData(world);
-      await deleteOne(world, persistentVolumeClaims, dice);
+    async 'delete a claim'(environment, dice) {
+      await writeData(environment);
+      await deleteOne(environment, persistentVolumeClaims, dice);
     },
   },
-  async problems(world) {
-    const [claims, volumes] = [await all(world, persistentVolumeClaims), await all(world, persistentVolumes)];
-    await writeData(world);
+  async problems(environment) {
+    const [claims, volumes] = [
+      await all(environment, persistentVolumeClaims),
+      await all(environment, persistentVolumes),
+    ];
+    await writeData(environment);
     // A leader that dies after it has made a directory leaves that behind, empty, if the claim goes before the next leader comes.
     const directories = readdirSync(directory)
       .filter((name) => readdirSync(join(directory, name)).length > 0)
@@ -155,27 +159,31 @@ const attributesClasses: Subject = {
   name: 'a class of volume attributes that is deleted stays exactly as long as a claim names it',
   controllers: ['volumeattributesclass-protection-controller'],
   nodes: 0,
-  async arrange(world) {
+  async arrange(environment) {
     for (const name of ['class-0', 'class-1', 'kept']) {
       const metadata = { name, finalizers: ['kubernetes.io/vac-protection'] };
-      await create(world, volumeAttributesClasses, { metadata, driverName: 'example.com', parameters: { iops: '1' } });
+      await create(environment, volumeAttributesClasses, {
+        metadata,
+        driverName: 'example.com',
+        parameters: { iops: '1' },
+      });
     }
     const spec = { ...claimSpec, volumeAttributesClassName: 'kept' };
-    await create(world, persistentVolumeClaims, { metadata: { namespace: 'default', name: 'keeper' }, spec });
+    await create(environment, persistentVolumeClaims, { metadata: { namespace: 'default', name: 'keeper' }, spec });
   },
   edits: {
-    claim: (world, dice) =>
-      create(world, persistentVolumeClaims, {
+    claim: (environment, dice) =>
+      create(environment, persistentVolumeClaims, {
         metadata: { namespace: 'default', name: `claim-${dice % 3}` },
         spec: { ...claimSpec, volumeAttributesClassName: `class-${dice % 2}` },
       }),
     'delete a claim': ({ client }, dice) =>
       ignoringGone(client.resource(persistentVolumeClaims).delete({ namespace: 'default', name: `claim-${dice % 3}` })),
-    'delete a class': (world, dice) => deleteOne(world, volumeAttributesClasses, dice),
+    'delete a class': (environment, dice) => deleteOne(environment, volumeAttributesClasses, dice),
   },
-  async problems(world) {
-    const named = (await all(world, persistentVolumeClaims)).map(({ spec }) => spec.volumeAttributesClassName);
-    const classes = await all(world, volumeAttributesClasses);
+  async problems(environment) {
+    const named = (await all(environment, persistentVolumeClaims)).map(({ spec }) => spec.volumeAttributesClassName);
+    const classes = await all(environment, volumeAttributesClasses);
     const lingering = namesOf(classes.filter(isTerminating)).filter((name) => !named.includes(name));
     return differences({ lingering, kept: namesOf(classes).includes('kept') }, { lingering: [], kept: true });
   },

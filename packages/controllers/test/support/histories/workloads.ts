@@ -20,11 +20,11 @@ import type { Subject } from './history.ts';
 
 const selector = { matchLabels: { app: 'web' } };
 const scaleTo = (dice: number): unknown => ({ spec: { replicas: dice % 6 } });
-const relabel = async (world: Parameters<typeof deletePod>[0], dice: number): Promise<void> => {
-  const living = await all(world, pods);
+const relabel = async (environment: Parameters<typeof deletePod>[0], dice: number): Promise<void> => {
+  const living = await all(environment, pods);
   const pod = living[dice % Math.max(1, living.length)];
   const app = dice % 2 === 0 ? 'debug' : 'web';
-  if (pod) await merge(world, pods, { metadata: { labels: { app } } }, pod.metadata);
+  if (pod) await merge(environment, pods, { metadata: { labels: { app } } }, pod.metadata);
 };
 
 const replicaSet: Subject = {
@@ -38,12 +38,16 @@ const replicaSet: Subject = {
       metadata: at,
       spec: { replicas: 3, selector, template },
     }),
-  edits: { scale: (world, dice) => merge(world, replicaSets, scaleTo(dice)), 'delete a pod': deletePod, relabel },
-  async problems(world) {
-    const { metadata, spec, status } = await world.client.resource(replicaSets).get(at);
-    const owned = (await livingPods(world)).filter((pod) => controllerOf(pod)?.uid === metadata.uid);
+  edits: {
+    scale: (environment, dice) => merge(environment, replicaSets, scaleTo(dice)),
+    'delete a pod': deletePod,
+    relabel,
+  },
+  async problems(environment) {
+    const { metadata, spec, status } = await environment.client.resource(replicaSets).get(at);
+    const owned = (await livingPods(environment)).filter((pod) => controllerOf(pod)?.uid === metadata.uid);
     const { replicas = 0 } = spec;
-    const strays = (await livingPods(world)).filter(
+    const strays = (await livingPods(environment)).filter(
       (pod) => !controllerOf(pod) && pod.metadata.labels?.['app'] === 'web',
     );
     const counts = {
@@ -67,11 +71,14 @@ const replicationController: Subject = {
       metadata: at,
       spec: { replicas: 3, selector: { app: 'web' }, template },
     }),
-  edits: { scale: (world, dice) => merge(world, replicationControllers, scaleTo(dice)), 'delete a pod': deletePod },
-  async problems(world) {
-    const { spec, status } = await world.client.resource(replicationControllers).get(at);
+  edits: {
+    scale: (environment, dice) => merge(environment, replicationControllers, scaleTo(dice)),
+    'delete a pod': deletePod,
+  },
+  async problems(environment) {
+    const { spec, status } = await environment.client.resource(replicationControllers).get(at);
     const { replicas = 0 } = spec;
-    const counts = { pods: (await livingPods(world)).length, ready: status?.readyReplicas ?? 0 };
+    const counts = { pods: (await livingPods(environment)).length, ready: status?.readyReplicas ?? 0 };
     return differences(counts, { pods: replicas, ready: replicas });
   },
 };
@@ -88,20 +95,20 @@ const deployment: Subject = {
       spec: { replicas: 3, selector, template, strategy: {}, revisionHistoryLimit: 1 },
     }),
   edits: {
-    scale: (world, dice) => merge(world, deployments, scaleTo(dice)),
-    'new image': (world, dice) => merge(world, deployments, withImage(dice)),
-    'pause or resume': (world, dice) => merge(world, deployments, { spec: { paused: dice % 3 === 0 } }),
+    scale: (environment, dice) => merge(environment, deployments, scaleTo(dice)),
+    'new image': (environment, dice) => merge(environment, deployments, withImage(dice)),
+    'pause or resume': (environment, dice) => merge(environment, deployments, { spec: { paused: dice % 3 === 0 } }),
     'delete a pod': deletePod,
   },
-  async problems(world) {
-    await merge(world, deployments, { spec: { paused: false } });
-    await world.clock.advance(60_000);
-    const { spec, status } = await world.client.resource(deployments).get(at);
+  async problems(environment) {
+    await merge(environment, deployments, { spec: { paused: false } });
+    await environment.clock.advance(60_000);
+    const { spec, status } = await environment.client.resource(deployments).get(at);
     const { replicas = 0 } = spec;
     const image = spec.template.spec.containers[0]?.image;
-    const sets = await all(world, replicaSets);
+    const sets = await all(environment, replicaSets);
     const actual = {
-      images: (await livingPods(world)).map((pod) => pod.spec.containers[0]?.image),
+      images: (await livingPods(environment)).map((pod) => pod.spec.containers[0]?.image),
       sizes: sets.filter((set) => set.spec.replicas !== 0).length,
       old: Math.max(0, sets.length - 2),
       available: status?.availableReplicas ?? 0,
@@ -123,15 +130,15 @@ const statefulSet: Subject = {
       spec: { replicas: 3, selector, template, serviceName: 'web', updateStrategy: {}, revisionHistoryLimit: 1 },
     }),
   edits: {
-    scale: (world, dice) => merge(world, statefulSets, scaleTo(dice)),
-    'new image': (world, dice) => merge(world, statefulSets, withImage(dice)),
+    scale: (environment, dice) => merge(environment, statefulSets, scaleTo(dice)),
+    'new image': (environment, dice) => merge(environment, statefulSets, withImage(dice)),
     'delete a pod': deletePod,
   },
-  async problems(world) {
-    const { spec, status } = await world.client.resource(statefulSets).get(at);
+  async problems(environment) {
+    const { spec, status } = await environment.client.resource(statefulSets).get(at);
     const { replicas = 0 } = spec;
     const image = spec.template.spec.containers[0]?.image;
-    const living = await livingPods(world);
+    const living = await livingPods(environment);
     const members = living.map(({ metadata, spec: pod }) => `${metadata.name} ${pod.containers[0]?.image}`).sort();
     const wanted = Array.from({ length: replicas }, (_, i) => `web-${i} ${image}`);
     const revisions = status?.currentRevision === status?.updateRevision;
@@ -152,26 +159,28 @@ const daemonSet: Subject = {
       spec: { selector, template, updateStrategy: { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 2 } } },
     }),
   edits: {
-    'new image': (world, dice) => merge(world, daemonSets, withImage(dice)),
-    surge: (world, dice) =>
-      merge(world, daemonSets, {
+    'new image': (environment, dice) => merge(environment, daemonSets, withImage(dice)),
+    surge: (environment, dice) =>
+      merge(environment, daemonSets, {
         spec: {
           updateStrategy: {
             rollingUpdate: dice % 2 === 0 ? { maxSurge: 1, maxUnavailable: 0 } : { maxSurge: 0, maxUnavailable: 1 },
           },
         },
       }),
-    taint: (world, dice) => {
+    taint: (environment, dice) => {
       const taints = dice % 2 === 0 ? [{ key: 'own', effect: 'NoExecute' }] : [];
-      return merge(world, nodes, { spec: { taints } }, { name: `node-${dice % 4}` });
+      return merge(environment, nodes, { spec: { taints } }, { name: `node-${dice % 4}` });
     },
     'delete a pod': deletePod,
   },
-  async problems(world) {
-    const { spec, status } = await world.client.resource(daemonSets).get(at);
+  async problems(environment) {
+    const { spec, status } = await environment.client.resource(daemonSets).get(at);
     const image = spec.template.spec.containers[0]?.image;
-    const eligible = (await all(world, nodes)).filter((node) => (node.spec.taints ?? []).length === 0);
-    const places = (await livingPods(world)).map((pod) => `${pod.spec.nodeName} ${pod.spec.containers[0]?.image}`);
+    const eligible = (await all(environment, nodes)).filter((node) => (node.spec.taints ?? []).length === 0);
+    const places = (await livingPods(environment)).map(
+      (pod) => `${pod.spec.nodeName} ${pod.spec.containers[0]?.image}`,
+    );
     const wanted = eligible.map(({ metadata }) => `${metadata.name} ${image}`).sort();
     const actual = { places: places.sort(), available: status?.numberAvailable ?? 0 };
     return differences(actual, { places: wanted, available: wanted.length });
@@ -211,16 +220,16 @@ const job: Subject = {
     } as Job);
   },
   edits: {
-    parallelism: (world, dice) => merge(world, jobs, { spec: { parallelism: 1 + (dice % 4) } }),
-    suspend: (world, dice) => merge(world, jobs, { spec: { suspend: dice % 3 === 0 } }),
+    parallelism: (environment, dice) => merge(environment, jobs, { spec: { parallelism: 1 + (dice % 4) } }),
+    suspend: (environment, dice) => merge(environment, jobs, { spec: { suspend: dice % 3 === 0 } }),
     'delete a pod': deletePod,
   },
   restMs: 1_500_000,
-  async problems(world) {
-    await merge(world, jobs, { spec: { suspend: false } });
-    await world.clock.advance(60_000);
-    const { status } = await world.client.resource(jobs).get(at);
-    const held = (await all(world, pods)).filter(({ metadata }) => (metadata.finalizers ?? []).length > 0).length;
+  async problems(environment) {
+    await merge(environment, jobs, { spec: { suspend: false } });
+    await environment.clock.advance(60_000);
+    const { status } = await environment.client.resource(jobs).get(at);
+    const held = (await all(environment, pods)).filter(({ metadata }) => (metadata.finalizers ?? []).length > 0).length;
     const complete = status?.conditions?.some((one) => one.type === 'Complete' && one.status === 'True');
     const actual = {
       complete,
@@ -229,7 +238,7 @@ const job: Subject = {
       held,
       active: status?.active ?? 0,
     };
-    const ended = successes.get(world.server)?.size ?? 0;
+    const ended = successes.get(environment.server)?.size ?? 0;
     return differences(
       { ...actual, ended },
       { complete: true, succeeded: 5, ended: 5, uncounted: {}, held: 0, active: 0 },
@@ -263,16 +272,16 @@ const cronJob: Subject = {
     } as CronJob),
   edits: {
     'time passes': ({ clock }, dice) => clock.advance((dice % 100) * 1000),
-    policy: (world, dice) =>
-      merge(world, cronJobs, { spec: { concurrencyPolicy: ['Allow', 'Forbid', 'Replace'][dice % 3] } }),
-    suspend: (world, dice) => merge(world, cronJobs, { spec: { suspend: dice % 2 === 0 } }),
+    policy: (environment, dice) =>
+      merge(environment, cronJobs, { spec: { concurrencyPolicy: ['Allow', 'Forbid', 'Replace'][dice % 3] } }),
+    suspend: (environment, dice) => merge(environment, cronJobs, { spec: { suspend: dice % 2 === 0 } }),
   },
-  async problems(world) {
-    await merge(world, cronJobs, { spec: { suspend: false } });
-    await world.clock.advance(90_000);
-    const { status } = await world.client.resource(cronJobs).get(at);
-    const children = await all(world, jobs);
-    const lateMs = world.clock.wallMs() - Date.parse(status?.lastScheduleTime ?? '');
+  async problems(environment) {
+    await merge(environment, cronJobs, { spec: { suspend: false } });
+    await environment.clock.advance(90_000);
+    const { status } = await environment.client.resource(cronJobs).get(at);
+    const children = await all(environment, jobs);
+    const lateMs = environment.clock.wallMs() - Date.parse(status?.lastScheduleTime ?? '');
     const running = children.filter((child) => !child.status?.conditions?.some(({ type }) => type === 'Complete'));
     const actual = {
       late: lateMs >= 62_000,
@@ -307,16 +316,16 @@ const autoscaler: Subject = {
     });
   },
   edits: {
-    load: (world, dice) => Promise.resolve((world.load.cpuMillis = dice % 500)),
-    scale: (world, dice) => merge(world, replicaSets, { spec: { replicas: 1 + (dice % 8) } }),
+    load: (environment, dice) => Promise.resolve((environment.load.cpuMillis = dice % 500)),
+    scale: (environment, dice) => merge(environment, replicaSets, { spec: { replicas: 1 + (dice % 8) } }),
     'delete a pod': deletePod,
     'time passes': ({ clock }, dice) => clock.advance((dice % 90) * 1000),
   },
   restMs: 240_000,
-  async problems(world) {
-    const { replicas = 0 } = (await world.client.resource(replicaSets).get(at)).spec;
-    const { status } = await world.client.resource(horizontalPodAutoscalers).get(at);
-    const ratio = Math.ceil(world.load.cpuMillis / replicas) / 50;
+  async problems(environment) {
+    const { replicas = 0 } = (await environment.client.resource(replicaSets).get(at)).spec;
+    const { status } = await environment.client.resource(horizontalPodAutoscalers).get(at);
+    const ratio = Math.ceil(environment.load.cpuMillis / replicas) / 50;
     const wanted = Math.min(8, Math.max(1, Math.ceil(ratio * replicas)));
     const isNear = ratio >= 0.9 && ratio <= 1.1;
     const actual = { replicas, current: status?.currentReplicas, desired: status?.desiredReplicas };

@@ -2,7 +2,7 @@
 import type { Pod, PodDisruptionBudget } from '@flotilla/api';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { UnschedulablePod } from '../../framework/plugin.ts';
-import type { Refusal } from '../../framework/rejection.ts';
+import type { PluginRejection } from '../../framework/rejection.ts';
 import type { Place } from '../../nodes/node-table.ts';
 import { splitByBudget } from './budgets.ts';
 
@@ -14,7 +14,7 @@ export interface Candidate {
   readonly violations: number;
 }
 
-const noVictims: Refusal = {
+const noVictims: PluginRejection = {
   plugin: 'DefaultPreemption',
   rejection: { reasons: ['No preemption victims found for incoming pod'], resolvable: false },
 };
@@ -40,15 +40,15 @@ export function candidateOn(
   row: number,
   { pod, nodes, check }: UnschedulablePod,
   budgets: readonly PodDisruptionBudget[],
-): Candidate | Refusal {
+): Candidate | PluginRejection {
   const lower = [...nodes.podsOn(row)].filter((place) => priorityOf(place.pod) < priorityOf(pod)).sort(byImportance);
   if (lower.length === 0) return noVictims;
   return nodes.tryOut(({ add, remove }) => {
     lower.forEach(remove);
-    const refusal = check(row);
-    if (refusal) {
+    const rejection = check(row);
+    if (rejection) {
       lower.forEach(add);
-      return refusal;
+      return rejection;
     }
     const { violating, allowed } = splitByBudget(lower, budgets);
     const mustGo = (place: Place): boolean => {

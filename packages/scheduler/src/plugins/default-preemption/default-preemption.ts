@@ -7,7 +7,7 @@ import { countedReasons } from '../../framework/diagnosis.ts';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { PluginContext } from '../../framework/plugin-context.ts';
 import type { Placement, Plugin, PostFilterResult, UnschedulablePod } from '../../framework/plugin.ts';
-import type { Refusal } from '../../framework/rejection.ts';
+import type { PluginRejection } from '../../framework/rejection.ts';
 import { isPreempted } from '../../nodes/preempted.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
 import { evict } from './evict.ts';
@@ -19,7 +19,7 @@ export interface DefaultPreemptionArgs {
   readonly minCandidateNodesAbsolute?: number | undefined;
 }
 
-const notHelpful: Refusal = {
+const notHelpful: PluginRejection = {
   plugin: 'DefaultPreemption',
   rejection: { reasons: ['Preemption is not helpful for scheduling'], resolvable: false },
 };
@@ -36,7 +36,7 @@ function isBeingHelped(
   isEnding: (victim: Pod) => boolean,
 ): boolean {
   const row = nodes.rowOf(promisedNode ?? '');
-  if (row === undefined || diagnosis.refusals[row]?.rejection.resolvable === false) return false;
+  if (row === undefined || diagnosis.rejections[row]?.rejection.resolvable === false) return false;
   return [...nodes.podsOn(row)].some((place) => isEnding(place.pod) && priorityOf(place.pod) < priorityOf(pod));
 }
 
@@ -63,20 +63,20 @@ export function defaultPreemption(
   const search = (unschedulable: UnschedulablePod, rows: readonly number[]) => {
     const budgets = context.cache(podDisruptionBudgets).list();
     const candidates: Candidate[] = [];
-    const refusals: Refusal[] = [];
+    const rejections: PluginRejection[] = [];
     let hasHarmless = false;
     const start = Math.floor(context.randomness.next() * rows.length);
     for (let i = 0; i < rows.length; i++) {
       const found = candidateOn(rows[(start + i) % rows.length] ?? -1, unschedulable, budgets);
       if (!('victims' in found)) {
-        refusals.push(found);
+        rejections.push(found);
         continue;
       }
       candidates.push(found);
       hasHarmless ||= found.violations === 0;
       if (hasHarmless && candidates.length >= wantedCandidates(rows.length)) break;
     }
-    return { candidates, refusals };
+    return { candidates, rejections };
   };
 
   return {
@@ -87,19 +87,19 @@ export function defaultPreemption(
       if (isBeingHelped(unschedulable, isEnding)) {
         return helpless('not eligible due to a terminating pod on the nominated node.', true);
       }
-      const rows = [...nodes.rows()].filter((row) => diagnosis.refusals[row]?.rejection.resolvable === true);
-      const { candidates, refusals } = search(unschedulable, rows);
+      const rows = [...nodes.rows()].filter((row) => diagnosis.rejections[row]?.rejection.resolvable === true);
+      const { candidates, rejections } = search(unschedulable, rows);
       const best = bestCandidate(candidates);
       if (!best) {
         const others = Array.from({ length: nodes.nodeCount - rows.length }, () => notHelpful);
-        return helpless(countedReasons(nodes.nodeCount, [...refusals, ...others]));
+        return helpless(countedReasons(nodes.nodeCount, [...rejections, ...others]));
       }
       const node = nodes.nameOf(best.row);
       return {
         outcome: 'nominate',
         node,
         victims: best.victims.length,
-        async makeRoom(signal) {
+        async freeCapacity(signal) {
           await Promise.all(best.victims.map((victim) => end(victim.pod, { pod, node }, signal)));
         },
       };

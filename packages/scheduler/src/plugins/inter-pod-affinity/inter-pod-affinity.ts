@@ -19,7 +19,7 @@ const noFriends: Rejection = {
   resolvable: false,
   remedy: "it needs a pod nearby that the pod's affinity selects",
 };
-const foes: Rejection = {
+const antiAffinityRejection: Rejection = {
   reasons: ["node(s) didn't match pod anti-affinity rules"],
   resolvable: true,
   remedy: "the pods nearby that the pod's anti-affinity selects would have to leave",
@@ -38,7 +38,7 @@ export interface InterPodAffinityArgs {
 }
 
 /** Pods by domain, for one topology label. */
-interface Neighbours {
+interface Neighbors {
   /** Row → its domain. */
   readonly of: Int32Array;
   /** Domain → sum. */
@@ -47,21 +47,21 @@ interface Neighbours {
 
 interface State {
   /** Each entry must have, in the node's domain, a pod that the new pod requires. */
-  readonly near: readonly Neighbours[];
+  readonly near: readonly Neighbors[];
   /** Whether the pod may be the first of its group: it requires pods like itself, and there is none yet. */
   readonly mayBegin: boolean;
-  readonly away: readonly Neighbours[];
-  readonly forbidden: readonly Neighbours[];
+  readonly away: readonly Neighbors[];
+  readonly forbidden: readonly Neighbors[];
 }
 
-function sumAt({ of, sums }: Neighbours, row: number): number {
+function sumAt({ of, sums }: Neighbors, row: number): number {
   const domain = of[row] ?? noDomain;
   return domain === noDomain ? 0 : (sums[domain] ?? 0);
 }
 
-const has = (neighbours: Neighbours, row: number): boolean => sumAt(neighbours, row) > 0;
+const has = (neighbors: Neighbors, row: number): boolean => sumAt(neighbors, row) > 0;
 
-function noNeighbours(nodes: NodeTable, topologyKey: string): Neighbours {
+function noNeighbors(nodes: NodeTable, topologyKey: string): Neighbors {
   const { of, size } = nodes.domains(topologyKey);
   return { of, sums: new Float64Array(size) };
 }
@@ -69,7 +69,7 @@ function noNeighbours(nodes: NodeTable, topologyKey: string): Neighbours {
 export function interPodAffinity(
   { namespaces }: Pick<PluginContext, 'namespaces'>,
   { hardPodAffinityWeight = 1, ignorePreferredTermsOfExistingPods = false }: InterPodAffinityArgs = {},
-): Plugin<State, readonly Neighbours[]> {
+): Plugin<State, readonly Neighbors[]> {
   const selectsPod = (term: PodTerm, pod: Pod): boolean => termSelects(term, pod, namespaces.labelsOf);
   const events: EventsOfInterest = {
     nodeAdded: () => true,
@@ -90,21 +90,21 @@ export function interPodAffinity(
     events,
     preFilter(pod, nodes) {
       const { requiredNear, requiredAway } = incomingTerms(pod);
-      const neighbours = (topologyKey: string, byRow: PodsByRow): Neighbours => {
-        const { of, sums } = noNeighbours(nodes, topologyKey);
+      const neighbors = (topologyKey: string, byRow: PodsByRow): Neighbors => {
+        const { of, sums } = noNeighbors(nodes, topologyKey);
         return { of, sums: addByDomain(sums, byRow, { of }) };
       };
-      const forbidden: Neighbours[] = [];
+      const forbidden: Neighbors[] = [];
       nodes.terms.candidates(pod.metadata.labels, (term) => {
-        if (term.role === 'forbids' && selectsPod(term, pod)) forbidden.push(neighbours(term.topologyKey, term.byRow));
+        if (term.role === 'forbids' && selectsPod(term, pod)) forbidden.push(neighbors(term.topologyKey, term.byRow));
       });
       if (forbidden.length + requiredNear.length + requiredAway.length === 0) return { outcome: 'skip' };
       const friends = requiredNear.length === 0 ? undefined : nodes.countsOf(selectionOf(requiredNear, namespaces));
-      const near = friends ? requiredNear.map(({ topologyKey }) => neighbours(topologyKey, friends)) : [];
+      const near = friends ? requiredNear.map(({ topologyKey }) => neighbors(topologyKey, friends)) : [];
       const mayBegin =
         near.every(({ sums }) => sums.every((sum) => sum === 0)) && requiredNear.every((term) => selectsPod(term, pod));
       const away = requiredAway.map((term) =>
-        neighbours(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces))),
+        neighbors(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces))),
       );
       return { outcome: 'filter', state: { near, mayBegin, away, forbidden } };
     },
@@ -112,19 +112,19 @@ export function interPodAffinity(
       for (const friends of near) {
         if ((friends.of[row] ?? noDomain) === noDomain || !(mayBegin || has(friends, row))) return noFriends;
       }
-      for (const others of away) if (has(others, row)) return foes;
+      for (const others of away) if (has(others, row)) return antiAffinityRejection;
       for (const others of forbidden) if (has(others, row)) return foeOfOthers;
       return undefined;
     },
     preScore(pod, nodes) {
       const { preferred } = incomingTerms(pod);
       if (ignorePreferredTermsOfExistingPods && preferred.length === 0) return { outcome: 'skip' };
-      const byLabel = new Map<string, Neighbours>();
+      const byLabel = new Map<string, Neighbors>();
       const weigh = (topologyKey: string, byRow: PodsByRow, weight: number): void => {
         if (byRow.rows.length === 0 || weight === 0) return;
-        const neighbours = byLabel.get(topologyKey) ?? noNeighbours(nodes, topologyKey);
-        byLabel.set(topologyKey, neighbours);
-        addByDomain(neighbours.sums, byRow, { of: neighbours.of, weight });
+        const neighbors = byLabel.get(topologyKey) ?? noNeighbors(nodes, topologyKey);
+        byLabel.set(topologyKey, neighbors);
+        addByDomain(neighbors.sums, byRow, { of: neighbors.of, weight });
       };
       for (const { term, weight } of preferred) {
         weigh(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces)), weight);
@@ -135,9 +135,9 @@ export function interPodAffinity(
       });
       return byLabel.size === 0 ? { outcome: 'skip' } : { outcome: 'score', state: [...byLabel.values()] };
     },
-    score(_pod, _nodes, row, neighbours) {
+    score(_pod, _nodes, row, neighbors) {
       let score = 0;
-      for (const ofLabel of neighbours) score += sumAt(ofLabel, row);
+      for (const ofLabel of neighbors) score += sumAt(ofLabel, row);
       return score;
     },
     normalizeScore: stretch,

@@ -39,7 +39,7 @@ function lackOf(requests: Requests, nodes: NodeTable, row: number): Rejection | 
 }
 
 /** Whether the row would have room for the requests without the pods that `pod` may preempt. */
-function couldMakeRoom(pod: Pod, requests: Requests, nodes: NodeTable, row: number): boolean {
+function couldFreeCapacity(pod: Pod, requests: Requests, nodes: NodeTable, row: number): boolean {
   if (pod.spec.preemptionPolicy === 'Never') return false;
   const lower = [...nodes.podsOn(row)].filter((place) => priorityOf(place.pod) < priorityOf(pod));
   if (lower.length === 0 || nodes.podCount(row) - lower.length >= nodes.podCapacity(row)) return false;
@@ -60,36 +60,36 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
     return ignoresSome ? new Map([...requests].filter(([resource]) => !isIgnored(resource))) : requests;
   };
   /** The pod's requests, with those of the promised pods that go before it. */
-  const wantedBeside = (pod: Pod, promised: readonly Pod[] = []): Requests => {
+  const wantedBeside = (pod: Pod, nominated: readonly Pod[] = []): Requests => {
     const sums = new Map(wantedOf(pod));
-    for (const other of promised.filter((one) => goesBefore(one, pod))) {
+    for (const other of nominated.filter((one) => goesBefore(one, pod))) {
       const { requests } = requestsOf(other);
       for (const [resource, amount] of sums) if (amount > 0) sums.set(resource, amount + (requests.get(resource) ?? 0));
     }
     return sums;
   };
-  const nodeHasRoom: NodeHint = (pod, { node }, nodes) => {
+  const nodeHasCapacity: NodeHint = (pod, { node }, nodes) => {
     const row = nodes.rowOf(node.metadata.name);
     if (row === undefined) return false;
-    return !lackOf(wantedOf(pod), nodes, row) || couldMakeRoom(pod, wantedOf(pod), nodes, row);
+    return !lackOf(wantedOf(pod), nodes, row) || couldFreeCapacity(pod, wantedOf(pod), nodes, row);
   };
-  const podLeftRoom: QueueingHint<'podRemoved'> = (pod, event, nodes) => {
+  const podFreedCapacity: QueueingHint<'podRemoved'> = (pod, event, nodes) => {
     const row = nodes.rowOf(event.node);
     if (row === undefined) return false;
-    if (!lackOf(wantedOf(pod), nodes, row) && !lackOf(wantedBeside(pod, event.promised), nodes, row)) return true;
+    if (!lackOf(wantedOf(pod), nodes, row) && !lackOf(wantedBeside(pod, event.nominated), nodes, row)) return true;
     // The pod needs new victims, here or elsewhere, when the last one on its promised node has ended and was not enough.
-    const isPromised = pod.status?.nominatedNodeName === event.node;
-    if (isPromised && ![...nodes.podsOn(row)].some((place) => isPreempted(place.pod))) return true;
+    const isNominated = pod.status?.nominatedNodeName === event.node;
+    if (isNominated && ![...nodes.podsOn(row)].some((place) => isPreempted(place.pod))) return true;
     // The end of a pod that preemption could have ended changes nothing.
-    return priorityOf(event.pod) >= priorityOf(pod) && couldMakeRoom(pod, wantedOf(pod), nodes, row);
+    return priorityOf(event.pod) >= priorityOf(pod) && couldFreeCapacity(pod, wantedOf(pod), nodes, row);
   };
 
   return {
     name: 'NodeResourcesFit',
     events: {
-      nodeAdded: nodeHasRoom,
-      nodeAllocatableChanged: nodeHasRoom,
-      podRemoved: podLeftRoom,
+      nodeAdded: nodeHasCapacity,
+      nodeAllocatableChanged: nodeHasCapacity,
+      podRemoved: podFreedCapacity,
     },
     signature: (pod) => requestsOf(pod).key,
     preFilter: (pod) => ({ outcome: 'filter', state: wantedOf(pod) }),

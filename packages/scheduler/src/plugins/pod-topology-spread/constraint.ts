@@ -104,9 +104,9 @@ export function defaultConstraints(
 }
 
 /** Row → its domain of the constraint; `noDomain` for a node whose pods the constraint does not count. */
-export function countedDomains(pod: Pod, nodes: NodeTable, constraint: Constraint, labelled?: Uint8Array): Int32Array {
+export function countedDomains(pod: Pod, nodes: NodeTable, constraint: Constraint, labeled?: Uint8Array): Int32Array {
   const { of } = nodes.domains(constraint.topologyKey);
-  return within(within(of, participants(pod, nodes, constraint)), labelled);
+  return within(within(of, participants(pod, nodes, constraint)), labeled);
 }
 
 function within(of: Int32Array, mask: Uint8Array | undefined): Int32Array {
@@ -117,9 +117,9 @@ function within(of: Int32Array, mask: Uint8Array | undefined): Int32Array {
 }
 
 /** Row → 1 for the nodes that have the labels of all constraints; undefined when all do. */
-export function fullyLabelled(nodes: NodeTable, constraints: readonly Constraint[]): Uint8Array | undefined {
+export function fullyLabeled(nodes: NodeTable, constraints: readonly Constraint[]): Uint8Array | undefined {
   const keys = constraints.map(({ topologyKey }) => topologyKey);
-  if (keys.every((key) => nodes.domains(key).labelled === nodes.nodeCount)) return undefined;
+  if (keys.every((key) => nodes.domains(key).labeled === nodes.nodeCount)) return undefined;
   return nodes.mask(JSON.stringify(['labelled', keys]), ({ metadata: { labels = {} } }) =>
     keys.every((key) => Object.hasOwn(labels, key)),
   );

@@ -5,7 +5,7 @@ import { maxNodeScore } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { type PodsByRow, addByDomain } from '../../nodes/row-counts.ts';
 import { noDomain } from '../../nodes/topology-domains.ts';
-import { type Constraint, countedDomains, fullyLabelled, hostnameLabel } from './constraint.ts';
+import { type Constraint, countedDomains, fullyLabeled, hostnameLabel } from './constraint.ts';
 
 /** One constraint's part of a node's score. */
 interface Part {
@@ -24,7 +24,7 @@ interface Part {
 export interface Scoring {
   readonly parts: readonly Part[];
   /** Row → 1 for the nodes that take part; undefined when all do. */
-  readonly labelled: Uint8Array | undefined;
+  readonly labeled: Uint8Array | undefined;
 }
 
 export interface ScoringInput {
@@ -36,25 +36,25 @@ export interface ScoringInput {
 }
 
 export function scoringOf(pod: Pod, nodes: NodeTable, { constraints, needsAllLabels, rows }: ScoringInput): Scoring {
-  const labelled = needsAllLabels ? fullyLabelled(nodes, constraints) : undefined;
-  const scored = labelled ? rows.filter((row) => labelled[row] === 1) : rows;
+  const labeled = needsAllLabels ? fullyLabeled(nodes, constraints) : undefined;
+  const scored = labeled ? rows.filter((row) => labeled[row] === 1) : rows;
   const parts = constraints.map((constraint): Part => {
     const { topologyKey, maxSkew, selection } = constraint;
-    const { of, size, labelled: havingLabel } = nodes.domains(topologyKey);
+    const { of, size, labeled: havingLabel } = nodes.domains(topologyKey);
     const byRow = nodes.countsOf(selection);
     // For the hostname label, pods are counted by node, even when several nodes share a hostname.
     const isByRow = topologyKey === hostnameLabel;
     const { pods, present } = isByRow
       ? { pods: columnOf(byRow, nodes.rowsEnd), present: scored.length }
       : emptyDomains(of, size, scored);
-    if (!isByRow) addByDomain(pods, byRow, { of: countedDomains(pod, nodes, constraint, labelled) });
+    if (!isByRow) addByDomain(pods, byRow, { of: countedDomains(pod, nodes, constraint, labeled) });
     // With more domains, each pod weighs more.
     const weight = Math.log(present + 2);
     const allHaveLabel = needsAllLabels || havingLabel === nodes.nodeCount;
     const least = allHaveLabel ? boundsOf(pods).lowest * weight + (maxSkew - 1) : 0;
     return { of, pods, isByRow, weight, maxSkew, least };
   });
-  return { parts, labelled };
+  return { parts, labeled };
 }
 
 function columnOf({ rows, pods }: PodsByRow, rowsEnd: number): Float64Array {
@@ -83,16 +83,16 @@ function partAt({ of, pods, isByRow, weight, maxSkew }: Part, row: number): numb
 }
 
 /** The lower the better; NaN for a node that takes no part. */
-export function unevennessAt({ parts, labelled }: Scoring, row: number): number {
-  if (labelled?.[row] === 0) return NaN;
+export function unevennessAt({ parts, labeled }: Scoring, row: number): number {
+  if (labeled?.[row] === 0) return NaN;
   let sum = 0;
   for (const part of parts) sum += partAt(part, row);
   return Math.round(sum);
 }
 
 /** Whether the node is in an emptiest domain of every constraint, so that no node has a lower unevenness. */
-export function isEmptiest({ parts, labelled }: Scoring, row: number): boolean {
-  return labelled?.[row] !== 0 && parts.every((part) => partAt(part, row) <= part.least);
+export function isEmptiest({ parts, labeled }: Scoring, row: number): boolean {
+  return labeled?.[row] !== 0 && parts.every((part) => partAt(part, row) <= part.least);
 }
 
 /** The emptiest domain gets the highest score. */

@@ -24,7 +24,7 @@ const uneven: Rejection = {
   resolvable: true,
   remedy: 'the pod needs a larger maxSkew, or room in a domain that has fewer pods of its group',
 };
-const unlabelled: Rejection = {
+const unlabeled: Rejection = {
   reasons: ["node(s) didn't match pod topology spread constraints (missing required label)"],
   resolvable: false,
 };
@@ -79,7 +79,7 @@ export function podTopologySpread(
     filter(_pod, _nodes, row, skews) {
       for (const { constraint, domains, counts, least } of skews) {
         const domain = domains.of[row] ?? noDomain;
-        if (domain === noDomain) return unlabelled;
+        if (domain === noDomain) return unlabeled;
         const pods = counts[domain] ?? 0;
         const here = (Number.isNaN(pods) ? 0 : pods) + Number(constraint.countsItself);
         if (here - least > constraint.maxSkew) return uneven;

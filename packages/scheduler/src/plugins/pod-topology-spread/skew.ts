@@ -3,7 +3,7 @@ import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { addByDomain } from '../../nodes/row-counts.ts';
 import { type TopologyDomains, noDomain } from '../../nodes/topology-domains.ts';
-import { type Constraint, countedDomains, fullyLabelled } from './constraint.ts';
+import { type Constraint, countedDomains, fullyLabeled } from './constraint.ts';
 
 export interface Skew {
   readonly constraint: Constraint;
@@ -16,10 +16,10 @@ export interface Skew {
 
 /** Only nodes that have the labels of all constraints are counted. */
 export function skewsOf(pod: Pod, nodes: NodeTable, constraints: readonly Constraint[]): readonly Skew[] {
-  const labelled = fullyLabelled(nodes, constraints);
+  const labeled = fullyLabeled(nodes, constraints);
   return constraints.map((constraint) => {
     const domains = nodes.domains(constraint.topologyKey);
-    const of = countedDomains(pod, nodes, constraint, labelled);
+    const of = countedDomains(pod, nodes, constraint, labeled);
     const counts = addByDomain(emptyCounts(of, domains.size), nodes.countsOf(constraint.selection), { of });
     return { constraint, domains, counts, least: leastOf(counts, constraint.minDomains) };
   });

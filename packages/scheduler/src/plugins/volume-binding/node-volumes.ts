@@ -67,7 +67,7 @@ interface Offers {
   /** Volumes that can serve the claim, the smallest first. */
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly isNear: NodeMatcher }[];
   /** @returns undefined when a new volume can be made near the node */
-  refuseNew(node: Node): Rejection | undefined;
+  rejectNew(node: Node): Rejection | undefined;
 }
 
 type Caches = Pick<PluginContext, 'cache'>;
@@ -86,12 +86,12 @@ export function volumeChooser({ state, pending }: NodeVolumesInput, caches: Cach
 
 function choicesOn(node: Node, waiting: readonly Offers[]): readonly VolumeChoice[] | Rejection {
   const choices: VolumeChoice[] = [];
-  for (const { claim, volumes, refuseNew } of waiting) {
+  for (const { claim, volumes, rejectNew } of waiting) {
     const found = volumes.find(
       ({ volume, isNear }) => isNear(node) && !chosenVolumes(choices).includes(volume.metadata.name),
     );
-    const refusal = found ? undefined : refuseNew(node);
-    if (refusal) return refusal;
+    const cause = found ? undefined : rejectNew(node);
+    if (cause) return cause;
     choices.push(
       found ? { type: 'bind', claim, volume: found.volume } : { type: 'provision', claim, node: node.metadata.name },
     );
@@ -107,13 +107,13 @@ function offersFor(claim: PersistentVolumeClaim, pending: readonly VolumeChoice[
   const offer = (volume: PersistentVolume) => ({ volume, isNear: reachOf(volume) });
   const claimed = all.filter(({ spec }) => spec.claimRef !== undefined);
   const earlier = earlierChoice(claim, claimed, pending);
-  if (earlier?.type === 'bind') return { claim, volumes: [offer(earlier.volume)], refuseNew: () => noVolume };
-  const refuseNew = provisioningOf(claim, caches);
+  if (earlier?.type === 'bind') return { claim, volumes: [offer(earlier.volume)], rejectNew: () => noVolume };
+  const rejectNew = provisioningOf(claim, caches);
   if (earlier) {
     return {
       claim,
       volumes: [],
-      refuseNew: (node) => (node.metadata.name === earlier.node ? refuseNew(node) : noVolume),
+      rejectNew: (node) => (node.metadata.name === earlier.node ? rejectNew(node) : noVolume),
     };
   }
   const taken = new Set(chosenVolumes(pending));
@@ -122,10 +122,10 @@ function offersFor(claim: PersistentVolumeClaim, pending: readonly VolumeChoice[
     .filter((volume) => matchingVolume(claim, [volume]))
     .sort((a, b) => bytesIn(a.spec.capacity) - bytesIn(b.spec.capacity))
     .map(offer);
-  return { claim, volumes, refuseNew };
+  return { claim, volumes, rejectNew };
 }
 
-function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['refuseNew'] {
+function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['rejectNew'] {
   const storageClass = caches.cache(storageClasses).get(storageClassOf(claim));
   if (!storageClass) return () => noVolume;
   const hasSpace = spaceFor(claim, storageClass, caches);

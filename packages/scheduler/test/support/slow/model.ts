@@ -95,7 +95,7 @@ export class SlowModel {
       this.#hasRoom(pod, node) &&
       this.#reachesVolumes(pod, node) &&
       this.#isSpread(pod, node) &&
-      this.#hasRightNeighbours(pod, node)
+      this.#hasRightNeighbors(pod, node)
     );
   }
 
@@ -171,14 +171,14 @@ export class SlowModel {
 
   #isSpread(pod: Pod, node: Node): boolean {
     const constraints = this.#constraints(pod, 'DoNotSchedule');
-    const isLabelled = (one: Node): boolean => constraints.every(({ topologyKey }) => topologyKey in labelsOf(one));
-    if (!isLabelled(node)) return false;
+    const isLabeled = (one: Node): boolean => constraints.every(({ topologyKey }) => topologyKey in labelsOf(one));
+    if (!isLabeled(node)) return false;
     return constraints.every((constraint) => {
       const { topologyKey, maxSkew, minDomains = 1, labelSelector } = constraint;
       const counts = new Map<string, number>();
       for (const one of this.#cluster.nodes) {
         const domain = labelsOf(one)[topologyKey];
-        if (domain === undefined || !isLabelled(one) || !this.#takesPart(pod, constraint, one)) continue;
+        if (domain === undefined || !isLabeled(one) || !this.#takesPart(pod, constraint, one)) continue;
         counts.set(domain, (counts.get(domain) ?? 0) + this.#counted(pod, constraint, one));
       }
       const least = counts.size < minDomains || counts.size === 0 ? 0 : Math.min(...counts.values());
@@ -207,7 +207,7 @@ export class SlowModel {
       .flatMap((one) => this.#podsOn(one));
   }
 
-  #hasRightNeighbours(pod: Pod, node: Node): boolean {
+  #hasRightNeighbors(pod: Pod, node: Node): boolean {
     const required = 'requiredDuringSchedulingIgnoredDuringExecution';
     const near = pod.spec.affinity?.podAffinity?.[required] ?? [];
     const away = pod.spec.affinity?.podAntiAffinity?.[required] ?? [];
@@ -287,16 +287,16 @@ export class SlowModel {
   #spreadScores(pod: Pod, nodes: readonly Node[]): readonly number[] {
     const constraints = this.#constraints(pod, 'ScheduleAnyway');
     if (constraints.length === 0) return nodes.map(() => 0);
-    const isLabelled = (one: Node): boolean => constraints.every(({ topologyKey }) => topologyKey in labelsOf(one));
-    const scored = nodes.filter(isLabelled);
+    const isLabeled = (one: Node): boolean => constraints.every(({ topologyKey }) => topologyKey in labelsOf(one));
+    const scored = nodes.filter(isLabeled);
     const raw = nodes.map((node) => {
-      if (!isLabelled(node)) return undefined;
+      if (!isLabeled(node)) return undefined;
       const parts = constraints.map((constraint) => {
         const { topologyKey, maxSkew } = constraint;
         const domain = labelsOf(node)[topologyKey];
         const isHost = topologyKey === 'kubernetes.io/hostname';
         const members = this.#cluster.nodes.filter(
-          (one) => labelsOf(one)[topologyKey] === domain && isLabelled(one) && this.#takesPart(pod, constraint, one),
+          (one) => labelsOf(one)[topologyKey] === domain && isLabeled(one) && this.#takesPart(pod, constraint, one),
         );
         const count = isHost
           ? this.#counted(pod, constraint, node)

@@ -2,12 +2,12 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { oldZoneLabel, storage, zoneLabel } from './storage.ts';
 
-export interface Neighbours {
+export interface Neighbors {
   readonly onNode: readonly Pod[];
   readonly inCluster: readonly Pod[];
 }
 
-export function volumesFit(pod: Pod, node: Node, { onNode, inCluster }: Neighbours): boolean {
+export function volumesFit(pod: Pod, node: Node, { onNode, inCluster }: Neighbors): boolean {
   const claims = claimsOf(pod);
   const named = (pod.spec.volumes ?? []).filter(({ persistentVolumeClaim }) => persistentVolumeClaim);
   const bound = claims.flatMap((claim) => volumeOf(claim) ?? []);
