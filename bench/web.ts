@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { type Deployment, type Pod, type Service, deployments, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { markHandled } from '@flotilla/base';
 import { parseAllDocuments } from 'yaml';
 import { type Cluster, type Teardown, exampleManifest } from '#e2e/support/cluster.js';
 import { fetchText, isReady } from '#e2e/support/objects.js';
@@ -63,7 +64,7 @@ export async function watchWeb(api: ApiClient, signal: AbortSignal): Promise<{ r
   const { resourceVersion } = await api.resource(pods).list(selection);
   const ready = followPods(api, { resourceVersion, signal });
   // The caller awaits `ready` later, and gets the error there.
-  ready.catch((error: unknown) => error);
+  markHandled(ready);
   return { ready };
 }
 

@@ -13,6 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
+import { markHandled } from '@flotilla/base';
 import { flotillaBrain } from '../members.ts';
 import { describeMachine } from '../report.ts';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
@@ -55,7 +56,7 @@ class Puts {
     const workers = connections.flatMap((connection) => Array.from({ length: inFlightOnEach }, () => put(connection)));
     this.#running = Promise.all(workers);
     // `end` throws the error.
-    this.#running.catch((error: unknown) => error);
+    markHandled(this.#running);
   }
 
   /** @throws Error when a put failed */

@@ -6,6 +6,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { markHandled } from '@flotilla/base';
 import type { RoundOptions, RoundReport } from './round.ts';
 
 const program = fileURLToPath(new URL('namespace-round.js', import.meta.url));
@@ -62,7 +63,7 @@ export function startNamespaceRound(options: RoundOptions): NamespaceRound {
       );
     });
   const [begun, done] = [told('begun'), told('done').then(({ report }) => report)];
-  for (const one of [begun, done]) one.catch((error: unknown) => error);
+  for (const one of [begun, done]) markHandled(one);
   const ended = exited.then(() => undefined);
   return {
     begun,

@@ -1,5 +1,5 @@
 /** A small file system for one member's directory, where root allows: it can be filled to the last byte, and emptied again. */
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,12 +16,16 @@ export interface SmallDisk {
 /** Room for a member's log and state, and little more. */
 const usualMegabytes = 96;
 
-/** Undefined where this user may not mount. */
-export function mountSmallDisk(directory: string, megabytes = usualMegabytes): SmallDisk | undefined {
-  if (process.getuid?.() !== 0) return undefined;
+/** The value of tap's `skip` for a test that mounts a small disk. */
+export function needsMount(): string | false {
+  // Root in a container may lack the capability too.
+  return spawnSync('unshare', ['--mount', 'true']).status !== 0 && 'needs the right to mount';
+}
+
+/** Mounts a tmpfs at `directory`. Check {@link needsMount} first. */
+export function mountSmallDisk(directory: string, megabytes = usualMegabytes): SmallDisk {
   mkdirSync(directory, { recursive: true });
-  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m,mode=700`, 'flotilla-chaos', directory]);
-  if (mounted.status !== 0) return undefined;
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m,mode=700`, 'flotilla-chaos', directory]);
   const ballast = join(directory, 'ballast');
   return {
     fill: () => fill(ballast),

@@ -10,7 +10,7 @@ import { type MemberPlan, type MemberProcess, spawnMember, stopProcess } from '@
 import { type Teardown, flotillaCommand } from '../e2e/support/cluster.ts';
 import type { ProcessFaults } from './fault-hooks.ts';
 import type { ChannelTarget, Network, Place } from './network.ts';
-import { type SmallDisk, mountSmallDisk } from './small-disk.ts';
+import { type SmallDisk, mountSmallDisk, needsMount } from './small-disk.ts';
 
 /** Small enough that a member that was away needs a snapshot. Members come and go while others are dead: nobody is asked for health. */
 const memberOptions = { 'snapshot-count': 300, 'snapshot-catchup-entries': 100, 'strict-reconfig-check': false };
@@ -61,8 +61,8 @@ export class Stage {
     for (let i = 0; i < size; i++) await stage.addSeat('voting');
     const initialCluster = stage.#seats.map(({ plan }, i) => `${plan.name}=${stage.peerUrlOf(i)}`).join();
     for (const seat of stage.#seats) seat.plan = withOptions(seat.plan, { 'initial-cluster': initialCluster });
-    const disk = mountSmallDisk(dirname(stage.dataDirOf(size - 1)));
-    stage.#smallDisk = disk && { disk, member: size - 1 };
+    if (!needsMount())
+      stage.#smallDisk = { disk: mountSmallDisk(dirname(stage.dataDirOf(size - 1))), member: size - 1 };
     return stage;
   }
 

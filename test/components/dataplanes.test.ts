@@ -1,4 +1,5 @@
 /** The rules of services, each on both dataplanes: real networks, real sockets, and a proxy of ours on one of two nodes. */
+import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
@@ -239,7 +240,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
     },
     async 'a client of UDP that keeps its port leaves an endpoint that is gone'(t, { node }) {
       const missing = missingTools('conntrack');
-      if (missing) return t.comment(missing);
+      if (missing) return t.plan(0, `SKIP ${missing}`);
       const spec = { clusterIP: '10.96.1.13', ports: [{ port: 53, protocol: 'UDP' }] };
       const service = { transport: 'UDP', host: spec.clusterIP, port: 53 } as const;
       for (const address of far) {
@@ -250,7 +251,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
     },
     async 'a client of UDP that began before its service finds the service'(t, { node, outside }) {
       const missing = missingTools('conntrack');
-      if (missing) return t.comment(missing);
+      if (missing) return t.plan(0, `SKIP ${missing}`);
       const early = { transport: 'UDP', host: externalAddress, port: 54, clientPort: 5_354 } as const;
       await outside.askUntil(early, isRefused);
       const spec = { clusterIP: '10.96.1.18', externalIPs: [externalAddress], ports: [{ port: 54, protocol: 'UDP' }] };
@@ -259,7 +260,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
     },
     async 'a datagram from port 0 harms nobody'(t, { node }) {
       const missing = missingTools('python3');
-      if (missing) return t.comment(missing);
+      if (missing) return t.plan(0, `SKIP ${missing}`);
       const spec = { clusterIP: '10.96.1.19', ports: [{ port: 53, protocol: 'UDP' }] };
       await make(node, { name: 'zero', spec, endpoints: [near] });
       const service = { transport: 'UDP', host: spec.clusterIP, port: 53 } as const;
@@ -335,7 +336,7 @@ for (const mode of ['nftables', 'userspace'] as const) {
   const trial = await tryWorld();
   const skip = trial.works ? false : `${trial.reason}; ${trial.remedy}`;
   t.test(`services by ${mode}`, { skip }, async (t) => {
-    if (!trial.works) return;
+    assert(trial.works);
     t.teardown(() => trial.world.close());
     const network = await openServiceNetwork(t, trial.world);
     const nodePortAddresses = [nodeAddress, nodeAddress6];

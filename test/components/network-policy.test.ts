@@ -2,6 +2,7 @@
  * The matrix of network policies: packets from every pod to every pod, for random policies, against a model. Many policies are checked as far
  * as the proxy's sets, and some in the kernel. `SEED` draws other policies, and `ROUNDS` more of them for the kernel.
  */
+import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
@@ -154,7 +155,7 @@ const skip = trial.works ? missingTools('nft') : `${trial.reason}; ${trial.remed
 if (trial.works) t.teardown(() => trial.world.close());
 
 t.test('the kernel lets pass what policies allow, and nothing else', { skip }, async (t) => {
-  if (!trial.works) return;
+  assert(trial.works);
   const { node, otherNode, outside } = await openServiceNetwork(t, trial.world);
   const actors = new Map([[outsider.name, outside]]);
   for (const place of podPlaces) actors.set(place.name, await addPod(t, trial.world, place));

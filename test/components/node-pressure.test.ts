@@ -7,7 +7,7 @@ import { type EvictionSettings, evictionSettings } from '@flotilla/kubelet';
 import { type KubeletBench, isReady, main, openKubelet, sh } from '@flotilla/kubelet/test/support/kubelet-bench';
 import { until } from '@flotilla/kubelet/test/support/runtime-bench';
 import t from 'tap';
-import { mountSmallDisk } from '../chaos/small-disk.ts';
+import { mountSmallDisk, needsMount } from '../chaos/small-disk.ts';
 
 t.jobs = 4;
 const linux = { skip: process.platform !== 'linux' && 'needs Linux', buffered: true };
@@ -69,27 +69,30 @@ t.test('a node without enough memory ends the pod that uses more than it request
   t.ok(told.includes('EvictionThresholdMet'));
 });
 
-t.test('a full disk is freed of the pod that filled it, and the node recovers', linux, async (t) => {
-  const dataDirectory = mkdtempSync(join(tmpdir(), 'flotilla-node-pressure-'));
-  const disk = mountSmallDisk(dataDirectory, 64);
-  t.teardown(() => {
-    disk?.unmount();
-    rmSync(dataDirectory, { recursive: true, force: true });
-  });
-  if (!disk) return void t.pass('only root can mount a small disk');
-  const bench = await openKubelet(t, { dataDirectory, eviction: below('nodefs.available<50%') });
-  const volume = { volumes: [{ name: 'data', emptyDir: {} }] };
-  const volumeMounts = [{ name: 'data', mountPath: '/data' }];
-  const fill = (megabytes: number) => sh(`head -c ${megabytes}000000 /dev/zero > data/file; exec sleep 3600`);
-  await bench.createPod('modest', { ...volume, containers: [main(fill(1), { volumeMounts })] });
-  await bench.podUntil('modest', isReady);
-  await bench.createPod('hoarder', { ...volume, containers: [main(fill(45), { volumeMounts })] });
-  const pod = await bench.podUntil('hoarder', isEvicted);
-  t.match(pod.status?.message, /^The node was low on resource: ephemeral-storage\. Threshold quantity: 32Mi, /);
-  await nodeUntil(bench, 'DiskPressure', 'False');
-  const modest = await bench.pod('modest');
-  t.ok(modest && isReady(modest));
-});
+t.test(
+  'a full disk is freed of the pod that filled it, and the node recovers',
+  { ...linux, skip: needsMount() },
+  async (t) => {
+    const dataDirectory = mkdtempSync(join(tmpdir(), 'flotilla-node-pressure-'));
+    const disk = mountSmallDisk(dataDirectory, 64);
+    t.teardown(() => {
+      disk.unmount();
+      rmSync(dataDirectory, { recursive: true, force: true });
+    });
+    const bench = await openKubelet(t, { dataDirectory, eviction: below('nodefs.available<50%') });
+    const volume = { volumes: [{ name: 'data', emptyDir: {} }] };
+    const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+    const fill = (megabytes: number) => sh(`head -c ${megabytes}000000 /dev/zero > data/file; exec sleep 3600`);
+    await bench.createPod('modest', { ...volume, containers: [main(fill(1), { volumeMounts })] });
+    await bench.podUntil('modest', isReady);
+    await bench.createPod('hoarder', { ...volume, containers: [main(fill(45), { volumeMounts })] });
+    const pod = await bench.podUntil('hoarder', isEvicted);
+    t.match(pod.status?.message, /^The node was low on resource: ephemeral-storage\. Threshold quantity: 32Mi, /);
+    await nodeUntil(bench, 'DiskPressure', 'False');
+    const modest = await bench.pod('modest');
+    t.ok(modest && isReady(modest));
+  },
+);
 
 t.test('a node without enough processes ends the pod that has most of them', linux, async (t) => {
   const crowd = { ...main(sh('for i in 1 2 3 4 5; do sleep 3600 & done; wait')), name: 'crowd' };

@@ -191,18 +191,26 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
   t.equal(await on('n1', `curl -s --interface ${addresses.n1} 10.244.3.100`), '10.244.1.0', 'a machine reaches pods');
 
   await end.n2('SIGKILL');
-  await until(async () => (await on('n2', traces)) === untouched.n2);
-  t.pass('a killed kubelet leaves no address, link, route or rule');
+  await t.resolves(
+    until(async () => (await on('n2', traces)) === untouched.n2),
+    'a killed kubelet leaves no address, link, route or rule',
+  );
   await admin.resource(nodes).delete({ name: 'n2' });
   const ways = String.raw`{ ip route; ip neighbour show nud permanent; bridge fdb; } | grep -E '10\.244\.2\.|dst 192\.0\.2\.12'`;
-  for (const name of ['n1', 'n3'] as const) await until(async () => (await on(name, ways)) === '');
-  t.pass('the ways to a deleted node go');
+  for (const name of ['n1', 'n3'] as const) {
+    await t.resolves(
+      until(async () => (await on(name, ways)) === ''),
+      `${name} removes its routes to a deleted node`,
+    );
+  }
 
   await end.n3('SIGKILL');
   t.ok(leases().includes('10.244.3.100'));
   startKubelet('n3', 'none');
-  await until(() => Promise.resolve(!leases().includes('10.244.3.100')));
-  t.pass('the next kubelet gives the addresses of ended pods back to the plugins');
+  await t.resolves(
+    until(() => Promise.resolve(!leases().includes('10.244.3.100'))),
+    'the next kubelet gives the addresses of ended pods back to the plugins',
+  );
   await end.n1('SIGTERM');
   await until(async () => (await on('n1', traces)) === untouched.n1);
 });

@@ -11,16 +11,17 @@ import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type OpenDatabase, type RowChange, type ValueWriter, openDiskDatabase } from '@flotilla/store';
 import { connectService, kvService, openChannel } from '@flotilla/wire';
 import t from 'tap';
-import { type SmallDisk, mountSmallDisk } from '../chaos/small-disk.ts';
+import { type SmallDisk, mountSmallDisk, needsMount } from '../chaos/small-disk.ts';
 
-t.test('a member outlives a full disk under load, and nothing acknowledged is lost', async (t) => {
+const skip = needsMount();
+
+t.test('a member outlives a full disk under load, and nothing acknowledged is lost', { skip }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-small-disk-'));
   const disk = mountSmallDisk(directory);
   t.teardown(() => {
-    disk?.unmount();
+    disk.unmount();
     rmSync(directory, { recursive: true, force: true });
   });
-  if (!disk) return void t.pass('only root can mount a small disk');
   const [clientPort = 0, peerPort = 0] = await reservePorts(2);
   const peerUrl = `http://127.0.0.1:${peerPort}`;
   const target = `127.0.0.1:${clientPort}`;
@@ -90,14 +91,14 @@ t.test('a member outlives a full disk under load, and nothing acknowledged is lo
 
 t.test(
   'LevelDB that found no room is given nothing more, and has all that it had when it is opened anew',
+  { skip },
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-small-disk-'));
     const disk = mountSmallDisk(directory, 32);
     t.teardown(() => {
-      disk?.unmount();
+      disk.unmount();
       rmSync(directory, { recursive: true, force: true });
     });
-    if (!disk) return void t.pass('only root can mount a small disk');
     const place = { directory: join(directory, 'state'), createIfMissing: true };
     const rowsOf = (batch: number): RowChange[] =>
       Array.from({ length: 20 }, (_, i) => ({ key: Buffer.from(`${batch}/${i}`), value: Buffer.alloc(1000, 'v') }));
@@ -183,15 +184,15 @@ function linesOf(lines: string[]): Logger {
 
 const textOf = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
-t.test('a disk that fills at once catches the state of one member of three, and costs nothing', async (t) => {
+t.test('a disk that fills at once catches the state of one member of three, and costs nothing', { skip }, async (t) => {
   const plan = await planCluster(3, { 'snapshot-count': 500 });
   const [small] = plan.members;
-  const disk = small && mountSmallDisk(small.dataDir, 256);
+  if (!small) throw new Error('the plan has no members');
+  const disk = mountSmallDisk(small.dataDir, 256);
   t.teardown(async () => {
-    disk?.unmount();
+    disk.unmount();
     await plan.clean();
   });
-  if (!disk) return void t.pass('only root can mount a small disk');
   const database = new FillingDatabase(disk);
   const lines: string[] = [];
   const start = (): Promise<readonly Brain[]> =>

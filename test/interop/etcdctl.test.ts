@@ -349,7 +349,7 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
   });
 }
 
-t.test('make-mirror, from one to the other and back', { skip }, async (t) => {
+t.test('make-mirror, from one to the other and back', { skip }, async () => {
   const flotilla = await serverKinds[0]?.start({});
   const etcd = await startEtcd(1, {});
   if (!flotilla) throw new Error('no server');
@@ -372,5 +372,4 @@ t.test('make-mirror, from one to the other and back', { skip }, async (t) => {
   } finally {
     await Promise.all([flotilla.stop(), etcd.stop()]);
   }
-  t.pass('mirrored');
 });

@@ -1,4 +1,4 @@
-import { type Transport, createMemoryServer, isNotFound } from '@flotilla/api-client';
+import { type Transport, createMemoryServer } from '@flotilla/api-client';
 import t from 'tap';
 import { aggregatedTransport } from '../dist/aggregated-transport.js';
 
@@ -38,12 +38,7 @@ t.test('a resource of an aggregated server is reached over REST', async (t) => {
 
 t.test('an object that is absent is not looked for twice', async (t) => {
   const { asked, transport } = connections();
-  await t.rejects(
-    transport.get(pod, {}).catch((error: unknown) => {
-      t.ok(isNotFound(error));
-      throw error;
-    }),
-  );
+  await t.rejects(transport.get(pod, {}), { name: 'ApiError', reason: 'NotFound' });
   transport.close();
   t.strictSame(asked, []);
 });

@@ -70,6 +70,5 @@ t.test('a server that refuses or hangs is nobody’s problem', async (t) => {
       { type: 'Normal', reason: 'Seen', message: 'm' },
     );
   }
-  recorder.close();
-  t.pass('it returned');
+  t.doesNotThrow(() => recorder.close());
 });

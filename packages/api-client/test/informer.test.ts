@@ -118,7 +118,7 @@ async function take(server: MemoryServer, clock: ManualClock, step: Step): Promi
 for (const labelSelector of [undefined, 'parity=even']) {
   t.test(
     `after any history, broken and compacted at will, the cache ends as the server is (${labelSelector})`,
-    async (t) => {
+    async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.integer(), async (history, seed) => {
           const clock = createManualClock();
@@ -150,7 +150,6 @@ for (const labelSelector of [undefined, 'parity=even']) {
         }),
         { numRuns: 400 },
       );
-      t.pass('no counterexample');
     },
   );
 }

@@ -256,9 +256,9 @@ t.test('caches that have reached the elected revision show all that earlier lead
 t.test('a lost fence is told apart from a conflict', async (t) => {
   const server = createMemoryServer();
   const fenced = server.client().withFence({ key: Buffer.from('/flotilla/elections/x/1'), createRevision: 1 });
-  const error: unknown = await fenced
-    .resource(configMaps)
-    .create(configMap('a'))
-    .catch((thrown: unknown) => thrown);
+  const error = await t.rejects(fenced.resource(configMaps).create(configMap('a')), {
+    name: 'ApiError',
+    reason: 'LeaderFenced',
+  });
   t.equal(isLeaderFenced(error), true);
 });

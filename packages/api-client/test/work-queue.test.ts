@@ -60,7 +60,7 @@ function createModel() {
   };
 }
 
-t.test('the queue gives the keys that the obvious queue gives, in its order', async (t) => {
+t.test('the queue gives the keys that the obvious queue gives, in its order', async () => {
   await fc.assert(
     fc.asyncProperty(steps, async (script) => {
       const clock = createManualClock();
@@ -82,7 +82,6 @@ t.test('the queue gives the keys that the obvious queue gives, in its order', as
     }),
     { numRuns: 200 },
   );
-  t.pass('no counterexample');
 });
 
 t.test('a waiting worker gets the next key at once, and workers are served in turn', async (t) => {

@@ -5,7 +5,7 @@ void t.test('aggregated discovery names every resource and its subresources', (t
   const [core] = groupDiscoveryList(kinds, 'core').items;
   t.same(core?.metadata, { creationTimestamp: null });
   const pods = core?.versions[0]?.resources.find(({ resource }) => resource === 'pods');
-  t.match(pods, {
+  t.hasStrict(pods, {
     responseKind: { group: '', version: 'v1', kind: 'Pod' },
     scope: 'Namespaced',
     singularResource: 'pod',

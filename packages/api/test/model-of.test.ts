@@ -54,10 +54,11 @@ void t.test('a model has the published name, the fields of inline structs, and w
 
 void t.test('a decoded object has what Go always writes', (t) => {
   const { object } = decode<Deployment>(modelOf('apps/v1', 'Deployment'), { spec: { template: { spec: {} } } });
-  t.match(object, {
+  t.hasStrict(object, {
     metadata: { name: '' },
-    spec: { strategy: {}, template: { metadata: {}, spec: { containers: [] } } },
+    spec: { strategy: {}, template: { metadata: {}, spec: {} } },
   });
+  t.strictSame(object.spec.template.spec?.containers, []);
   t.notOk('name' in object.spec.template.metadata, 'a template need not have a name');
   const metric: autoscalingV2.MetricSpec = decode(modelOf('autoscaling/v2', 'MetricSpec'), { type: 'Pods' }).object;
   t.same(metric, { type: 'Pods' });

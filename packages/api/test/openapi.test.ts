@@ -89,7 +89,7 @@ void t.test('schemas carry what patches are computed from', (t) => {
     type: 'object',
     additionalProperties: { $ref: '#/components/schemas/io.k8s.apimachinery.pkg.api.resource.Quantity' },
   });
-  t.match(schemas['io.k8s.api.core.v1.Pod'], {
+  t.hasStrict(schemas['io.k8s.api.core.v1.Pod'], {
     'x-kubernetes-group-version-kind': [{ group: '', version: 'v1', kind: 'Pod' }],
   });
   t.match(schemas['io.k8s.api.core.v1.Container'], { required: ['name'] });

@@ -24,3 +24,11 @@ export function codeOf(thrown: unknown): string | undefined {
   if (typeof thrown !== 'object' || thrown === null || !('code' in thrown)) return undefined;
   return typeof thrown.code === 'string' ? thrown.code : undefined;
 }
+
+/**
+ * Prevents an unhandled rejection from a promise that is awaited later, or only by some callers. Whoever awaits it still gets the
+ * error. Not for a promise that nobody awaits.
+ */
+export function markHandled(promise: Promise<unknown>): void {
+  promise.catch(() => undefined);
+}

@@ -24,7 +24,7 @@ export {
 } from './config/options.ts';
 export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
-export { OperatingError, codeOf, messageOf } from './errors.ts';
+export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
 export { importModule } from './import-module.ts';
 export { isRecord } from './is-record.ts';
 export {

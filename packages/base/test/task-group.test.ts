@@ -31,9 +31,8 @@ t.test('sleep ends at once when its signal is aborted, before or meanwhile', asy
   const controller = new AbortController();
   const sleeping = sleep(systemClock, 1_000_000, controller.signal);
   controller.abort();
-  await sleeping;
-  await sleep(systemClock, 1_000_000, controller.signal);
-  t.pass('both returned');
+  await t.resolves(sleeping);
+  await t.resolves(sleep(systemClock, 1_000_000, controller.signal));
 });
 
 t.test('a back-off grows to its bound and starts anew after a reset', (t) => {

@@ -6,7 +6,7 @@
  * 3. It answers the other members.
  * 4. It answers clients, once it has caught up.
  */
-import { type Running, endAfter, endAll, silentLogger, systemClock } from '@flotilla/base';
+import { type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
 import { discoverMembers } from './cluster/discovery.ts';
 import { settleMembership } from './cluster/joining.ts';
 import { openDisk } from './disk.ts';
@@ -100,7 +100,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       ports.serveClients(requests);
       logger.info('ready to serve client requests', { name: settings.name, clientUrls });
     });
-    ready.catch((error: unknown) => error);
+    markHandled(ready);
     ending.begin(() =>
       endAll([
         () => stopping.abort(),

@@ -1,5 +1,5 @@
 /** Stops a member exactly once: on request, or after a failure. */
-import { type Logger, messageOf } from '@flotilla/base';
+import { type Logger, markHandled, messageOf } from '@flotilla/base';
 
 export interface Shutdown {
   /** Resolves when the member was closed. Rejects when a failure stopped it, or closing failed. */
@@ -17,7 +17,7 @@ export function createShutdown(logger: Logger): Shutdown {
     settle = { resolve, reject };
   });
   // A caller that does not look at the promise still finds the failure in the log.
-  stopped.catch((error: unknown) => error);
+  markHandled(stopped);
   let stop: (() => Promise<void>) | undefined;
   let stopping: Promise<void> | undefined;
   let failure: Error | undefined;

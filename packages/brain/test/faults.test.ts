@@ -1,5 +1,6 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
+import { markHandled } from '@flotilla/base';
 import t from 'tap';
 import { type Brain, type Files, type OpenFile, createSystemFiles } from '@flotilla/brain';
 import type { etcdserverpb } from '@flotilla/wire';
@@ -114,15 +115,14 @@ t.test('without a quorum, calls that ask for a leader are refused and streams th
     }
     for await (const _ of client.watch.Watch(requests(), hasLeader)) continue;
     return undefined;
-  })().catch((error: unknown) => error);
+  })();
+  markHandled(ended);
   await closeAll(brains.slice(1));
   await until(() => brains[0]?.status().leaderId === 0n);
-  const rejected = await client.kv.Put({ key: key('a') }, hasLeader).catch((error: unknown) => error);
-  t.match(rejected, { message: 'etcdserver: no leader', status: 14 });
-  t.match(await ended, { message: 'etcdserver: no leader', status: 14 });
+  await t.rejects(client.kv.Put({ key: key('a') }, hasLeader), { message: 'etcdserver: no leader', status: 14 });
+  await t.rejects(ended, { message: 'etcdserver: no leader', status: 14 });
   t.equal((await client.kv.Range({ key: key('a'), serializable: true })).kvs.length, 0, 'local reads need nobody');
-  const late = await client.kv.Put({ key: key('a') }).catch((error: unknown) => error);
-  t.match(late, { message: 'context deadline exceeded', status: 4 });
+  await t.rejects(client.kv.Put({ key: key('a') }), { message: 'context deadline exceeded', status: 4 });
   const health = await fetch(`http://${plan.endpoints[0]}/health`, { headers: { connection: 'close' } });
   t.equal(health.status, 503);
   t.equal(await health.text(), '{"health":"false","reason":"RAFT NO LEADER"}\n');

@@ -162,14 +162,15 @@ t.test('flags of TLS that do not go together are refused', (t) => {
 
 t.test('certificates that a member makes for itself', (t) => {
   const clientUrls = '--listen-client-urls=https://localhost:2379,https://10.1.2.3:2379,https://10.1.2.3:2378';
-  t.match(parse('--data-dir=d', clientUrls, '--listen-client-http-urls=https://[::1]:1', '--auto-tls'), {
+  const automatic = parse('--data-dir=d', clientUrls, '--listen-client-http-urls=https://[::1]:1', '--auto-tls');
+  t.match(automatic, {
     clientTls: {
       pair: { cert: 'd/fixtures/client/cert.pem', key: 'd/fixtures/client/key.pem' },
       selfSigned: { hosts: ['localhost', '10.1.2.3', '::1'], validityYears: 1, dataDir: 'd' },
       ca: undefined,
     },
-    idleAutoTls: [],
   });
+  t.strictSame(automatic.idleAutoTls, []);
   const peerUrls = peer.slice(0, 2);
   const { peerTls } = parse('--data-dir=d', ...peerUrls, '--peer-auto-tls', '--self-signed-cert-validity=3');
   t.match(peerTls, {

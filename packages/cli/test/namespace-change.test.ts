@@ -16,7 +16,7 @@ t.test('a namespace that is changed ends the wait; one that is only made does no
   await write('namespaces/old');
 
   const stopping = new AbortController();
-  const inVain = t.rejects(untilNamespaceChanges(store, stopping.signal));
+  const inVain = t.rejects(untilNamespaceChanges(store, stopping.signal), /abort|cancel/i);
   const waiting = untilNamespaceChanges(store, never);
   for (const key of ['namespaces/new', 'pods/new/one', 'pods/new/one']) await write(key);
   stopping.abort();

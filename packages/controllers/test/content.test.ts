@@ -10,7 +10,6 @@ import {
   pods,
   services,
 } from '@flotilla/api';
-import { isNotFound } from '@flotilla/api-client';
 import t from 'tap';
 import { type Cluster, startCluster, webDeployment } from './support/cluster.ts';
 
@@ -130,11 +129,10 @@ t.test('a namespace that is deleted takes its content with it, pods first', asyn
   const held = await cluster.client.resource(configMaps).get({ namespace: 'doomed', name: 'held' });
   await cluster.client.resource(configMaps).update({ ...held, metadata: { ...held.metadata, finalizers: [] } });
   await cluster.run(2000);
-  const gone: unknown = await cluster.client
-    .resource(namespaces)
-    .get({ name: 'doomed' })
-    .catch((error: unknown) => error);
-  t.ok(isNotFound(gone));
+  await t.rejects(cluster.client.resource(namespaces).get({ name: 'doomed' }), {
+    name: 'ApiError',
+    reason: 'NotFound',
+  });
   await cluster.close();
 });
 

@@ -109,7 +109,8 @@ void t.test('one member', async (t) => {
 
   await t.test('status and members describe the cluster', async (t) => {
     const status = await maintenance.status(client.endpoints[0] ?? '');
-    t.match(status, { version: /^3\./, isLearner: false, errors: [] });
+    t.match(status, { version: /^3\./, isLearner: false });
+    t.strictSame(status.errors, []);
     t.equal(status.leader, status.header.memberId);
     t.ok(status.dbSizeBytes > 0);
     const members = await client.cluster.memberList();

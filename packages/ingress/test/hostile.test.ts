@@ -121,8 +121,10 @@ const answeredWith = (head: string, body = ''): string =>
 t.test('no answer of a pod ends the controller, leaves its client waiting, or passes for whole', async (t) => {
   const bench = await open(t, { pod: verbatim });
   t.equal(await bench.send([`GET ${answeredWith('099 Odd')} HTTP/1.1`]), '');
-  await t.rejects(askByHttp2(bench, { ':path': answeredWith('700 Odd') }));
-  await t.rejects(askByHttp2(bench, { ':path': answeredWith('200 OK\r\ntransfer-encoding: chunked', '1\r\na\r\n') }));
+  await t.rejects(askByHttp2(bench, { ':path': answeredWith('700 Odd') }), { code: 'ERR_HTTP2_STREAM_ERROR' });
+  await t.rejects(askByHttp2(bench, { ':path': answeredWith('200 OK\r\ntransfer-encoding: chunked', '1\r\na\r\n') }), {
+    code: 'ERR_HTTP2_STREAM_ERROR',
+  });
   const switched = answeredWith('101 Switching\r\nconnection: upgrade\r\nupgrade: odd');
   t.match(await bench.send([`GET ${switched} HTTP/1.1`]), /^HTTP\/1.1 502 /u);
 });

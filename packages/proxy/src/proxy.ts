@@ -10,6 +10,7 @@ import { createEventRecorder, createInformer, type ApiClient } from '@flotilla/a
 import {
   OperatingError,
   createTaskGroup,
+  markHandled,
   messageOf,
   ownNetwork,
   systemClock,
@@ -132,7 +133,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, problem });
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(converge);
   // If the proxy closes early, a caller that does not await `synced` must not get an unhandled rejection.
-  synced.catch((error: unknown) => error);
+  markHandled(synced);
 
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {

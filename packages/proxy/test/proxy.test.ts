@@ -95,7 +95,7 @@ t.test('an endpoint on the loopback is not reached where services have other add
   const ports = [{ port: 80, nodePort: testPort, protocol: 'TCP' }];
   await bench.createService('web', { type: 'NodePort', clusterIP: '192.0.2.7', ports });
   await until(() => bench.proxy.routes().some(({ route, listening }) => route.includes(node) && listening));
-  await t.rejects(ask(node));
+  await t.rejects(ask(node), /ECONNRESET|closed/);
 });
 
 t.test('bytes arrive whole in both directions, also after one side has ended', async (t) => {

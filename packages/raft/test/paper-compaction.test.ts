@@ -81,7 +81,8 @@ t.test('7: a follower puts a newer snapshot in the place of its whole log, and t
   const raft = solo({ entries: log(1, 1) });
   raft.step({ type: 'snapshot', ...message, snapshot });
   const ready = raft.ready();
-  t.match(ready, { snapshot, mustSync: true, entries: [], committed: [] });
+  t.match(ready, { snapshot, mustSync: true });
+  t.strictSame([ready?.entries, ready?.committed], [[], []]);
   t.match(ready?.messagesAfterSync, [{ type: 'appendResponse', index: 5 }], 'told only when it is durable');
   if (ready !== undefined) raft.synced(ready);
   t.match(raft.status(), { lastIndex: 5, commit: 5, applied: 5, compactedIndex: 5, config: five });

@@ -226,7 +226,8 @@ t.test('a vote, its term and a candidacy leave only when they are durable', (t) 
   candidate.campaign();
   for (const raft of [voter, candidate]) {
     const ready = raft.ready();
-    t.match(ready, { mustSync: true, messages: [], hardState: { term: 1 } });
+    t.match(ready, { mustSync: true, hardState: { term: 1 } });
+    t.strictSame(ready?.messages, []);
     t.ok((ready?.messagesAfterSync.length ?? 0) > 0);
     t.equal(raft.ready(), undefined, 'and nothing more leaves while the write is under way');
   }

@@ -179,7 +179,7 @@ t.test('changes are applied in order, each once, and never passed over', (t) => 
   const [applied] = raft.ready()?.committed ?? [];
   t.throws(() => raft.applied(2), /counts as applied only by applyConfChange/);
   t.throws(() => raft.applyConfChange(entry({ term: 1, index: 2 })), /is no conf change/);
-  if (applied === undefined) return t.end();
+  if (applied === undefined) throw new Error('nothing was committed');
   raft.applyConfChange(applied);
   t.strictSame(raft.applyConfChange(applied).voters, [1n, 2n, 3n, 4n], 'a second time is without effect');
   raft.applied(2);

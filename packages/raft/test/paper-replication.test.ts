@@ -143,7 +143,8 @@ t.test('5.3: an acknowledgement leaves only when the entries are durable', (t) =
   const raft = solo();
   raft.step(append({ entries: log(1, 1) }));
   const ready = raft.ready();
-  t.match(ready, { mustSync: true, messages: [], messagesAfterSync: [{ type: 'appendResponse', index: 2 }] });
+  t.match(ready, { mustSync: true, messagesAfterSync: [{ type: 'appendResponse', index: 2 }] });
+  t.strictSame(ready?.messages, []);
   raft.step(append({ entries: log(1, 1) }));
   t.equal(raft.ready(), undefined, 'a repeated append is not acknowledged early either');
   if (ready !== undefined) raft.synced(ready);
@@ -219,7 +220,8 @@ t.test('5.2, 5.3: what a member must remember is durable before it answers: term
   const raft = solo();
   raft.step(append({ entries: log(1) }));
   const ready = raft.ready();
-  t.match(ready, { hardState: { term: 9, vote: 0n }, entries: [{ index: 1 }], mustSync: true, messages: [] });
+  t.match(ready, { hardState: { term: 9, vote: 0n }, entries: [{ index: 1 }], mustSync: true });
+  t.strictSame(ready?.messages, []);
   if (ready !== undefined) raft.synced(ready);
   const again = solo({ entries: log(1), hardState: { term: 9, vote: 0n, commit: 0 } });
   t.match(again.status(), { term: 9, lastIndex: 1, syncedIndex: 1, role: 'follower' });

@@ -5,8 +5,11 @@ import { replayFile } from './support/transcript.ts';
 
 const folder = new URL('../test/transcripts/', import.meta.url);
 
+const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
+t.ok(files.length > 0, 'there are transcripts');
+
 // REWRITE=1 records what is observed. Commit only differences that you can explain.
-for (const file of readdirSync(folder).filter((name) => name.endsWith('.txt'))) {
+for (const file of files) {
   await t.test(`the transcript ${file} is observed to the letter`, (t) => {
     const environment = new Environment();
     const { recorded, observed } = replayFile(new URL(file, folder).pathname, (command) => environment.run(command));

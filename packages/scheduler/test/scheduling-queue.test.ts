@@ -50,7 +50,7 @@ t.test('a rejected pod comes back only for an event that helps a plugin which re
   const { queue, clock, names } = fixture();
   queue.put(pod('p'));
   const queued = queue.pop();
-  if (!queued) return t.end();
+  if (!queued) throw new Error('the queue is empty');
   queue.rejected(queued, new Set(['Picky']));
   clock.advance(60_000);
   queue.notify({ type: 'nodeTaintsChanged', node: node('good') });

@@ -56,7 +56,7 @@ for (const kind of rpcServerKinds) {
         },
       },
     });
-    const error: unknown = await kv.Put({}).catch((thrown: unknown) => thrown);
+    const error = await t.rejects(kv.Put({}), { name: 'RpcError' });
     if (!isRpcError(error)) return t.fail('an RpcError was expected');
     t.equal(error.status, StatusCode.INVALID_ARGUMENT);
     t.equal(error.message, 'etcdserver: key is not provided');

@@ -261,9 +261,8 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
           },
         },
       });
-      t.match(await kv.Put({}).catch((error: unknown) => error), { status: StatusCode.UNKNOWN, message });
-      const streaming = collect(kv.RangeStream({})).catch((error: unknown) => error);
-      t.match(await streaming, { status: StatusCode.UNKNOWN, message });
+      await t.rejects(kv.Put({}), { status: StatusCode.UNKNOWN, message });
+      await t.rejects(collect(kv.RangeStream({})), { status: StatusCode.UNKNOWN, message });
       t.same(bugs, []);
     }
   });
@@ -295,7 +294,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     t.equal(context?.metadata('x-echo-initial'), 'test_initial_metadata_value');
     t.equal(context?.metadata('x-echo-bin'), 'bytes, ☺');
     t.equal(context?.metadata('x-absent'), undefined);
-    const error: unknown = await fixture.kv.Put({}).catch((thrown: unknown) => thrown);
+    const error = await t.rejects(fixture.kv.Put({}), { name: 'RpcError', status: StatusCode.ABORTED });
     if (!isRpcError(error)) return t.fail('an RpcError was expected');
     t.equal(error.trailers['x-echo-trailing'], 'text');
     t.same(error.trailers['x-echo-trailing-bin'], Buffer.from(trailers['x-echo-trailing-bin']));

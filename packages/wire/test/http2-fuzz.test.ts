@@ -68,7 +68,7 @@ const session = fc
 
 const cuts = fc.array(fc.nat({ max: 200 }), { maxLength: 8 });
 
-t.test('no bytes crash the server, confuse other connections or make it write without end', async (t) => {
+t.test('no bytes crash the server, confuse other connections or make it write without end', async () => {
   const server = createRpcServer('flotilla', {
     maxReceiveBytes: 1_000_000,
     onBug: (_path, error) => {
@@ -104,7 +104,6 @@ t.test('no bytes crash the server, confuse other connections or make it write wi
     }),
     { numRuns: 500 },
   );
-  t.pass();
 });
 
 t.test("fields arrive as Node's encoder wrote them, whatever its table does", async (t) => {
@@ -143,5 +142,4 @@ t.test("fields arrive as Node's encoder wrote them, whatever its table does", as
     }),
     { numRuns: 150 },
   );
-  t.pass();
 });

@@ -2,7 +2,7 @@
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { READ, READWRITE, WRITE, authRules, withToken } from './auth-rules.ts';
 import { bytes, openStream, text } from './client.ts';
-import { refusal } from './rules.ts';
+import { refusal, until } from './rules.ts';
 
 const ok = 'answered';
 const noUser = '3 etcdserver: user name is empty';
@@ -477,8 +477,10 @@ authRules((rule) => {
     await kv.Put({ key: bytes('a'), lease: ID }, asRoot);
     const count = async (): Promise<number> =>
       clampInteger((await kv.Range({ key: bytes('a'), count_only: true }, asRoot)).count);
-    while ((await count()) > 0) await new Promise((resolve) => setTimeout(resolve, 50));
-    t.pass('its key is gone');
+    await t.resolves(
+      until(async () => (await count()) === 0),
+      'its key is deleted',
+    );
   });
 
   rule(

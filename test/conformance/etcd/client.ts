@@ -1,7 +1,9 @@
 /** Every service of one member, and what its answers look like as text. */
+import { markHandled } from '@flotilla/base';
 import {
   type CallOptions,
   type ChannelTls,
+  StatusCode,
   authService,
   clampInteger,
   clusterService,
@@ -9,6 +11,7 @@ import {
   electionService,
   type etcdserverpb,
   healthService,
+  isRpcError,
   kvService,
   leaseService,
   lockService,
@@ -82,7 +85,7 @@ export function openStream<Request, Response>(
   const responses = call(requests(), { ...options, signal: abort.signal })[Symbol.asyncIterator]();
   // The call begins with its first read.
   let first: Promise<IteratorResult<Response>> | undefined = responses.next();
-  first.catch((error: unknown) => error);
+  markHandled(first);
   const end = (): void => {
     over = true;
     wake?.();
@@ -102,7 +105,10 @@ export function openStream<Request, Response>(
     close() {
       end();
       abort.abort();
-      responses.next().catch((error: unknown) => error);
+      // Ends the iterator. Only the cancellation may be its error.
+      void responses.next().catch((error: unknown) => {
+        if (!isRpcError(error, StatusCode.CANCELLED)) throw error;
+      });
     },
   };
 }

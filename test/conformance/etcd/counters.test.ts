@@ -25,7 +25,7 @@ const oldNames = [
   /^grpc_server_msg_(received|sent)_total.*(KV|Lease|Watch|Auth|Maintenance)/,
 ];
 
-t.test('the same load is counted alike', { skip: !hasEtcd }, async (t) => {
+t.test('the same load is counted alike', { skip: !hasEtcd && 'etcd is not installed' }, async (t) => {
   const servers = await Promise.all(['one member', 'etcd'].map(startKind));
   const isOld = servers.every(({ level, isOurs }) => isOurs || level < '3.5');
   const names = isOld ? [...countedNames, ...oldNames] : countedNames;
@@ -43,7 +43,7 @@ async function startKind(name: string): Promise<Server> {
 }
 
 // Apart from the load: what `/health` reads is a range to etcd since 3.5, and none of a client's.
-t.test('answers of /health are counted', { skip: !hasEtcd }, async (t) => {
+t.test('answers of /health are counted', { skip: !hasEtcd && 'etcd is not installed' }, async (t) => {
   for (const name of ['one member', 'etcd']) {
     const server = await startKind(name);
     const target = server.targets[0] ?? '';

@@ -179,6 +179,6 @@ conformance('Election', ({ rule }) => {
     t.strictSame([text(value.kv?.key), text(value.kv?.value)], [text(leader?.key), 'a']);
     t.ok(number(value.header?.revision) >= number(leader?.rev));
     abort.abort();
-    await responses.next().catch((error: unknown) => error);
+    await t.rejects(responses.next(), { name: 'RpcError', status: 1 });
   });
 });

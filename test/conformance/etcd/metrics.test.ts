@@ -78,61 +78,69 @@ async function metricsOf(target: string): Promise<ReadonlyMap<string, string>> {
   return new Map([...types].map(([, name = '', type = '']) => [name, type]));
 }
 
-t.test('extensive metrics time the calls, basic ones do not', { skip: !hasEtcd }, async (t) => {
-  for (const name of ['one member', 'etcd']) {
-    for (const metrics of ['basic', 'extensive']) {
-      const server = await serverKinds.find((kind) => kind.name === name)?.start({ all: { metrics } });
-      const target = server?.targets[0] ?? '';
-      const channel = openChannel({ target });
-      try {
-        await connectService(channel, kvService).Put({ key: Buffer.from('k') });
-        const text = await (await fetch(`http://${target}/metrics`)).text();
-        const counts = text.matchAll(/^grpc_server_handling_seconds_count\{(.*)\} (\d+)$/gm);
-        const ofPut = [...counts].find(([, labels = '']) => labels.includes('grpc_method="Put"'));
-        t.equal(ofPut?.[2], metrics === 'extensive' ? '1' : undefined, `${name}, ${metrics}`);
-      } finally {
-        channel.close();
-        await server?.stop();
+t.test(
+  'extensive metrics time the calls, basic ones do not',
+  { skip: !hasEtcd && 'etcd is not installed' },
+  async (t) => {
+    for (const name of ['one member', 'etcd']) {
+      for (const metrics of ['basic', 'extensive']) {
+        const server = await serverKinds.find((kind) => kind.name === name)?.start({ all: { metrics } });
+        const target = server?.targets[0] ?? '';
+        const channel = openChannel({ target });
+        try {
+          await connectService(channel, kvService).Put({ key: Buffer.from('k') });
+          const text = await (await fetch(`http://${target}/metrics`)).text();
+          const counts = text.matchAll(/^grpc_server_handling_seconds_count\{(.*)\} (\d+)$/gm);
+          const ofPut = [...counts].find(([, labels = '']) => labels.includes('grpc_method="Put"'));
+          t.equal(ofPut?.[2], metrics === 'extensive' ? '1' : undefined, `${name}, ${metrics}`);
+        } finally {
+          channel.close();
+          await server?.stop();
+        }
       }
     }
-  }
-});
+  },
+);
 
-t.test('metrics have the names of etcd, and those that are missing are named', { skip: !hasEtcd }, async (t) => {
-  const servers = await Promise.all([ourThree.start({}), startEtcd(3, {})]);
-  try {
-    const [ours, theirs] = await Promise.all(servers.map(metricsOfUse));
-    const { level } = servers[1];
-    const missing = [...(theirs?.keys() ?? [])].filter((name) => ours?.has(name) !== true);
-    const kindOf = (metrics: ReadonlyMap<string, string> | undefined, name: string): string =>
-      `${name} ${metrics?.get(name)}`;
-    const shared = [...(theirs?.keys() ?? [])].filter((name) => ours?.has(name) === true);
-    t.strictSame(
-      shared.map((name) => kindOf(ours, name)),
-      shared.map((name) => kindOf(theirs, name)),
-      'and those that are shared are of the same kind',
-    );
-    t.ok(missing.length > 0 && (ours?.size ?? 0) > 20, 'both have metrics');
-    const expected = leftOut.filter(({ since = '', until = '9' }) => since <= level && level < until);
-    t.strictSame(
-      missing.filter((name) => !expected.some(({ names }) => names.test(name))),
-      [],
-      'nothing else is missing',
-    );
-    for (const { names, reason } of expected) {
-      t.ok(
-        missing.some((name) => names.test(name)),
-        `${names} is missing indeed: ${reason}`,
+t.test(
+  'metrics have the names of etcd, and those that are missing are named',
+  { skip: !hasEtcd && 'etcd is not installed' },
+  async (t) => {
+    const servers = await Promise.all([ourThree.start({}), startEtcd(3, {})]);
+    try {
+      const [ours, theirs] = await Promise.all(servers.map(metricsOfUse));
+      const { level } = servers[1];
+      const missing = [...(theirs?.keys() ?? [])].filter((name) => ours?.has(name) !== true);
+      const kindOf = (metrics: ReadonlyMap<string, string> | undefined, name: string): string =>
+        `${name} ${metrics?.get(name)}`;
+      const shared = [...(theirs?.keys() ?? [])].filter((name) => ours?.has(name) === true);
+      t.strictSame(
+        shared.map((name) => kindOf(ours, name)),
+        shared.map((name) => kindOf(theirs, name)),
+        'and those that are shared are of the same kind',
       );
+      t.ok(missing.length > 0 && (ours?.size ?? 0) > 20, 'both have metrics');
+      const expected = leftOut.filter(({ since = '', until = '9' }) => since <= level && level < until);
+      t.strictSame(
+        missing.filter((name) => !expected.some(({ names }) => names.test(name))),
+        [],
+        'nothing else is missing',
+      );
+      for (const { names, reason } of expected) {
+        t.ok(
+          missing.some((name) => names.test(name)),
+          `${names} is missing indeed: ${reason}`,
+        );
+      }
+      for (const name of laterNames) {
+        t.ok(ours?.has(name), name);
+        if (level >= '3.7') t.ok(theirs?.has(name), `etcd has ${name}`);
+      }
+    } finally {
+      await Promise.all(servers.map((server) => server.stop()));
     }
-    for (const name of laterNames) {
-      t.ok(ours?.has(name), name);
-      if (level >= '3.7') t.ok(theirs?.has(name), `etcd has ${name}`);
-    }
-  } finally {
-    await Promise.all(servers.map((server) => server.stop()));
-  }
-});
+  },
+);
 
 /** Returns the last member's metrics after a write, a read, an alarm and a question for its health. */
 async function metricsOfUse({ targets }: Server): Promise<ReadonlyMap<string, string>> {

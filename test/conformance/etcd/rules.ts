@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { RpcError } from '@flotilla/wire';
 import { type Client, connect } from './client.ts';
-import { type Flags, type Level, type Server, type ServerKind, serverKinds } from './servers.ts';
+import { type Flags, type Level, type Server, type ServerKind, hasEtcd, serverKinds } from './servers.ts';
 
 export interface Setting {
   readonly t: Test;
@@ -56,6 +56,7 @@ export function conformance(
       else if (second) stated.push({ name, ...first, hold: second });
     },
   });
+  if (kinds === serverKinds && !hasEtcd) t.test(`${service}: etcd`, { skip: 'etcd is not installed' }, () => undefined);
   for (const kind of kinds) {
     t.test(`${service}: ${kind.name}`, async (t) => {
       const server = await kind.start(flags);

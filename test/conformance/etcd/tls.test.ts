@@ -204,7 +204,7 @@ conformance(
 
     rule('etcdctl with a certificate is its user', async (setting) => {
       const { t, key } = setting;
-      if (!existsSync(etcdctl)) return;
+      if (!existsSync(etcdctl)) return t.plan(0, 'SKIP etcdctl is not installed');
       const name = text(key('k'));
       t.equal(await ctl(setting, root, 'put', name, 'v'), 'OK');
       t.equal(await ctl(setting, root, 'get', name), `${name}\nv`);

@@ -246,7 +246,11 @@ conformance(
       t.equal(await ofHost('evil.example'), 421);
       t.equal(await ofHost('evil.example', '/v3/kv/range'), 421);
       t.equal(await ofHost('evil.example', '/metrics'), 421);
-      await t.rejects(openSocket({ ...setting, t }, '/v3/watch'), 'websockets neither: the address is not named');
+      await t.rejects(
+        openSocket({ ...setting, t }, '/v3/watch'),
+        /421/,
+        'websockets neither: the address is not named',
+      );
     });
   },
   { all: { cors: ['http://page.example:8080'], 'host-whitelist': ['store.example'] } },

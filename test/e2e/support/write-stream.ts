@@ -2,7 +2,7 @@
  * A stream of writes through an etcd client: one in flight, a new key each, the next as soon as the last is answered. Whoever
  * disturbs the store meanwhile learns from it what was acknowledged and how long nothing was.
  */
-import { codeOf } from '@flotilla/base';
+import { codeOf, markHandled } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
 export interface WriteStream {
@@ -52,7 +52,7 @@ export function startWriteStream(client: EtcdClient, options: WriteStreamOptions
   };
   const running = run();
   // `stop()` throws the error.
-  running.catch((error: unknown) => error);
+  markHandled(running);
   return {
     acknowledged,
     longestGapMs: (from = 0) =>

@@ -31,8 +31,7 @@ async function linkIn(printed: () => string): Promise<string> {
 }
 
 async function shows(t: Test, place: Locator, text: string | RegExp): Promise<void> {
-  await place.filter({ hasText: text }).first().waitFor();
-  t.pass(`it shows ${String(text)}`);
+  await t.resolves(place.filter({ hasText: text }).first().waitFor(), `it shows ${String(text)}`);
 }
 
 async function fitsScreens(t: Test, page: Page, name: string): Promise<void> {
@@ -72,7 +71,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
   await t.test('nothing passes without the secret of the link', async (t) => {
     for (const path of ['/api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
       t.equal((await fetch(new URL(path, link))).status, 403);
-      await t.rejects(once(new WebSocket(new URL(`${path}?watch=true`, link)), 'open'));
+      await t.rejects(once(new WebSocket(new URL(`${path}?watch=true`, link)), 'open'), /403|socket hang up/);
     }
     const answer = await fetch(new URL('../api/v1/secrets', link));
     t.equal(answer.status, 200);

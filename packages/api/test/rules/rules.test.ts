@@ -20,7 +20,10 @@ function titleOf({ verb, body }: Step): string {
   return `${verb} ${JSON.stringify(body).slice(0, 100)}`;
 }
 
-for (const file of readdirSync(directory).filter((name) => name.endsWith('.txt'))) {
+const files = readdirSync(directory).filter((name) => name.endsWith('.txt'));
+t.ok(files.length > 0, 'there are transcripts');
+
+for (const file of files) {
   void t.test(file, async (t) => {
     const steps = parseTranscript(readFileSync(new URL(file, directory), 'utf8'));
     const answers = await answersTo(steps, ownAnswers);

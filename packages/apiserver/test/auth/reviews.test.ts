@@ -7,7 +7,7 @@ t.teardown(() => cluster.stop());
 const client = cluster.client();
 const node = await cluster.authority.client('system:node:a', ['system:nodes']);
 
-t.test('kubectl learns who it is and what it may do', { skip: !hasKubectl }, async (t) => {
+t.test('kubectl learns who it is and what it may do', { skip: !hasKubectl && 'no kubectl' }, async (t) => {
   const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, node);
   t.teardown(() => kubectl.remove());
   const run = async (command: string): Promise<string> => (await kubectl.run(command.split(' '))).stdout;

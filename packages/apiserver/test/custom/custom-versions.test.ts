@@ -174,7 +174,7 @@ t.test('with two servers', async (t) => {
   const loaded = { group: 'loaded.test', webhook };
   const [v1, v2] = [hostsAt('loaded.test/v1'), hostsAt('loaded.test/v2')];
 
-  await t.test('the second one names a new definition in discovery and OpenAPI', async (t) => {
+  await t.test('the second one names a new definition in discovery and OpenAPI', async () => {
     const documents = {
       '/apis': '"loaded.test/v2"',
       '/apis/loaded.test': '"loaded.test/v1"',
@@ -188,7 +188,6 @@ t.test('with two servers', async (t) => {
     await defineHosts(client, { ...loaded, stored: 'v1' });
     for (const [path, word] of Object.entries(documents)) {
       while (!(await other.get(path)).text.includes(word));
-      t.pass(path);
     }
   });
 

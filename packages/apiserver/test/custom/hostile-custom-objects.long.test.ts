@@ -153,7 +153,7 @@ t.test('an object that another schema has accepted can be read', (t) => {
   });
   const malformed = widget({ apiVersion: 'v1', kind: 1, metadata: { name: 'a', labels: 5 } });
   const mended = widget({ apiVersion: 'v1', metadata: { name: 'a' } });
-  t.throws(() => kind.codec.decode(malformed));
+  t.throws(() => kind.codec.decode(malformed), /kind|labels/);
   t.same(kind.conversion?.read(malformed), mended);
   t.same(kind.conversion?.now({ ...malformed, apiVersion: 'example.com/v2' }, kind), mended);
   // A default or a conversion webhook can bring such a number.

@@ -28,7 +28,7 @@ t.test('a document that the client has is not sent again', async (t) => {
   const headers = { accept: aggregated('v2') };
   const { headers: first } = await client.send('/api', { headers });
   const again = await client.send('/api', { headers: { ...headers, 'if-none-match': first.etag ?? '' } });
-  t.match(again, { code: 304, text: '' });
+  t.match(again, { code: 304, text: /^$/ });
 });
 
 t.test('old clients find their way', async (t) => {

@@ -27,7 +27,7 @@ t.test('it comes as JSON or as protobuf, as is asked', async (t) => {
 t.test('a document that the client has is not sent again', async (t) => {
   for (const accept of ['application/json', askedType]) {
     const { headers } = await get(accept);
-    t.match(await get(accept, { 'if-none-match': headers.etag ?? '' }), { code: 304, text: '' });
+    t.match(await get(accept, { 'if-none-match': headers.etag ?? '' }), { code: 304, text: /^$/ });
     t.match(await get(accept, { 'if-none-match': '"other"' }), { code: 200 });
   }
   const etags = await Promise.all(

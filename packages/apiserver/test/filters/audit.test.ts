@@ -128,9 +128,9 @@ t.test('nobody hides from the log: not by a wrong credential, by impersonation, 
   watch.stop();
   const [nameless, named] = [grpcClient(cluster, undefined), grpcClient(cluster, jane)];
   const ref = { group: '', version: 'v1', resource: 'secrets' };
-  await t.rejects(nameless.resources.List({ ref }));
-  await t.rejects(named.resources.Watch({ ref })[Symbol.asyncIterator]().next());
-  await t.rejects(named.resources.List({ ref: { ...ref, resource: 'unknowns' } }));
+  await t.rejects(nameless.resources.List({ ref }), { name: 'RpcError', status: 16 });
+  await t.rejects(named.resources.Watch({ ref })[Symbol.asyncIterator]().next(), { name: 'RpcError', status: 7 });
+  await t.rejects(named.resources.List({ ref: { ...ref, resource: 'unknowns' } }), { name: 'RpcError', status: 5 });
   for (const client of [guesser, nameless, named]) client.close();
   await cluster.stop();
 

@@ -69,7 +69,7 @@ t.test('bodies and answers that are larger than any window arrive whole', async 
   const items = parseJson(text)['items'] as Json[];
   t.equal(items.filter(({ data }) => (data as Record<string, string> | undefined)?.['value'] === value).length, 12);
   const head = await send(client, configMaps, 'HEAD');
-  t.match(head, { code: 200, headers: { 'content-length': headers['content-length'] }, text: '' });
+  t.match(head, { code: 200, headers: { 'content-length': headers['content-length'] }, text: /^$/ });
 });
 
 t.test('the answer to HEAD has no body, also for a watch', async (t) => {

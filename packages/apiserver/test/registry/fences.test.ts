@@ -1,3 +1,4 @@
+import { markHandled } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { RpcError, StatusCode, toSafeInteger } from '@flotilla/wire';
 import t, { type Test } from 'tap';
@@ -79,7 +80,7 @@ t.test('a leader writes with its fence; its identity writes nothing without one'
     const { ID } = await b.leases.LeaseGrant({ TTL: 60 });
     const controller = new AbortController();
     const waiting = b.elections.Campaign({ name, lease: ID, value: Buffer.from('b') }, { signal: controller.signal });
-    waiting.catch(() => undefined);
+    markHandled(waiting);
     const key = `/flotilla/elections/kube-controller-manager/${ID.toString(16)}`;
     let createRevision = 0;
     while (createRevision === 0) createRevision = (await store.kv.range({ key })).kvs[0]?.createRevision ?? 0;
@@ -87,7 +88,7 @@ t.test('a leader writes with its fence; its identity writes nothing without one'
     const refused = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' }, fence: early }));
     t.equal(refused.reason, 'LeaderFenced');
     controller.abort();
-    await t.rejects(waiting);
+    await t.rejects(waiting, { name: 'RpcError', status: StatusCode.CANCELLED });
     while ((await store.kv.range({ key, countOnly: true })).count > 0);
     await b.leases.LeaseRevoke({ ID });
   });

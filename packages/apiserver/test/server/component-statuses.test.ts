@@ -18,7 +18,7 @@ t.test('each component has a status of its own', async (t) => {
   await client.create(leases, lease('kube-scheduler', Date.now()));
   await client.create(leases, lease('kube-controller-manager', Date.parse('2026-01-01T00:00:00Z')));
   const { json } = await client.send(path, { headers: { accept } });
-  t.match(json.rows, [
+  t.hasStrict(json.rows, [
     {
       cells: [
         'controller-manager',

@@ -81,7 +81,7 @@ t.test('what the kubelet refuses is passed on', async (t) => {
 });
 
 t.test('a pod without a node has an empty log, one without a pod none', async (t) => {
-  t.match(await client.get(`${pods}/pending/log`), { code: 200, text: '' });
+  t.match(await client.get(`${pods}/pending/log`), { code: 200, text: /^$/ });
   t.equal((await client.get(`${pods}/absent/log`)).code, 404);
 });
 

@@ -52,7 +52,7 @@ t.test('a server that missed changes which were compacted loads anew and ends it
   );
   link.mend();
 
-  await t.rejects(stream.next(), 'the watch that missed something ends');
+  await t.rejects(stream.next(), /ended/, 'the watch that missed something ends');
   const { json: after } = await farPatiently(configMaps);
   t.strictSame(
     after.items.map(({ metadata }) => metadata.name),
@@ -108,7 +108,7 @@ t.test('a start that waits can be given up', async (t) => {
   const controller = new AbortController();
   const starting = cluster.another({ etcdServers: ['http://127.0.0.1:1'], signal: controller.signal });
   controller.abort();
-  await t.rejects(starting);
+  await t.rejects(starting, /abort/i);
 });
 
 t.test('a request ends after the time that its client names', async (t) => {

@@ -2,7 +2,7 @@
  * The owner of background work. A component starts its loops in one group; closing the group aborts their
  * signal and waits for them. A loop that throws fails the group: nothing is swallowed.
  */
-import { messageOf } from '../errors.ts';
+import { markHandled, messageOf } from '../errors.ts';
 
 /**
  * The shape of every component: `start…(options): Promise<Running>`. The code that starts a component also closes it.
@@ -34,7 +34,7 @@ export function createTaskGroup(): TaskGroup {
     settle = { resolve, reject };
   });
   // A group whose owner only calls close() must not end the process with an unhandled rejection.
-  stopped.catch((error: unknown) => error);
+  markHandled(stopped);
 
   return {
     signal: controller.signal,

@@ -2,7 +2,7 @@
  * Changes of the membership, from the member that was asked to the leader that appends them. A change is an entry of the store,
  * carried by one of raft's conf changes. It leaves this member once; the call is answered when it is applied here.
  */
-import type { Clock, Randomness } from '@flotilla/base';
+import { type Clock, type Randomness, markHandled } from '@flotilla/base';
 import {
   type ConfChange,
   ConfChangeFormatError,
@@ -108,7 +108,7 @@ export class Reconfiguration {
       this.#waiting.set(requestId, { term: 0, resolve, reject });
     });
     const timer = clock.after(requestTimeoutMs, () => this.#fail(requestId, timeoutReason(startedMs)));
-    applied.catch((error: unknown) => error);
+    markHandled(applied);
     try {
       const change: ConfChange = { kind: 'change', transition: 'auto', members: [member], context };
       const rejected = await this.#deliver(change, requestId);

@@ -181,9 +181,11 @@ t.test('JSON web tokens: what counts and what does not', async (t) => {
     t.equal(await read(client, await login(client)), 'ok');
   }
   const [ours, theirs] = servers;
-  if (!ours || !theirs) return;
-  t.equal(await read(ours, await login(theirs)), 'ok', 'ours takes the token of etcd');
-  t.equal(await read(theirs, await login(ours)), 'ok', 'etcd takes the token of ours');
+  await t.test('tokens are exchanged with etcd', { skip: !hasEtcd && 'etcd is not installed' }, async (t) => {
+    if (!ours || !theirs) throw new Error('a server is missing');
+    t.equal(await read(ours, await login(theirs)), 'ok', 'ours takes the token of etcd');
+    t.equal(await read(theirs, await login(ours)), 'ok', 'etcd takes the token of ours');
+  });
 });
 
 t.test('a JSON web token without user or revision is invalid', async (t) => {

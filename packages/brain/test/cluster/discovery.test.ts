@@ -1,5 +1,4 @@
 /** Members of a new cluster that find each other, instead of being named by the flags. */
-import { codeOf } from '@flotilla/base';
 import { type Brain, type Resolver, membersOfDomain } from '@flotilla/brain';
 import { startBrain } from '@flotilla/brain/embedded';
 import t from 'tap';
@@ -69,5 +68,5 @@ t.test('the SRV records of a domain name the members, and which one this is', as
     '0=http://a.example.com:2380,m2=http://b.example.com:2380',
   );
   t.equal(await find('blue', 'https://b.example.com:2380'), 'm2=https://b.example.com:2380');
-  t.equal(codeOf(await find('red', 'http://b.example.com:2380').catch((error: unknown) => error)), 'DISCOVERY_FAILED');
+  await t.rejects(find('red', 'http://b.example.com:2380'), { code: 'DISCOVERY_FAILED' });
 });

@@ -1,7 +1,7 @@
 /** The members of a cluster change under load, while members are killed: as real processes. */
 import t from 'tap';
 import { fromUnsignedId } from '@flotilla/wire';
-import { stopProcess, until } from '../support/cluster.ts';
+import { ignoreTransient, stopProcess, until } from '../support/cluster.ts';
 import { addMember, planNewcomer } from '../support/growing.ts';
 import { missingOf, openLive, startWriting } from '../support/live-cluster.ts';
 
@@ -54,8 +54,7 @@ t.test('kill -9 of everybody between the steps of a change is recovered from', a
   await killAll();
   t.equal(await live.names(), 'm1 m2 m3 n1');
   const removal = live.get('m2').client.cluster.MemberRemove({ ID: fromUnsignedId(await live.idOf('m1')) });
-  removal.catch((error: unknown) => error);
-  await killAll();
+  await Promise.all([removal.catch(ignoreTransient()), killAll()]);
   await writing.stop();
   // The removal may or may not have been decided before they died.
   const names = await live.names();

@@ -1,9 +1,10 @@
 /** A disk without room, under a log and under whole members: they wait, say so, and go on. */
+import { markHandled } from '@flotilla/base';
 import { type Brain, type Files, createSystemFiles } from '@flotilla/brain';
 import { type OpenDatabase, openDiskDatabase, spent } from '@flotilla/store';
 import { toId } from '@flotilla/wire';
 import t from 'tap';
-import { connect, planCluster, startMember, until } from '../support/cluster.ts';
+import { connect, ignoreTransient, planCluster, startMember, until } from '../support/cluster.ts';
 import { contentOf, entriesOf, openLog } from '../support/log-harness.ts';
 import { type MemoryFiles, createMemoryFiles } from '../support/memory-files.ts';
 
@@ -147,12 +148,13 @@ t.test('a lone member without room answers with timeouts, says why, and goes on 
   );
   await until(async () => (await fetch(`${url}/readyz`)).status === 200);
   disk.error = errorOf('ENOSPC');
-  const last = client.kv.Put({ key: Buffer.from('d') }).catch((error: unknown) => error);
+  const last = client.kv.Put({ key: Buffer.from('d') });
+  markHandled(last);
   const before = disk.rejections;
   await until(() => disk.rejections > before);
   await brain.close();
-  t.match(
-    await last,
+  await t.rejects(
+    last,
     { message: /etcdserver: server stopped|UNAVAILABLE|closed|dropped|cancel/i },
     'it stops while it waits',
   );
@@ -238,24 +240,24 @@ t.test('a removed member that finds no room to write that down leaves once there
   if (!stays || !leaves) throw new Error('there are two members');
   await Promise.all([stays.ready, leaves.ready]);
   const client = connect(plan.endpoints[0] ?? '');
-  const stopped = leaves.stopped.catch((error: unknown) => error);
   disk.error = errorOf('ENOSPC');
   const { members } = await client.cluster.MemberList({});
   const ID = members.find(({ clientURLs }) => clientURLs?.some((url) => url.includes(plan.endpoints[1] ?? '')))?.ID;
   if (ID === undefined || ID === null) throw new Error('the second is a member');
   // Until both have been up for long enough, the strict check refuses; what is answered too late has happened all the same.
   await until(async () => {
-    await client.cluster.MemberRemove({ ID }).catch((error: unknown) => error);
+    await client.cluster.MemberRemove({ ID }).catch(ignoreTransient());
     return (await client.cluster.MemberList({})).members.every((member) => toId(member.ID ?? 0) !== toId(ID));
   });
   await until(() => disk.rejections > 1);
   disk.error = undefined;
-  t.match(await stopped, { code: 'MEMBER_REMOVED' });
+  await t.rejects(leaves.stopped, { code: 'MEMBER_REMOVED' });
   await leaves.close();
-  const { code } = (await startMember(plan.members[1] as (typeof plan.members)[number])
-    .then(() => ({ code: 'started' }))
-    .catch((error: unknown) => error)) as { readonly code: string };
-  t.equal(code, 'MEMBER_REMOVED', 'it does not come back');
+  await t.rejects(
+    startMember(plan.members[1] as (typeof plan.members)[number]),
+    { code: 'MEMBER_REMOVED' },
+    'it does not come back',
+  );
   client.close();
   await stays.close();
 });
@@ -276,12 +278,14 @@ t.test('a leader without room lets another lead, and catches up when there is ro
   if (!client) throw new Error('there are others');
   // A leader that has nothing to write does not notice.
   while (!brains.some((brain, i) => i !== at && brain.status().isLeader))
-    await client.kv.Put({ key: Buffer.from('first') }, { timeoutMs: 1000 }).catch((error: unknown) => error);
+    await client.kv.Put({ key: Buffer.from('first') }, { timeoutMs: 1000 }).catch(ignoreTransient());
   for (let i = 0; i < 50; i++) await client.kv.Put({ key: Buffer.from(`k${i}`) });
   const { revision } = brains.find((_, i) => i !== at)?.status() ?? { revision: 0 };
   disk.error = undefined;
-  await until(() => (brains[at]?.status().revision ?? 0) >= revision);
-  t.pass('it has caught up');
+  await t.resolves(
+    until(() => (brains[at]?.status().revision ?? 0) >= revision),
+    'it catches up',
+  );
   for (const other of others) other.close();
   await Promise.all(brains.map((brain) => brain.close()));
 });

@@ -338,14 +338,15 @@ t.test('a flipped bit in either slot of the witness changes neither term nor vot
   const bytes = image.get('/data/witness') ?? new Uint8Array();
   // The slots are 96 bytes at 0 and at 4096.
   const bits = [0, 4096].flatMap((slot) => Array.from({ length: 96 * 2 }, (_, i) => slot * 8 + i * 4 + (i % 4)));
+  const harmful: number[] = [];
   for (const bit of bits) {
     const flipped = Uint8Array.from(bytes);
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
     const opened = await openLog(createMemoryFiles(new Map(image).set('/data/witness', flipped)));
-    if (opened.recovered.hardState.term !== 5 || opened.recovered.hardState.vote !== 0xa3n) t.fail(`bit ${bit}`);
+    if (opened.recovered.hardState.term !== 5 || opened.recovered.hardState.vote !== 0xa3n) harmful.push(bit);
     await opened.log.close();
   }
-  t.pass();
+  t.strictSame(harmful, []);
 });
 
 t.test('a missing file is refused', async (t) => {
@@ -379,6 +380,7 @@ t.test('a directory that was only begun is made anew', async (t) => {
       openState: () => Promise.reject(new Error('killed here')),
       onFailure: () => undefined,
     }),
+    /killed here/,
   );
   const { log, warnings } = await openLog(createMemoryFiles(files.durableImage()));
   t.strictSame(warnings, ['the data directory was only begun; it is made anew']);

@@ -102,11 +102,19 @@ t.test('over TLS it is the same', async (t) => {
   const { ca } = files.authority;
   const caller = { ca, cert: readFileSync(client.cert, 'utf8'), key: readFileSync(client.key, 'utf8') };
   t.equal(await put(grpc, caller), 'ok');
-  await t.rejects(ask(`https://${grpc}/health`, caller), 'a client without ALPN');
-  await t.rejects(ask(`https://${grpc}/health`, { ...caller, ALPNProtocols: ['http/1.1'] }), 'one that wants HTTP/1.1');
+  await t.rejects(ask(`https://${grpc}/health`, caller), { code: 'ECONNRESET' }, 'a client without ALPN');
+  await t.rejects(
+    ask(`https://${grpc}/health`, { ...caller, ALPNProtocols: ['http/1.1'] }),
+    /no application protocol/,
+    'one that wants HTTP/1.1',
+  );
   for (const target of http) {
     t.match(await ask(`https://${target}/health`, caller), /^200 {"health":"true"/);
-    await t.rejects(ask(`https://${target}/health`, { ca }), 'who shows no certificate is not let in');
+    await t.rejects(
+      ask(`https://${target}/health`, { ca }),
+      { code: /CERTIFICATE_REQUIRED|ECONNRESET/ },
+      'who shows no certificate is not let in',
+    );
     t.equal(await put(target, caller), 'RpcError', 'no gRPC');
   }
 });

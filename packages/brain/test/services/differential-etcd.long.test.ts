@@ -153,13 +153,10 @@ t.test('every refusal and every kind of answer of KV', { skip }, async (t) => {
       const text = JSON.stringify(request, (_, value: unknown) => (value instanceof Uint8Array ? '…' : value));
       t.strictSame(our, their, `${i}: ${name} ${text.slice(0, 100)}`);
     }
-    const tooLarge = await Promise.all(
-      [ours, theirs].map(({ kv }) =>
-        kv.Put({ key: b('a'), value: new Uint8Array(2.5 * 2 ** 20) }).catch((error: unknown) => error),
-      ),
-    );
-    // The text is that of each gRPC library.
-    for (const error of tooLarge) t.match(error, { status: 8 });
+    for (const { kv } of [ours, theirs]) {
+      // The text is that of each gRPC library.
+      await t.rejects(kv.Put({ key: b('a'), value: new Uint8Array(2.5 * 2 ** 20) }), { name: 'RpcError', status: 8 });
+    }
   });
 });
 

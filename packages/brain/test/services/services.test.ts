@@ -1,6 +1,7 @@
-import t, { type Test } from 'tap';
+import { markHandled } from '@flotilla/base';
+import t from 'tap';
 import type { Brain, BrainOptionValues } from '@flotilla/brain';
-import { RpcError, etcdserverpb, fromId, rpcServerKinds, toId, toSafeInteger } from '@flotilla/wire';
+import { etcdserverpb, fromId, rpcServerKinds, toId, toSafeInteger } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type ClusterPlan, type TestClient, connect, planCluster, startAll, until } from '../support/cluster.ts';
 import { openWatch } from '../support/watch-client.ts';
@@ -16,7 +17,6 @@ interface Setting {
 }
 
 async function withCluster(
-  t: Test,
   size: number,
   run: (setting: Setting) => Promise<void>,
   options: Partial<BrainOptionValues> = {},
@@ -31,13 +31,11 @@ async function withCluster(
     await Promise.all(brains.map((brain) => brain.close()));
     await plan.clean();
   }
-  t.pass('closed');
 }
 
 for (const kind of rpcServerKinds) {
   t.test(`${kind}: every member serves reads and writes, and all agree`, async (t) => {
     await withCluster(
-      t,
       3,
       async ({ clients, brains }) => {
         let revision = 0;
@@ -74,7 +72,6 @@ for (const kind of rpcServerKinds) {
 for (const kind of rpcServerKinds) {
   t.test(`${kind}: bad requests are refused with the texts that clients match on`, async (t) => {
     await withCluster(
-      t,
       1,
       async ({ clients: [client] }) => {
         if (!client) throw new Error('no client');
@@ -101,14 +98,9 @@ for (const kind of rpcServerKinds) {
           ],
           ['etcdserver: bad leader transferee', 9, () => client.maintenance.MoveLeader({ targetID: fromId(5n) })],
         ];
-        for (const [message, status, call] of cases) {
-          const error = await call().catch((thrown: unknown) => thrown);
-          t.match(error, { message, status });
-        }
-        const tooLarge = await client.kv
-          .Put({ key: key('a'), value: new Uint8Array(2.5 * 2 ** 20) })
-          .catch((error: unknown) => error);
-        t.ok(tooLarge instanceof RpcError && tooLarge.status === 8, 'above the message limit gRPC itself refuses');
+        for (const [message, status, call] of cases) await t.rejects(call(), { message, status });
+        const tooLarge = client.kv.Put({ key: key('a'), value: new Uint8Array(2.5 * 2 ** 20) });
+        await t.rejects(tooLarge, { name: 'RpcError', status: 8 }, 'above the message limit gRPC itself refuses');
         t.equal((await client.lease.LeaseTimeToLive({ ID: fromId(5n) })).TTL.toString(), '-1');
       },
       { 'grpc-server': kind },
@@ -117,7 +109,7 @@ for (const kind of rpcServerKinds) {
 }
 
 t.test('a physical compaction answers when what it drops is gone from the disk', async (t) => {
-  await withCluster(t, 1, async ({ clients: [client] }) => {
+  await withCluster(1, async ({ clients: [client] }) => {
     if (!client) throw new Error('no client');
     for (let i = 0; i < 300; i++) await client.kv.Put({ key: key('hot'), value: new Uint8Array(1000) });
     await client.kv.Compact({ revision: 2, physical: true });
@@ -130,7 +122,7 @@ t.test('a physical compaction answers when what it drops is gone from the disk',
 });
 
 t.test('a live watch response is of the revision of its last event, in the term of its member', async (t) => {
-  await withCluster(t, 1, async ({ clients: [client] }) => {
+  await withCluster(1, async ({ clients: [client] }) => {
     if (!client) throw new Error('no client');
     const watch = openWatch(client);
     watch.create({ key: key('\0'), range_end: key('\0') });
@@ -149,7 +141,7 @@ t.test('a live watch response is of the revision of its last event, in the term 
 });
 
 t.test('a streamed range brings the same keys as a unary one, in chunks of one revision', async (t) => {
-  await withCluster(t, 1, async ({ clients: [client] }) => {
+  await withCluster(1, async ({ clients: [client] }) => {
     if (!client) throw new Error('no client');
     for (let i = 0; i < 95; i++) await client.kv.Put({ key: key(`s${i}`), value: key(String(i)) });
     for (const limit of [0, 7, 10, 42, 95, 200]) {
@@ -183,15 +175,15 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
     const count = client.kv.RangeStream({ key: key('s'), range_end: key('t'), count_only: true });
     for await (const { range_response } of count) t.equal(toSafeInteger(range_response?.count), 95);
     const sorted = client.kv.RangeStream({ key: key('s'), sort_order: etcdserverpb.RangeRequest.SortOrder.DESCEND });
-    const rejected = await sorted[Symbol.asyncIterator]()
-      .next()
-      .catch((error: unknown) => error);
-    t.match(rejected, { status: 12, message: 'RangeStream does not support custom sort orders' });
+    await t.rejects(sorted[Symbol.asyncIterator]().next(), {
+      status: 12,
+      message: 'RangeStream does not support custom sort orders',
+    });
   });
 });
 
 t.test('leases: granted, kept alive and listed through a follower, revoked with their keys', async (t) => {
-  await withCluster(t, 3, async ({ clients, leader }) => {
+  await withCluster(3, async ({ clients, leader }) => {
     const follower = clients[(leader + 1) % 3];
     if (!follower) throw new Error('no follower');
     const shortest = await follower.lease.LeaseGrant({ TTL: 1 });
@@ -221,7 +213,7 @@ t.test('leases: granted, kept alive and listed through a follower, revoked with 
 });
 
 t.test('a watch through a follower sees every change in order, and outlives a change of leader', async (t) => {
-  await withCluster(t, 3, async ({ clients, leader, brains }) => {
+  await withCluster(3, async ({ clients, leader, brains }) => {
     const follower = clients[(leader + 1) % 3];
     const writer = clients[(leader + 2) % 3];
     if (!follower || !writer) throw new Error('no follower');
@@ -237,7 +229,8 @@ t.test('a watch through a follower sees every change in order, and outlives a ch
         created ||= response.created;
         for (const event of response.events) seen.push(`${textOf(event.kv?.key)}=${textOf(event.kv?.value)}`);
       }
-    })().catch((error: unknown) => error);
+    })();
+    markHandled(watching);
     await until(() => created);
     const expected: string[] = [];
     for (let i = 0; i < 20; i++) {
@@ -252,12 +245,12 @@ t.test('a watch through a follower sees every change in order, and outlives a ch
     t.strictSame(seen, expected);
     t.equal(brains[(leader + 2) % 3]?.status().isLeader, true);
     abort.abort();
-    await watching;
+    await t.rejects(watching, { name: 'RpcError', status: 1 });
   });
 });
 
 t.test('counters that many clients increment through all members lose nothing and read back at once', async (t) => {
-  await withCluster(t, 3, async ({ clients }) => {
+  await withCluster(3, async ({ clients }) => {
     const rounds = 5;
     const work = async (client: TestClient): Promise<void> => {
       for (let done = 0; done < rounds;) {
@@ -290,14 +283,13 @@ t.test('metrics and health are served on ports of their own too', async (t) => {
   t.equal(await (await get('/readyz')).text(), 'ok\n');
   t.equal((await get('/v3/kv/range')).status, 404, 'but nothing else');
   await Promise.all(brains.map((brain) => brain.close()));
-  await t.rejects(get('/metrics'), 'closed with its member');
+  await t.rejects(get('/metrics'), /fetch failed/, 'closed with its member');
   await plan.clean();
 });
 
 for (const kind of rpcServerKinds) {
   t.test(`${kind}: HTTP on the client port: health, version, metrics`, async (t) => {
     await withCluster(
-      t,
       1,
       async ({ plan, clients: [client] }) => {
         const base = `http://${plan.endpoints[0]}`;
@@ -319,7 +311,7 @@ for (const kind of rpcServerKinds) {
         });
         await client?.kv.Put({ key: key('a') });
         await client?.kv.Put({ key: key('b') });
-        await client?.kv.Put({}).catch((error: unknown) => error);
+        await t.rejects(async () => client?.kv.Put({}), /key is not provided/);
         const metrics = (await get('/metrics')).body;
         const put = 'grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Put"';
         for (const name of [

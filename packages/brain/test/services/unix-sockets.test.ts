@@ -99,7 +99,7 @@ t.test('HTTP may have a socket of its own', async (t) => {
   await start({ 'listen-client-http-urls': [`unix://${other}`] });
   t.equal(await put(`unix:${path}`), 'ok');
   t.match(await ask(other, '/version'), /^200 /);
-  await t.rejects(ask(path, '/version'));
+  await t.rejects(ask(path, '/version'), { code: /ECONNRESET|HPE_/ });
 });
 
 t.test('what a dead process left is replaced; what somebody listens on, or is no socket, stays', async (t) => {

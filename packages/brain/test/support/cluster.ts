@@ -6,12 +6,15 @@ import os from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { markHandled, messageOf } from '@flotilla/base';
 import { type Brain, type BrainOptionValues, type BrainOptions, brainSettings, startBrain } from '@flotilla/brain';
 import {
   type Channel,
+  StatusCode,
   authService,
   clusterService,
   connectService,
+  isRpcError,
   kvService,
   leaseService,
   maintenanceService,
@@ -160,7 +163,7 @@ export function spawnMember(
     });
     void exited.then((code) => reject(new Error(`${plan.name} ended with ${code}:\n${log.join('\n')}`)));
   });
-  ready.catch((error: unknown) => error);
+  markHandled(ready);
   return { child, log, ready, exited };
 }
 
@@ -170,4 +173,15 @@ export async function stopProcess(
 ): Promise<number | NodeJS.Signals> {
   if (member.child.exitCode === null && member.child.signalCode === null) member.child.kill(signal);
   return await member.exited;
+}
+
+/**
+ * Returns a `catch` handler for a call during a fault. It accepts UNAVAILABLE, a timeout, and a message that matches `alsoExpected`, and
+ * rethrows any other error.
+ */
+export function ignoreTransient(alsoExpected?: RegExp): (error: unknown) => void {
+  return (error) => {
+    if (isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.DEADLINE_EXCEEDED)) return;
+    if (!alsoExpected?.test(messageOf(error))) throw error;
+  };
 }

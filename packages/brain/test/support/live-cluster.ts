@@ -7,6 +7,7 @@ import {
   type MemberPlan,
   type MemberProcess,
   type TestClient,
+  ignoreTransient,
   clientOf,
   planCluster,
   spawnMember,
@@ -99,7 +100,8 @@ export class LiveCluster {
     const ID = fromUnsignedId(id);
     await until(async () => {
       const { cluster } = (await this.any()).client;
-      await cluster.MemberPromote({ ID }, { timeoutMs: 5000 }).catch((error: unknown) => error);
+      // The learner may lag, or an earlier attempt may have promoted it.
+      await cluster.MemberPromote({ ID }, { timeoutMs: 5000 }).catch(ignoreTransient(/can only promote a learner/));
       const list = await cluster.MemberList({ linearizable: true }, { timeoutMs: 5000 }).catch(() => undefined);
       return list?.members.some((member) => ID.equals(member.ID ?? 0) && member.isLearner !== true) ?? false;
     });

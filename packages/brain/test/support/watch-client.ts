@@ -1,5 +1,5 @@
 /** One Watch call that is asked and read step by step. */
-import { type CallOptions, clampInteger, type etcdserverpb } from '@flotilla/wire';
+import { type CallOptions, StatusCode, clampInteger, type etcdserverpb, isRpcError } from '@flotilla/wire';
 import type { TestClient } from './cluster.ts';
 
 type WatchRequest = etcdserverpb.WatchRequest.$Properties;
@@ -44,7 +44,10 @@ export function openWatch({ watch }: Pick<TestClient, 'watch'>, options: CallOpt
     close() {
       abort.abort();
       wake?.();
-      responses.next().catch((error: unknown) => error);
+      // Ends the iterator. Only the cancellation may be its error.
+      void responses.next().catch((error: unknown) => {
+        if (!isRpcError(error, StatusCode.CANCELLED)) throw error;
+      });
     },
   };
 }

@@ -81,7 +81,7 @@ t.test('three members make their certificates, and each other, clients and a res
     const peerTarget = new URL(brains[i]?.peerUrls[0] ?? '').host;
     t.equal(await serialOf(peerTarget, { rejectUnauthorized: false }), serialIn(madeIn(plan, i, 'peer').cert));
     t.match(await get(`https://${peerTarget}/version`, caOf(madeIn(plan, i, 'peer'))), /^200 /);
-    await t.rejects(get(`http://${peerTarget}/version`), 'in clear text');
+    await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
     t.ok(logs[i]?.some((line) => line.startsWith('--peer-auto-tls: nobody is verified')));
     t.ok(logs[i]?.some((line) => line.startsWith('automatically generate certificates')));
   }

@@ -68,7 +68,7 @@ for (const kind of rpcServerKinds) {
       'in clear text': undefined,
     };
     for (const [who, tls] of Object.entries(rejections)) t.equal(await put(target, tls), 'RpcError', `a client ${who}`);
-    await t.rejects(get(`https://${target}/health`, { ca }));
+    await t.rejects(get(`https://${target}/health`, { ca }), { code: /CERTIFICATE_REQUIRED|ECONNRESET/ });
     t.ok(log.some((line) => line.includes('the client shows no certificate')));
     t.ok(log.some((line) => line.includes('is not trusted')));
   });
@@ -145,7 +145,7 @@ t.test('versions and cipher suites are those that were asked for', async (t) => 
   const pair = { 'cert-file': server.cert, 'key-file': server.key };
   const { ca } = files.authority;
   const newest = await startOne(t, { ...pair, 'tls-min-version': 'TLS1.3' });
-  await t.rejects(shake(newest.target, { ca, maxVersion: 'TLSv1.2' }), 'TLS 1.2 is too old');
+  await t.rejects(shake(newest.target, { ca, maxVersion: 'TLSv1.2' }), /protocol version/, 'TLS 1.2 is too old');
   const suite = 'TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384';
   const chosen = await startOne(t, { ...pair, 'cipher-suites': [suite], 'tls-max-version': 'TLS1.2' });
   const socket = await shake(chosen.target, { ca });
@@ -235,11 +235,23 @@ t.test('members know each other by certificate, and nobody else gets at the peer
   const { ca } = files.authority;
   const stranger = await (await createAuthority()).issue({ commonName: 'm1' });
   t.match(await get(`https://${peerTarget}/version`, { ca, ...pem(own) }), /^200/);
-  await t.rejects(get(`https://${peerTarget}/version`, { ca }), 'without a certificate');
-  await t.rejects(get(`https://${peerTarget}/version`, { ca, ...stranger }), 'with one of another CA');
-  await t.rejects(get(`http://${peerTarget}/version`), 'in clear text');
+  await t.rejects(
+    get(`https://${peerTarget}/version`, { ca }),
+    { code: /CERTIFICATE_REQUIRED|ECONNRESET/ },
+    'without a certificate',
+  );
+  await t.rejects(
+    get(`https://${peerTarget}/version`, { ca, ...stranger }),
+    { code: 'ECONNRESET' },
+    'with one of another CA',
+  );
+  await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
   const elsewhere = pem(await files.make('elsewhere', { hosts: ['192.0.2.7'] }));
-  await t.rejects(get(`https://${peerTarget}/version`, { ca, ...elsewhere }), 'from an address that it does not name');
+  await t.rejects(
+    get(`https://${peerTarget}/version`, { ca, ...elsewhere }),
+    { code: 'ECONNRESET' },
+    'from an address that it does not name',
+  );
   t.ok(logs[0]?.some((line) => line.includes('but came from 127.0.0.1')));
 
   // Renewed by another CA, one member after the other, none restarted.

@@ -121,16 +121,18 @@ t.test('anything else than a frame is an error, never a message', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       try {
-        t.ok(Array.isArray(decodeFrame(noise, route)));
+        return decodeFrame(noise, route).length === 0;
       } catch (error) {
-        t.ok(error instanceof Error);
+        // A TypeError or RangeError would be a read that nothing had checked.
+        return !(error instanceof TypeError || error instanceof RangeError);
       }
     }),
     { numRuns: 500 },
   );
   const [frame = new Uint8Array()] = encodeFrames([{ type: 'heartbeat', ...route, term: 3, commit: 2, round: 1 }]);
-  for (let size = 0; size < frame.length; size++) t.throws(() => decodeFrame(frame.slice(0, size), route));
-  t.throws(() => decodeFrame(Buffer.concat([frame, Buffer.of(0)]), route));
+  for (let size = 0; size < frame.length; size++)
+    t.throws(() => decodeFrame(frame.slice(0, size), route), /without a head|cut off/);
+  t.throws(() => decodeFrame(Buffer.concat([frame, Buffer.of(0)]), route), /more data than it names/);
   t.end();
 });
 

@@ -1,7 +1,7 @@
 /** The objects from which DNS names are made: services, their endpoints and namespaces. Caches keep them up to date with the API server. */
 import { type EndpointSlice, type Service, endpointSlices, namespaces, services } from '@flotilla/api';
 import { type ApiClient, createInformer, nameKey } from '@flotilla/api-client';
-import type { Clock, Logger, TaskGroup } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, markHandled } from '@flotilla/base';
 
 export interface ClusterRecords {
   /** The number of changes so far. */
@@ -53,7 +53,7 @@ export function followCluster(group: TaskGroup, { client, ...options }: FollowOp
   }
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(() => undefined);
   // If the server is closed early, `synced` rejects. Without this handler, that would end a process which does not await it.
-  synced.catch((error: unknown) => error);
+  markHandled(synced);
   return {
     synced,
     hasSynced: () => all.every((informer) => informer.hasSynced()),

@@ -4,7 +4,7 @@
  * dropped; a broken connection and a port that refuses are evidence that the process is dead. Messages travel as the
  * real frames.
  */
-import { createAsyncQueue, messageOf } from '@flotilla/base';
+import { createAsyncQueue, markHandled, messageOf } from '@flotilla/base';
 import { type Peer, type PeerTransport, type SnapshotTransfer, decodeFrame, encodeFrames } from '@flotilla/brain';
 import type { Message, NodeId } from '@flotilla/raft';
 import type { Marks } from '../environment/marks.ts';
@@ -236,7 +236,7 @@ class Link {
       });
       other.process.onDeath(() => reject(new Error('the other process died')));
     });
-    taken.catch((error: unknown) => error);
+    markHandled(taken);
     for await (const chunk of chunks) {
       const pieces = 1 + (chunk.length % 4);
       for (let i = 0; i < pieces; i++) {

@@ -39,8 +39,7 @@ t.test('all keys are found in order before and after a restart', async (t) => {
     await second.state.close();
     return isSame;
   });
-  await fc.assert(property, { numRuns: 40 });
-  t.pass('in order');
+  await t.resolves(fc.assert(property, { numRuns: 40 }));
 });
 
 t.test('keys that arrive in ascending and in descending order fill and empty many blocks', async (t) => {

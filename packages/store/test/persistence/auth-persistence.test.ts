@@ -26,7 +26,8 @@ t.test('users, roles and the auth revision survive a restart', async (t) => {
   const again = await machine.open();
   t.equal(hashState(again.store), hash);
   t.same(again.store.auth.userNames(), ['alice', 'root', 'ü']);
-  t.match(again.store.auth.user('ü'), { noPassword: true, roles: [] });
+  t.match(again.store.auth.user('ü'), { noPassword: true });
+  t.strictSame(again.store.auth.user('ü')?.roles, []);
   const auth = authStore(again.store);
   t.equal(read(auth, { key: bytes('b') }, auth.as('alice')), 'ok');
   t.equal(read(auth, { key: bytes('c') }, auth.as('alice')), 'permissionDenied');

@@ -150,7 +150,7 @@ t.test('the old state can be read until the new one has taken over', async (t) =
     opened = next;
     t.equal(old.state.exportSnapshot().index, 0);
   });
-  t.throws(() => old.state.exportSnapshot(), 'afterwards it is closed');
+  t.throws(() => old.state.exportSnapshot(), /not open/, 'afterwards it is closed');
   t.equal(opened?.store.appliedIndex, snapshot.index);
   await opened?.state.close();
   await source.state.close();

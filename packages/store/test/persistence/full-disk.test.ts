@@ -3,6 +3,7 @@ import { appendFileSync, closeSync, mkdirSync, openSync, readdirSync } from 'nod
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { markHandled } from '@flotilla/base';
 import {
   type OpenDatabase,
   type OpenStateOptions,
@@ -203,11 +204,12 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
     disk.isFull = true;
     applyAll(store, entriesOf(1));
     state.logSyncedTo(store.appliedIndex);
-    const flushed = state.flush().catch((error: unknown) => error);
+    const flushed = state.flush();
+    markHandled(flushed);
     await disk.waiting();
     disk.giveUp();
     await state.close();
-    t.match(await flushed, { code: 'STATE_SPENT' });
+    await t.rejects(flushed, { code: 'STATE_SPENT' });
     t.match(failures, [{ code: 'STATE_SPENT', message: /make room/ }], 'who does not wait is told');
     await t.rejects(openState(options), { code: 'STATE_SPENT' }, 'a start without room is refused');
     disk.isFull = false;
@@ -232,7 +234,8 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
     disk.isFull = true;
     applyAll(target.store, entriesOf(2));
     target.state.logSyncedTo(target.store.appliedIndex);
-    const flushed = target.state.flush().catch((error: unknown) => error);
+    const flushed = target.state.flush();
+    markHandled(flushed);
     await disk.waiting();
     const rejections = disk.rejections;
     const installed: Promise<OpenedState> = finished(incoming);
@@ -240,7 +243,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
     disk.makeSpace();
     while (!(await Promise.race([installed.then(() => true), nextTurn(false)]))) disk.retry();
     const received = await installed;
-    await flushed;
+    await t.resolves(flushed);
     t.equal(hashState(received.store), hashState(source.store));
     t.same(failures, []);
     await applyAndFlush(received, entriesOf(4));
@@ -286,7 +289,8 @@ t.test('who waits for a state that another takes the place of is told of no fail
   disk.isFull = true;
   applyAll(target.store, entriesOf(2));
   target.state.logSyncedTo(target.store.appliedIndex);
-  const flushed = target.state.flush().catch((error: unknown) => error);
+  const flushed = target.state.flush();
+  markHandled(flushed);
   await disk.waiting();
   // There is room, and the batch has not tried again when its state is closed.
   disk.isFull = false;
@@ -294,7 +298,7 @@ t.test('who waits for a state that another takes the place of is told of no fail
   for (let turn = 0; turn < 1000; turn++) await nextTurn();
   disk.retry();
   const received = await installed;
-  t.equal(await flushed, undefined);
+  await t.resolves(flushed);
   t.equal(hashState(received.store), hashState(source.store));
   t.same(failures, []);
   await received.state.close();

@@ -1,10 +1,8 @@
 /** The tests that every implementation of the state database must pass. */
 import type { Test } from 'tap';
-import { isDeepStrictEqual } from 'node:util';
 import type { OpenDatabase, Row, StateDatabase } from '@flotilla/store';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
-const isCode = (error: unknown, code: string): boolean => isDeepStrictEqual((error as { code?: unknown }).code, code);
 
 export interface SuiteOptions {
   readonly open: OpenDatabase;
@@ -42,8 +40,7 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
   t.test('a second opener is refused while the first has it', async (t) => {
     const options = { directory: directory('locked'), createIfMissing: true };
     const database = await open(options);
-    const error: unknown = await open(options).catch((rejection: unknown) => rejection);
-    t.ok(isCode(error, 'STATE_LOCKED'), 'it says that it is locked');
+    await t.rejects(open(options), { code: 'STATE_LOCKED' }, 'it says that it is locked');
     await database.close();
   });
 
@@ -80,9 +77,9 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
   t.test('a database that was closed answers nothing', async (t) => {
     const database = await open({ directory: directory('closed'), createIfMissing: true });
     await database.close();
-    t.throws(() => database.get(bytes('a')));
-    t.throws(() => database.snapshot());
-    await t.rejects(database.batch([change('a', '1')], { sync: false }));
+    t.throws(() => database.get(bytes('a')), /not open/);
+    t.throws(() => database.snapshot(), /not open/);
+    await t.rejects(database.batch([change('a', '1')], { sync: false }), /not open/);
   });
 
   t.test('a snapshot shows one moment while batches go on', async (t) => {
