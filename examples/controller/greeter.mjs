@@ -1,4 +1,4 @@
-// Keeps a ConfigMap with the text of each Greeting: KUBECONFIG=… node greeter.mjs
+// Maintains a ConfigMap with the text of each Greeting: KUBECONFIG=… node greeter.mjs
 import {
   configMaps,
   createApiClient,
@@ -13,11 +13,11 @@ import {
 const greetings = { group: 'example.com', version: 'v1', kind: 'Greeting', plural: 'greetings', namespaced: true };
 const access = await loadKubeconfig(process.env.KUBECONFIG);
 const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'greeter' });
-const wanted = createInformer(client, greetings);
-const made = createInformer(client, configMaps, { labelSelector: 'made-by=greeter' });
+const greetingInformer = createInformer(client, greetings);
+const configMapInformer = createInformer(client, configMaps, { labelSelector: 'made-by=greeter' });
 
 async function reconcile(key, signal) {
-  const greeting = wanted.get(key);
+  const greeting = greetingInformer.get(key);
   // The garbage collector removes the ConfigMap of a deleted Greeting.
   if (!greeting || greeting.metadata.deletionTimestamp) return;
   const { namespace, name, uid } = greeting.metadata;
@@ -28,7 +28,7 @@ async function reconcile(key, signal) {
     metadata: { namespace, name, labels: { 'made-by': 'greeter' }, ownerReferences: [owner] },
     data: { text: `${greeting.spec.word}, ${greeting.spec.to}!` },
   };
-  // An apply creates or changes the object. When nothing differs, nothing is written.
+  // Server-side apply creates or updates the object, and is a no-op if nothing differs.
   const apply = { type: 'application/apply-patch+yaml', force: true, body };
   await client.resource(configMaps).patch({ namespace, name }, apply, { signal });
 }
@@ -37,7 +37,7 @@ const tasks = createTaskGroup();
 const queue = createWorkQueue();
 // A Greeting and its ConfigMap have the same key: NAMESPACE/NAME.
 const enqueue = (object) => queue.add(keyOf(object));
-for (const informer of [wanted, made]) {
+for (const informer of [greetingInformer, configMapInformer]) {
   informer.onChange({ added: enqueue, updated: enqueue, deleted: enqueue });
   informer.start(tasks);
   await informer.waitForSync(tasks.signal);

@@ -1,4 +1,4 @@
-// A scheduler plugin of one's own: pods with the label `spread: racks` go to racks where none of them runs yet.
+// A custom scheduler plugin: at most one pod labeled `spread: racks` runs in each rack.
 //
 //   flotilla scheduler --config scheduler.yaml
 
@@ -10,7 +10,7 @@ export function createPlugin(_context, { label = 'rack' } = {}) {
 
   return {
     name: 'OnePerRack',
-    // A pod that was refused is tried again when one of these happens.
+    // A rejected pod is requeued on these events.
     events: { podRemoved: (pod, event) => wantsOwnRack(event.pod), nodeAdded: () => true },
     preFilter(pod, nodes) {
       if (!wantsOwnRack(pod)) return { outcome: 'skip' };

@@ -10,7 +10,7 @@ profiles:
       - name: ./one-per-rack.js
         args:
           label: rack
-  # A second profile, for pods with `schedulerName: packed`: it fills one node before it begins another.
+  # A second profile, for pods with `schedulerName: packed`: it bin-packs, filling one node before the next.
   - schedulerName: packed
     pluginConfig:
       - name: NodeResourcesFit

@@ -7,11 +7,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-test('a pod that no node can hold is not ready, and the error says why', async () => {
-  const place = await cluster.namespace();
+test('a pod that fits on no node is not ready, and the error says why', async () => {
+  const namespace = await cluster.namespace();
   const resources = { requests: { memory: '10Ti' } };
   const spec = { containers: [{ name: 'main', image: 'example', resources }] };
-  await place.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'large' }, spec });
-  await expect(place.ready('pod/large', { timeoutMs: 1000 })).rejects.toThrow('Insufficient memory');
-  await place.delete();
+  await namespace.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'large' }, spec });
+  await expect(namespace.ready('pod/large', { timeoutMs: 1000 })).rejects.toThrow('Insufficient memory');
+  await namespace.delete();
 });

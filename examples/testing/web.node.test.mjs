@@ -13,7 +13,7 @@ before(async () => {
   await cluster.ready('deployment/web');
   untouched = await cluster.snapshot();
 });
-// Each test finds the cluster as the first one did.
+// Every test starts from the same cluster state.
 afterEach(() => cluster.restore(untouched));
 after(() => cluster.close());
 

@@ -8,11 +8,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-test('the manifest becomes ready in a namespace of its own', async () => {
-  const place = await cluster.namespace();
-  onTestFailed(async () => console.log(await place.report()));
-  await place.apply('examples/web.yaml');
-  await place.ready('deployment/web');
-  expect(await place.report()).toContain('ready');
-  await place.delete();
+test('the manifest becomes ready in its own namespace', async () => {
+  const namespace = await cluster.namespace();
+  onTestFailed(async () => console.log(await namespace.report()));
+  await namespace.apply('examples/web.yaml');
+  await namespace.ready('deployment/web');
+  expect(await namespace.report()).toContain('ready');
+  await namespace.delete();
 });
