@@ -6,7 +6,7 @@
  */
 import { report } from '@tapjs/reporter';
 import t from 'tap';
-import { spawnTests } from './spawn-tests.ts';
+import { spawnTests } from './runner/spawn-tests.ts';
 
 /** The reporter asks for options of the `tap` command: all have their defaults. */
 const noOptions = { get: () => undefined } as unknown as Parameters<typeof report>[2];

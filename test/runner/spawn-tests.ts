@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { joinTests } from './joined-tests.ts';
 
-export const root = fileURLToPath(new URL('../', import.meta.url));
+export const root = fileURLToPath(new URL('../../', import.meta.url));
 
 const isLong = (source: string): boolean => source.endsWith('.long.test.ts');
 /**

@@ -1,7 +1,7 @@
 /** Without tap's own hook, an error that nobody catches must still fail a test. */
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { runCommand } from './e2e/support/cluster.ts';
+import { runCommand } from '../e2e/support/cluster.ts';
 
 const program = `
   import t from 'tap';
@@ -14,7 +14,7 @@ const program = `
 t.test('an uncaught error fails the test that runs, which is torn down, and the next ones run', async (t) => {
   const preload = new URL('untraced-promises.js', import.meta.url);
   const args = ['--import', preload.href, '--input-type=module', '-e', program];
-  const { code, stdout } = await runCommand(process.execPath, args, { cwd: fileURLToPath(new URL('.', preload)) });
+  const { code, stdout } = await runCommand(process.execPath, args, { cwd: fileURLToPath(new URL('..', preload)) });
   t.equal(code, 1);
   t.match(
     stdout,
