@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long tools bench bench-api bench-scheduler bench-report profile scaling turns sim mutants chaos proto clean
+.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-report profile scaling turns sim mutants chaos proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -50,39 +50,22 @@ check: build ## types, lint, format, import rules, unused code
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' packages/*/src packages/*/test test || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
-# `make test` runs the tests of each package, and the README's first steps with a whole cluster. `make test-long` runs the folders of `test/`,
-# which put the packages together or beside foreign programs, and each `X.long.test.ts`: hundreds of seeds, killed processes, every known bug.
-TESTS = $(sort $(shell find packages/*/test test -name '*.test.ts'))
-SHORT = $(filter-out %.long.test.ts,$(filter packages/%,$(TESTS))) $(wildcard test/*.test.ts) test/e2e/newcomer.test.ts
-LONG = $(filter-out $(SHORT),$(TESTS))
-# These tests start whole clusters or kill parts of them, so they run one at a time.
-ALONE := test/e2e/% test/chaos/%
-# The simulator and the controllers' histories only compute. Their long tests take the processor time that all others leave, on Node 24,
-# which computes faster. They may wait long for it, so their time limit is that of the whole run.
-SIMULATED := packages/simulator/% packages/controllers/test/histories.%
+# test/runner/suites.ts says which files each target runs. CI is `make test ALL=1`: every file, at its small size.
 RUN := node dist-test/run.js
 
-test: build ## the tests of each package: run them before a commit
-	@$(MAKE) --no-print-directory $(NODE24) || echo 'make: the tests on Node 24 are left out'
-	@status=0; \
-	$(RUN) 3 $(filter-out $(ALONE),$(SHORT)) || status=1; \
-	$(RUN) 1 $(filter $(ALONE),$(SHORT)) || status=1; \
-	exit $$status
+test: build ## run the tests of each package; ALL=1 adds all other files, at a small size (ONLY=raft)
+	@$(MAKE) --no-print-directory $(if $(ALL),$(OTHER_NODES),$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
+	@$(RUN) $(if $(ALL),all,short)
 
-test-long: build tools ## whole clusters, foreign clients, simulations, chaos, every known bug
-	@$(MAKE) --no-print-directory $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
-	@status=0; output=$$(mktemp); \
-	TAP_TIMEOUT=$${TAP_TIMEOUT:-3600} nice -n 19 $(NODE24) dist-test/run.js 2 $(filter $(SIMULATED),$(LONG)) >$$output 2>&1 & simulator=$$!; \
-	trap 'kill $$simulator; rm $$output; exit 130' INT TERM; \
-	$(RUN) 1 $(filter $(ALONE),$(LONG)) || status=1; \
-	$(RUN) 2 $(filter-out $(ALONE) $(SIMULATED),$(LONG)) || status=1; \
-	wait $$simulator || status=1; \
-	cat $$output; rm $$output; \
-	exit $$status
+# The runner first builds the Go and Java programs that the chosen files need.
+test-long: build ## run all tests at full size with a fresh seed; takes hours (ONLY=test/chaos SEED=42)
+	@$(MAKE) --no-print-directory $(OTHER_NODES)
+	@$(RUN) full
 
-# Programs in Go, and client libraries of other languages, that some tests need. The first time takes some 20 minutes; then they are
-# kept (test/tools/programs.ts).
-tools: build ## build the programs of other languages that long tests need
+test-times: build ## record the times of the latest test runs, which order the queue and set the time-outs
+	node dist-test/runner/record-times.js
+
+tools: build ## install kubectl, helm, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-test/tools/build.js
 
 # Runs seeds of simulated clusters; a failing one prints its trace and how to replay it.
@@ -104,6 +87,7 @@ node = .node/$(1)/bin/node
 NODE24 := $(call node,24)
 # The oldest one that README.md names: what differs there has a test.
 OLDEST_NODE := $(call node,$(shell sed -nE 's/.*Node ([0-9.]+) or newer.*/\1.0/p' README.md))
+OTHER_NODES := $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
 
 # `npm install` would take a minute to write the thousands of headers beside the binary.
 .node/%/bin/node:

@@ -1,23 +1,76 @@
 /**
- * Runs tests, each file in a process of its own: `node dist-test/run.js JOBS packages/raft/test/quorum.test.ts …`.
+ * The test runner. Each file runs in a process of its own.
  *
- * `tap FILE...` does the same, but loads its coverage hooks into every process that a test starts (members, components, pods:
- * thousands in all), which took more time than the tests themselves.
+ *     node dist-test/run.js short|all|full     a suite (`runner/suites.ts`), narrowed by ONLY
+ *     node dist-test/run.js JOBS FILE…         these files, at most JOBS at a time
+ *
+ * `TAP_TIMEOUT` replaces every file's time-out, in seconds; 0 means none. The `tap` command is not used: it loads its coverage hooks into
+ * every process that a test starts, which took more time than the tests themselves.
  */
-import { report } from '@tapjs/reporter';
-import t from 'tap';
-import { spawnTests } from './runner/spawn-tests.ts';
+import { execFileSync } from 'node:child_process';
+import { availableParallelism } from 'node:os';
+import { delimiter, join, relative, resolve } from 'node:path';
+import { isAllowedSkip } from './runner/allowed-skips.ts';
+import { runQueue } from './runner/queue.ts';
+import { type FileResult, outputOf, resultLine, summary } from './runner/report.ts';
+import { type Outcome, runFile } from './runner/run-file.ts';
+import { prepareCommands } from './runner/spawn-tests.ts';
+import { allTestFiles, root, selectFiles, sizeAndSeed, suites } from './runner/suites.ts';
+import { Slowdown, type UsualTimes, appendMeasured, readTable, usualTimes } from './runner/times.ts';
+import { programPath, toolsNeededBy } from './tools/programs.ts';
 
-/** The reporter asks for options of the `tap` command: all have their defaults. */
-const noOptions = { get: () => undefined } as unknown as Parameters<typeof report>[2];
+const [first, ...named] = process.argv.slice(2);
+const suite = suites.find((suite) => suite === first);
+const files = suite
+  ? selectFiles(allTestFiles(), { suite, only: process.env['ONLY'] })
+  : named.map((file) => relative(root, resolve(root, file)));
+const cores = availableParallelism();
+const maxJobs = suite ? 3 * cores : Number(first);
+if (!(maxJobs >= 1) || files.length === 0) throw new Error('usage: run.js short|all|full, or run.js JOBS FILE…');
 
-const [jobs, ...files] = process.argv.slice(2);
-const reporter = process.env['TAP_REPORTER'] ?? (process.stdout.isTTY ? 'base' : 'tap');
-const isPlain = reporter === 'tap';
+const { SIZE, SEED } = sizeAndSeed(suite, process.env);
+const settings = `SIZE=${SIZE} SEED=${SEED}`;
+// On a machine without a kubectl, tests find the one from `make tools`.
+const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
+const env = { ...process.env, SIZE, SEED, PATH };
+const slowdown = new Slowdown();
+const interruption = new AbortController();
+const results: FileResult[] = [];
 
-// oxlint-disable-next-line no-restricted-properties -- the limits are those of the files
-t.setTimeout(0);
-t.jobs = Number(jobs);
-t.plan(files.length);
-if (!isPlain) await report(reporter, t, noOptions);
-await spawnTests(t, files, { stdio: isPlain ? 'inherit' : 'pipe' });
+function timeoutSeconds(usual: UsualTimes): number {
+  const given = process.env['TAP_TIMEOUT'];
+  return given ? Number(given) || Infinity : usual.timeoutSeconds * slowdown.factor;
+}
+
+function withForbiddenSkips(file: string, outcome: Outcome): FileResult {
+  const forbidden = outcome.skips
+    .filter(({ reason }) => process.env['CI'] === 'true' && !isAllowedSkip(file, reason))
+    .map(({ test, reason }) => `skip "${reason}" is not in test/runner/allowed-skips.ts: ${test || 'the whole file'}`);
+  return { ...outcome, file, failures: [...outcome.failures, ...forbidden] };
+}
+
+console.log(`running ${files.length} files with ${settings}`);
+const tools = suite === 'full' ? toolsNeededBy(files) : [];
+if (tools.length > 0) execFileSync(process.execPath, [join(root, 'dist-test/tools/build.js'), ...tools], { stdio: 'inherit' });
+
+const startMs = performance.now();
+const commandOf = await prepareCommands(files);
+const table = readTable(SIZE);
+const jobs = files.map((file) => ({ file, usual: usualTimes(file, table, SIZE) }));
+const echo = files.length === 1;
+const { signal } = interruption;
+for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.abort());
+
+await runQueue(jobs, { cores, maxJobs }, async ({ file, usual }) => {
+  if (signal.aborted) return;
+  const outcome = await runFile(commandOf(file), { env, signal, echo, timeoutSeconds: () => timeoutSeconds(usual) });
+  const result = withForbiddenSkips(file, outcome);
+  results.push(result);
+  process.stdout.write((echo ? '' : outputOf(result)) + resultLine(result, `${results.length}/${files.length}`));
+  if (outcome.failures.length > 0) return;
+  slowdown.observe(usual, outcome);
+  appendMeasured(SIZE, file, outcome);
+});
+
+process.stdout.write(summary(results, { wallSeconds: (performance.now() - startMs) / 1000, settings }));
+process.exitCode = signal.aborted || results.some(({ failures }) => failures.length > 0) ? 1 : 0;

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import process from 'node:process';
 import t from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
-import { root, spawnTests } from '../runner/spawn-tests.ts';
+import { spawnTests } from '../runner/spawn-tests.ts';
+import { root } from '../runner/suites.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-own-store-'));
 t.teardown(() => rmSync(directory, { recursive: true, force: true }));

@@ -6,6 +6,7 @@ import { type Tool, programPath, skipWithout, toolSources } from '../tools/progr
 
 interface Client {
   readonly library: Tool;
+  readonly skip: string | false;
   /** Default: the library's name. */
   readonly sentence?: string;
   /** The command that runs the client program, given the path of the built library. */
@@ -15,12 +16,12 @@ interface Client {
 
 const clients: readonly Client[] = [
   {
-    library: 'python-kubernetes',
+    library: 'python-kubernetes', skip: skipWithout('python-kubernetes'),
     command: () => ['python3', join(toolSources, 'python/client.py')],
     env: (library) => ({ PYTHONPATH: library }),
   },
   {
-    library: 'java-fabric8',
+    library: 'java-fabric8', skip: skipWithout('java-fabric8'),
     command: (library) => [
       'java',
       // The Java libraries log only how busy the machine is, and that their log goes nowhere.
@@ -31,17 +32,17 @@ const clients: readonly Client[] = [
       join(toolSources, 'java/Client.java'),
     ],
   },
-  { library: 'controller-runtime', command: (program) => [program] },
+  { library: 'controller-runtime', skip: skipWithout('controller-runtime'), command: (program) => [program] },
   {
-    library: 'controller-runtime',
+    library: 'controller-runtime', skip: skipWithout('controller-runtime'),
     sentence: 'an operator with a kind of its own, set up by envtest',
     command: (program) => [program, join(toolSources, 'controller/shop.yaml')],
     env: () => ({ USE_EXISTING_CLUSTER: 'true' }),
   },
 ];
 
-for (const { library, sentence = library, command, env } of clients) {
-  t.test(sentence, { skip: skipWithout(library) }, async (t) => {
+for (const { library, skip, sentence = library, command, env } of clients) {
+  t.test(sentence, { skip }, async (t) => {
     const cluster = await startCluster(t, smallCluster);
     const path = programPath(library);
     const [program, ...args] = command(path);

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { type Cluster, type Output, startCluster } from '../e2e/support/cluster.ts';
-import { programPath, skipWithout } from '../tools/programs.ts';
+import { kubernetesProgram, skipWithout } from '../tools/programs.ts';
 
 const chart = fileURLToPath(new URL('../../test/fixtures/chart/', import.meta.url));
 const chartWithDefinitions = fileURLToPath(new URL('../../test/fixtures/definitions-chart/', import.meta.url));
-const skip = skipWithout('helm');
+const skip = skipWithout('kubernetes');
 
 interface Helm {
   readonly cluster: Cluster;
@@ -30,7 +30,7 @@ async function startHelm(t: Test): Promise<Helm> {
     cluster,
     run: (...args) =>
       new Promise((resolve) => {
-        execFile(programPath('helm'), args, { env, cwd: directory }, (error, stdout, stderr) => {
+        execFile(kubernetesProgram('helm'), args, { env, cwd: directory }, (error, stdout, stderr) => {
           resolve({ code: error ? 1 : 0, stdout, stderr });
         });
       }),

@@ -1,9 +1,10 @@
 /**
- * A day's work with kubectl: every version of the machine from 1.27 on, and the newest, which `make tools` builds. Each works in a
- * namespace of its own.
+ * A day's work with kubectl: the one from `make tools`, and the machine's versions from 1.27 on (at the small size only the oldest).
+ * Each works in a namespace of its own.
  */
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { sized } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import {
   type Cluster,
@@ -14,7 +15,7 @@ import {
   startCluster,
 } from '../e2e/support/cluster.ts';
 import { kubectlBinaries, missingTools } from '../e2e/support/tools.ts';
-import { programPath, skipWithout } from '../tools/programs.ts';
+import { kubernetesProgram, skipWithout } from '../tools/programs.ts';
 
 /** A line that a user types in a shell that has `web.yaml` at hand, and the output of that line. */
 type Step = readonly [line: string, printed: RegExp];
@@ -95,8 +96,7 @@ const steps: readonly Step[] = [
   ['kubectl get all -o name', /^$/],
 ];
 
-async function walk(t: Test, { cluster, binary }: { cluster: Cluster; binary: string }): Promise<void> {
-  const name = basename(binary).replaceAll('.', '-');
+async function walk(t: Test, { cluster, name, binary }: { cluster: Cluster; name: string; binary: string }): Promise<void> {
   const directory = join(cluster.directory, name);
   mkdirSync(directory);
   copyFileSync(exampleManifest, join(directory, 'web.yaml'));
@@ -113,11 +113,14 @@ async function walk(t: Test, { cluster, binary }: { cluster: Cluster; binary: st
 
 t.test('kubectl', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
   const cluster = await startCluster(t, smallCluster);
-  const binaries = kubectlBinaries().map((binary) => ({ binary, skip: false as string | false }));
-  binaries.push({ binary: programPath('kubectl'), skip: skipWithout('kubectl') });
+  const installed = kubectlBinaries();
+  const binaries = [
+    ...sized({ small: installed.slice(1, 2), full: installed }).map((binary) => ({ name: basename(binary).replaceAll('.', '-'), binary, skip: false })),
+    { name: 'conda-forge', binary: kubernetesProgram('kubectl'), skip: skipWithout('kubernetes') },
+  ];
   await Promise.all(
-    binaries.map(({ binary, skip }) =>
-      t.test(basename(binary), { skip, buffered: true }, (t) => walk(t, { cluster, binary })),
+    binaries.map(({ name, binary, skip }) =>
+      t.test(name, { skip, buffered: true }, (t) => walk(t, { cluster, name, binary })),
     ),
   );
 });

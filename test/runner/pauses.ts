@@ -1,5 +1,5 @@
 /**
- * `PAUSES=1` makes `run.ts` load this before each test. It holds the thread still at random moments, as a busy machine does, while sockets,
+ * `PAUSES=1` makes the runner load this before each test. It holds the thread still at random moments, as a busy machine does, while sockets,
  * disks and other processes go on. A race that fails once in a hundred runs then fails in most of them.
  */
 

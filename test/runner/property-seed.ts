@@ -1,7 +1,5 @@
-/**
- * `run.ts` loads this before a test that uses fast-check, which would take its seed from the clock. So one commit gets the same cases in
- * every run. `SEED` draws others.
- */
+/** Preloaded into each test that uses fast-check, which would otherwise take its seed from the clock. */
+import { seed } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 
-fc.configureGlobal({ seed: Number(process.env['SEED'] ?? 1) });
+fc.configureGlobal({ seed });

@@ -1,29 +1,29 @@
 /**
- * Runs test files as subtests, each in a process of its own. Files are named by their sources, so that what was compiled from a source
- * that is gone is not run.
+ * The command that runs a test file. Files are named by their sources, so that the output of a deleted source is never run.
  *
- * One file runs as it was compiled, and a failure names the line of the source. Many files run joined and without source maps, which
+ * A single file runs as it was compiled, and a failure names the source line. Several files run joined and without source maps, which
  * saves each of them about a second.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { joinTests } from './joined-tests.ts';
+import { isLong, root } from './suites.ts';
 
-export const root = fileURLToPath(new URL('../../', import.meta.url));
+export type Command = readonly [program: string, ...args: string[]];
 
-const isLong = (source: string): boolean => source.endsWith('.long.test.ts');
 /**
- * A test that hangs fails after this time. The slowest ones take less than half of it on a slow machine; `TAP_TIMEOUT` gives another,
- * and 0 none. No test may call `t.setTimeout`: tap would take that for the runner's limit too.
- */
-const timeoutSeconds = (source: string): number => Number(process.env['TAP_TIMEOUT'] ?? (isLong(source) ? 25 : 8) * 60);
-/**
- * Variables that tests don't get. tap tells a process by the first to load the hooks. With the second, Node 20 reads all authorities of the
- * system whenever it starts, which takes three times as long as the rest of its start; no test talks to another machine.
+ * tap loads its hooks into a process through the first variable. With the second, Node 20 reads all CA certificates at each start, which
+ * takes three times as long as the rest of the start; no test talks to another machine.
  */
 const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS'].flatMap((name) => ['-u', name]);
+
+/** Long simulations only compute, and Node 24 does that faster. All other tests run on the installed Node. */
+function nodeFor(source: string): string {
+  const isSimulation = isLong(source) && /^packages\/(simulator\/|controllers\/.*histories)/.test(source);
+  const node24 = join(root, '.node/24/bin/node');
+  return isSimulation && existsSync(node24) ? node24 : process.execPath;
+}
 
 /** Returns the path of the compiled test in the repository. */
 function compiled(source: string): string {
@@ -33,7 +33,7 @@ function compiled(source: string): string {
 }
 
 function preloads(source: string): readonly string[] {
-  // To load fast-check takes a tenth of a second, so only the tests that use it get its seed.
+  // Loading fast-check takes a tenth of a second, so only the tests that use it get its seed.
   const hasProperties = readFileSync(resolve(root, source), 'utf8').includes("'fast-check'");
   const modules = [
     'untraced-promises.js',
@@ -44,7 +44,7 @@ function preloads(source: string): readonly string[] {
 }
 
 /** Returns a function that gives Node's last arguments for a test. */
-async function prepare(sources: readonly string[]): Promise<(source: string) => readonly string[]> {
+async function preparePrograms(sources: readonly string[]): Promise<(source: string) => readonly string[]> {
   if (sources.length === 1) return (source) => ['--enable-source-maps', join(root, compiled(source))];
   const directory = mkdtempSync(join(root, 'dist-test', 'joined-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
@@ -53,27 +53,21 @@ async function prepare(sources: readonly string[]): Promise<(source: string) => 
   return (source) => [join(joined.has(compiled(source)) ? directory : root, compiled(source))];
 }
 
-interface SpawnOptions {
-  /** Added to the environment of each test. */
-  readonly env?: NodeJS.ProcessEnv;
-  /** Default: `inherit`. */
-  readonly stdio?: 'inherit' | 'pipe';
+/** Returns a function that gives the command for each of `sources`. */
+export async function prepareCommands(sources: readonly string[]): Promise<(source: string) => Command> {
+  const programOf = await preparePrograms(sources);
+  return (source) => ['env', ...unset, nodeFor(source), ...preloads(source), ...programOf(source)];
 }
 
-/** Resolves when all tests are queued. */
+/** Runs test files as subtests of `t`, with `env` added to their environment. Resolves when all are queued. */
 export async function spawnTests(
   t: Test,
   sources: readonly string[],
-  { env, stdio = 'inherit' }: SpawnOptions,
+  { env }: { readonly env: NodeJS.ProcessEnv },
 ): Promise<void> {
-  const programOf = await prepare(sources);
+  const commandOf = await prepareCommands(sources);
   for (const source of sources) {
-    void t.spawn('env', [...unset, process.execPath, ...preloads(source), ...programOf(source)], {
-      name: source,
-      buffered: true,
-      timeout: timeoutSeconds(source) * 1000,
-      env: { ...process.env, ...env, TAP_TIMEOUT: String(timeoutSeconds(source)) },
-      stdio,
-    });
+    const [program, ...args] = commandOf(source);
+    void t.spawn(program, args, { name: source, buffered: true, env: { ...process.env, ...env }, stdio: 'inherit' });
   }
 }

@@ -1,8 +1,8 @@
 /**
- * `make tools`: builds and installs what is not there yet (`programs.ts`), and deletes what nobody has built for a month. Arguments name
- * the tools to build. Default: all that tests need.
+ * Installs or builds the named tools (`programs.ts`) unless they are cached, and deletes outdated ones after a month. Without arguments
+ * it is `make tools`: all that need no Go or Java build.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -12,11 +12,11 @@ import {
   goPackages,
   isLibrary,
   libraryManifests,
+  prebuiltTools,
   programPath,
   programsDirectory,
   toolSources,
   tools,
-  toolsOfTests,
 } from './programs.ts';
 
 const keptMs = 30 * 24 * 3600 * 1000;
@@ -28,7 +28,7 @@ function run(command: string, args: readonly string[]): void {
 /** Kubernetes' programs v1.N are made of its modules v0.N, and don't know their own version: whoever links them says it. */
 function kubernetesVersion(): string {
   const modules = readFileSync(join(toolSources, 'go.mod'), 'utf8');
-  return modules.replace(/^[^]*k8s\.io\/kubectl v0\.(\S+)[^]*$/, 'v1.$1');
+  return modules.replace(/^[^]*\tk8s\.io\/apimachinery v0\.(\S+)[^]*$/, 'v1.$1');
 }
 
 function buildGo(program: GoProgram, path: string): void {
@@ -37,6 +37,9 @@ function buildGo(program: GoProgram, path: string): void {
 }
 
 const install: Readonly<Record<Library, (manifest: string, directory: string) => void>> = {
+  kubernetes: (manifest, directory) => {
+    run('micromamba', ['create', '--yes', '--quiet', '--prefix', directory, '--file', manifest]);
+  },
   'python-kubernetes': (manifest, directory) => {
     const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
     run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
@@ -52,11 +55,25 @@ const install: Readonly<Record<Library, (manifest: string, directory: string) =>
   },
 };
 
-/** Under its name stands a whole tool or nothing, also when a build is interrupted or two clones build at once. */
+/** Returns the program that installs `tool`, and where to get that. */
+function installerOf(tool: Tool): readonly [program: string, source: string] {
+  if (tool === 'kubernetes') return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
+  if (tool === 'python-kubernetes') return ['pip3', 'on Debian: apt install python3-pip'];
+  if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
+  return tool === 'test-runners' ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];
+}
+
+/** A tool appears whole or not at all, even if a build is interrupted or two clones build at once. */
 function build(tool: Tool): void {
   const path = programPath(tool);
   if (existsSync(path)) return;
-  process.stdout.write(`building ${tool}\n`);
+  const [installer, source] = installerOf(tool);
+  if (spawnSync(installer, ['--help']).error) {
+    console.error(`${tool} needs ${installer}, which is not on the PATH. Install it (${source}) and try again.`);
+    process.exitCode = 1;
+    return;
+  }
+  console.log(`installing ${tool}`);
   const unfinished = `${path}.${process.pid}`;
   try {
     if (isLibrary(tool)) install[tool](libraryManifests[tool], unfinished);
@@ -79,4 +96,4 @@ function deleteOld(): void {
 mkdirSync(programsDirectory, { recursive: true });
 deleteOld();
 const named = process.argv.slice(2);
-for (const tool of named.length > 0 ? tools.filter((tool) => named.includes(tool)) : toolsOfTests) build(tool);
+for (const tool of named.length > 0 ? tools.filter((tool) => named.includes(tool)) : prebuiltTools) build(tool);

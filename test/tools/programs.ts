@@ -1,31 +1,31 @@
 /**
- * The programs and client libraries of other languages that tests need. All Go programs are built from the one module in this folder,
- * so that what they share is compiled once. Programs and libraries are kept in the user's cache directory, outside of the clone, under
- * a name that has a hash of their sources: another clone finds them there, and a change of their sources leads to new ones.
+ * The third-party programs and client libraries that tests need. They are kept in the user's cache directory, under a name with a hash of
+ * their sources: other clones share them, and a change of the sources leads to a new build. All Go programs come from the one module in
+ * this folder, so that what they share is compiled once.
  *
- * A test whose program is missing is skipped. `make tools` builds and installs them all, and `make test-long` begins with that.
+ * `make tools` installs those that need no Go or Java build. `make test-long` builds whatever its files need.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { sized } from '@flotilla/base/test/support/test-run';
 
 /** Program → its Go package. Those that start with `./` are ours and lie beside this file; `envtest` is a test suite. */
 export const goPackages = {
   apimachinery: './apimachinery',
-  kubectl: './kubectl',
   'controller-runtime': './controller',
   envtest: './envtest',
   'apiextensions-apiserver': 'k8s.io/apiextensions-apiserver',
-  helm: 'helm.sh/helm/v4/cmd/helm',
   etcd: 'go.etcd.io/etcd/server/v3',
 } as const;
 export type GoProgram = keyof typeof goPackages;
 
-/** Library → the file beside this one that names its version. With all that it needs it is a folder. */
+/** Library → the file beside this one that pins its version. Each is installed as a folder. */
 export const libraryManifests = {
+  kubernetes: 'kubernetes/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
   'test-runners': 'node/package.json',
@@ -35,8 +35,8 @@ export type Library = keyof typeof libraryManifests;
 export type Tool = GoProgram | Library;
 export const tools = [...Object.keys(goPackages), ...Object.keys(libraryManifests)] as readonly Tool[];
 
-/** Only a benchmark needs etcd 3.7. Tests take the machine's etcd. */
-export const toolsOfTests = tools.filter((tool) => tool !== 'etcd');
+/** The tools of `make tools` and CI, which are only downloaded. */
+export const prebuiltTools: readonly Tool[] = ['kubernetes', 'python-kubernetes', 'test-runners'];
 
 export const isLibrary = (tool: Tool): tool is Library => tool in libraryManifests;
 
@@ -64,8 +64,21 @@ export function programPath(tool: Tool): string {
   return join(programsDirectory, `${tool}-${hash.digest('hex').slice(0, 16)}`);
 }
 
-/** For the `skip` of a test: why it can't run without the tool, or false. In continuous integration nothing is skipped. */
+/** The path of a program from conda-forge, such as `kubectl`, `helm` or `kube-apiserver`. */
+export const kubernetesProgram = (name: string): string => join(programPath('kubernetes'), 'bin', name);
+
+export const skipsWithoutBuild = 'needs a Go or Java build: make test-long';
+
+/** Returns tap's `skip` for a test that needs `tool`. CI skips Go and Java even where they are cached, so that it is the same everywhere. */
 export function skipWithout(tool: Tool): string | false {
-  if (process.env['CI'] === 'true' || existsSync(programPath(tool))) return false;
-  return `${tool} is not built: make tools`;
+  const isInstalled = existsSync(programPath(tool));
+  if (prebuiltTools.includes(tool)) return !isInstalled && `${tool} is not installed: make tools`;
+  const isWanted = sized({ small: process.env['CI'] !== 'true', full: true });
+  return !(isInstalled && isWanted) && skipsWithoutBuild;
+}
+
+/** Returns the tools that test files pass to `skipWithout`, which they must do with a string literal. */
+export function toolsNeededBy(files: readonly string[]): readonly Tool[] {
+  const sources = files.map((file) => readFileSync(resolve(toolSources, '../..', file), 'utf8'));
+  return tools.filter((tool) => sources.some((source) => source.includes(`skipWithout('${tool}')`)));
 }

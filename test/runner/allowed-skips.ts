@@ -1,0 +1,32 @@
+/** The only skips that CI accepts. Under `CI=true` any other skip or TODO, of a file or of a test at any depth, is a failure. */
+
+export interface AllowedSkip {
+  /** The ends of the files' paths, such as `interop/envtest.test.ts`. */
+  readonly files: readonly string[];
+  /** The reason that the test gives, exactly. The same file still fails if it skips for another reason. */
+  readonly reason: string;
+}
+
+export const allowedSkips: readonly AllowedSkip[] = [
+  // Building the Go programs takes some 20 minutes, and the Java client needs a JDK and Maven.
+  {
+    reason: 'needs a Go or Java build: make test-long',
+    files: [
+      'conformance/kubernetes/custom-resources.test.ts',
+      'conformance/kubernetes/managed-fields.test.ts',
+      'conformance/kubernetes/protobuf.test.ts',
+      'conformance/kubernetes/quantities.test.ts',
+      'conformance/kubernetes/strategic-merge-patch.test.ts',
+      'interop/aggregation.test.ts',
+      'interop/client-libraries.test.ts',
+      'interop/envtest.test.ts',
+    ],
+  },
+  // These depend on the kernel. `test/tools/in-vm.sh` runs them under Debian's.
+  { reason: 'cgroup v2 hands out no cpu and memory here', files: ['sandbox-cgroups.long.test.ts'] },
+  { reason: 'the kernel does not track connections of SCTP', files: ['dataplanes.test.ts'] },
+];
+
+export function isAllowedSkip(file: string, reason: string): boolean {
+  return allowedSkips.some((skip) => skip.reason === reason && skip.files.some((end) => `/${file}`.endsWith(`/${end}`)));
+}

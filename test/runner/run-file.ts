@@ -1,0 +1,142 @@
+/** Runs one test file in a process of its own: measures it, enforces its time-out, and reads its TAP. */
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { assert } from '@flotilla/base';
+import { Parser, type Plan, type Result } from 'tap-parser';
+import { processTree, signalAll } from './process-tree.ts';
+import type { Command } from './spawn-tests.ts';
+import type { Times } from './times.ts';
+
+export interface Skip {
+  /** The names of the test and its parents; empty for a whole file. */
+  readonly test: string;
+  readonly reason: string;
+}
+
+interface Tally {
+  passed: number;
+  readonly failures: string[];
+  /** Includes TODOs. */
+  readonly skips: Skip[];
+}
+
+export interface Outcome extends Readonly<Tally>, Times {
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+interface RunOptions {
+  readonly env: NodeJS.ProcessEnv;
+  /** Asked again and again while the file runs, as the limit follows the machine's speed. */
+  readonly timeoutSeconds: () => number;
+  /** Ends the file as a time-out does. */
+  readonly signal?: AbortSignal;
+  /** Pass the file's output through while it runs. Default: false. */
+  readonly echo?: boolean;
+}
+
+/** Node can't ask for the CPU time of a child, but a shell can. `times` prints a line for the shell and one for its children. */
+const timed = '"$@" 3>&-; status=$?; times >&3; exit $status';
+/** The time that tap gets after SIGALRM to report which test hangs. */
+const graceMs = 3000;
+
+function parseCpuSeconds(times: string): number {
+  const parts = [...times.replaceAll(',', '.').matchAll(/(\d+)m([\d.]+)s/g)];
+  return parts.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
+}
+
+/** Counts the results of `parser` and its subtests, at any depth. A subtest's own result counts only if it adds something. */
+function tallyResults(parser: Parser, tally: Tally, parents: readonly string[] = []): void {
+  let failuresBeforeChild: number | undefined;
+  parser.on('child', (child: Parser) => {
+    failuresBeforeChild = tally.failures.length;
+    tallyResults(child, tally, [...parents, child.name]);
+  });
+  parser.on('plan', ({ end, comment }: Plan) => {
+    // A subtest without assertions is common: it fails by throwing.
+    const isSkipped = end === 0 && (parents.length === 0 || /^skip/i.test(comment));
+    if (isSkipped) tally.skips.push({ test: parents.join(' > '), reason: comment.replace(/^skip\s*/i, '') });
+  });
+  parser.on('assert', ({ ok, name, skip, todo }: Result) => {
+    const test = [...parents, name].join(' > ');
+    const directive = skip || todo;
+    const isReported = tally.failures.length > (failuresBeforeChild ?? Infinity);
+    if (directive) tally.skips.push({ test, reason: directive === true ? '' : directive });
+    else if (!ok && !isReported) tally.failures.push(test);
+    else if (ok && failuresBeforeChild === undefined) tally.passed++;
+    failuresBeforeChild = undefined;
+  });
+}
+
+function tallyTap(tap: string): Tally {
+  const tally: Tally = { passed: 0, failures: [], skips: [] };
+  const parser = new Parser();
+  tallyResults(parser, tally);
+  parser.end(tap);
+  const isComplete = parser.ok && /^1\.\.\d+/m.test(tap);
+  if (!isComplete && tally.failures.length === 0) tally.failures.push('ended before all its tests had run');
+  return tally;
+}
+
+function collect(stream: Readable, echo: NodeJS.WritableStream | false): () => string {
+  let collected = '';
+  stream.setEncoding('utf8').on('data', (chunk: string) => {
+    collected += chunk;
+    if (echo) echo.write(chunk);
+  });
+  return () => collected;
+}
+
+/** Resolves to true if `ended` resolves within `ms`. */
+async function endsWithin(ended: Promise<unknown>, ms: number): Promise<boolean> {
+  return Promise.race([ended.then(() => true), sleep(ms, false, { ref: false })]);
+}
+
+export async function runFile(
+  command: Command,
+  { env, timeoutSeconds, signal, echo = false }: RunOptions,
+): Promise<Outcome> {
+  const startMs = performance.now();
+  const elapsedSeconds = (): number => (performance.now() - startMs) / 1000;
+  const marker = `TEST_FILE_${randomUUID().replaceAll('-', '')}`;
+  const shell = spawn('sh', ['-c', timed, 'sh', ...command], {
+    env: { ...env, TAP: '1', TAP_TIMEOUT: '0', [marker]: '1' },
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
+  });
+  await once(shell, 'spawn');
+  const { pid } = shell;
+  const [, out, error, times] = shell.stdio;
+  assert(pid !== undefined && out !== null && error !== null && times instanceof Readable, 'the shell has its pipes');
+  const [stdout, stderr] = [collect(out, echo && process.stdout), collect(error, echo && process.stderr)];
+  const cpuTimes = text(times);
+  const closed = once(shell, 'close');
+
+  let isCutOff = false;
+  while (!isCutOff && !(await endsWithin(closed, 250))) {
+    isCutOff = signal?.aborted === true || elapsedSeconds() > timeoutSeconds();
+  }
+  const wallSeconds = elapsedSeconds();
+  if (isCutOff) {
+    // Listed first: once the test has died, its children are no longer descendants.
+    const tree = processTree(pid, marker);
+    const test = tree.filter(({ parentPid }) => parentPid === pid);
+    signalAll(test, 'SIGALRM');
+    await endsWithin(closed, graceMs);
+    signalAll([...tree, ...processTree(pid, marker)], 'SIGKILL');
+    // A process that escaped may hold the pipes open.
+    if (!(await endsWithin(closed, graceMs))) for (const pipe of [out, error]) pipe.destroy();
+  }
+  await closed;
+
+  const tally = tallyTap(stdout());
+  if (isCutOff) {
+    tally.failures.unshift(signal?.aborted ? 'interrupted' : `timed out after ${wallSeconds.toFixed(0)} s`);
+  } else if (shell.exitCode !== 0 && tally.failures.length === 0) {
+    tally.failures.push(`exited with ${shell.exitCode ?? shell.signalCode}`);
+  }
+  return { ...tally, wallSeconds, cpuSeconds: parseCpuSeconds(await cpuTimes), stdout: stdout(), stderr: stderr() };
+}

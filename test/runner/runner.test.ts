@@ -1,0 +1,157 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { until } from '@flotilla/brain/test/support/cluster';
+import t from 'tap';
+import { skipsWithoutBuild, toolsNeededBy } from '../tools/programs.ts';
+import { allowedSkips, isAllowedSkip } from './allowed-skips.ts';
+import { type Job, nextJob, runQueue } from './queue.ts';
+import { type Outcome, runFile } from './run-file.ts';
+import { allTestFiles, root, selectFiles, sizeAndSeed } from './suites.ts';
+import { Slowdown, usualTimes } from './times.ts';
+
+const job = (file: string, wallSeconds: number, cpuSeconds = wallSeconds): Job => ({
+  file,
+  usual: { wallSeconds, cpuSeconds },
+});
+
+function runScript(script: string, timeoutSeconds = (): number => Infinity, signal?: AbortSignal): Promise<Outcome> {
+  const program = `import t from '${import.meta.resolve('tap')}'; ${script}`;
+  const options = { env: process.env, timeoutSeconds, ...(signal && { signal }) };
+  return runFile([process.execPath, '--input-type=module', '-e', program], options);
+}
+
+t.test('files start longest first, and each once', async (t) => {
+  const events: string[] = [];
+  await runQueue([job('b', 2), job('c', 1), job('a', 30)], { cores: 2, maxJobs: 1 }, async ({ file }) => {
+    events.push(`+${file}`);
+    await nextTurn();
+    events.push(`-${file}`);
+  });
+  t.equal(events.join(' '), '+a -a +b -b +c -c');
+});
+
+t.test('a file starts if its CPU share fits or the machine idles', async (t) => {
+  const machine = { cores: 2, maxJobs: 4, idleCores: 0 };
+  const [busy, sleepy, cluster] = [job('busy', 10), job('sleepy', 10, 1), job('test/e2e/x.test.ts', 10, 1)];
+  t.equal(nextJob([busy], { ...machine, running: [busy] }), busy);
+  t.equal(nextJob([busy], { ...machine, running: [busy, busy] }), undefined);
+  t.equal(nextJob([busy], { ...machine, running: [sleepy, sleepy, sleepy] }), busy);
+  t.equal(nextJob([busy], { ...machine, running: [busy, busy], idleCores: 1 }), busy);
+  t.equal(nextJob([sleepy], { ...machine, running: [sleepy, sleepy, sleepy, sleepy], idleCores: 2 }), undefined);
+  t.equal(nextJob([cluster, busy], { ...machine, running: [cluster, cluster] }), busy, 'one cluster per core');
+});
+
+t.test('a time-out is a multiple of the usual time, at least a minute, and longer on a slow machine', async (t) => {
+  const table = new Map([job('quick', 2), job('slow', 100)].map(({ file, usual }) => [file, usual]));
+  const usual = (file: string) => usualTimes(file, table, 'small');
+  t.same(
+    ['quick', 'slow', 'new'].map((file) => usual(file).timeoutSeconds),
+    [60, 400, 300],
+  );
+  const slowdown = new Slowdown();
+  slowdown.observe(usual('new'), job('new', 200).usual);
+  slowdown.observe(usual('quick'), job('quick', 1).usual);
+  t.equal(slowdown.factor, 1, 'neither a guess nor a fast machine changes it');
+  slowdown.observe(usual('slow'), job('slow', 300).usual);
+  t.equal(Math.round(slowdown.factor), 3);
+});
+
+t.test('assertions, failures and skips are found at any depth, and CPU time includes children', async (t) => {
+  const outcome = await runScript(`
+    import { execFileSync } from 'node:child_process';
+    execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);']);
+    t.test('a', async (t) => {
+      t.pass('fine');
+      await t.test('b', { buffered: true }, async (t) => {
+        t.fail('wrong');
+        t.pass('c', { skip: 'no sandbox' });
+        t.fail('d', { todo: true });
+      });
+      await t.test('e', (t) => t.plan(0, 'nothing here'));
+    });
+    t.test('f', async (t) => t.pass());`);
+  t.equal(outcome.passed, 2);
+  t.same(outcome.failures, ['a > b > wrong']);
+  t.same(
+    new Set(outcome.skips.map(({ test, reason }) => `${test}: ${reason}`)),
+    new Set(['a > b > c: no sandbox', 'a > b > d: ', 'a > e: nothing here']),
+  );
+  t.ok(outcome.cpuSeconds >= 1 && outcome.cpuSeconds < 30, `${outcome.cpuSeconds} s`);
+});
+
+t.test('a file that skips itself, stops early or exits with an error does not pass silently', async (t) => {
+  t.same((await runScript(`t.plan(0, 'no sandbox')`)).skips, [{ test: '', reason: 'no sandbox' }]);
+  const run = (script: string) => runFile(['sh', '-c', script], { env: process.env, timeoutSeconds: () => Infinity });
+  t.same((await run('true')).failures, ['ended before all its tests had run']);
+  t.same((await run('echo 1..2; echo ok 1')).failures, ['ended before all its tests had run']);
+  t.same((await run('echo ok 1; echo 1..1; exit 3')).failures, ['exited with 3']);
+});
+
+t.test(
+  'a time-out names the test that hangs and ends all its processes',
+  { skip: process.platform !== 'linux' && 'needs Linux' },
+  async (t) => {
+    const pidFile = join(t.testdir({ pids: '' }), 'pids');
+    const pids = (): readonly string[] => readFileSync(pidFile, 'utf8').match(/\d+/g) ?? [];
+    const { failures } = await runScript(
+      `import { spawn } from 'node:child_process';
+      const start = (script, env) => spawn('sh', ['-c', script, ${JSON.stringify(pidFile)}], { env, detached: true, stdio: 'ignore' });
+      t.test('hangs', () => new Promise(() => {
+        start('sleep 600 & echo $! >>"$0"', process.env); // an orphan
+        start('echo $$ >>"$0"; exec sleep 600', { PATH: process.env.PATH }); // a child without the marker
+      }));`,
+      () => (pids().length === 2 ? 0 : Infinity),
+    );
+    t.match(failures, [/^timed out after \d+ s$/, /^hangs/]);
+    // A zombie has no command line.
+    const isGone = (pid: string): boolean => spawnSync('cat', [`/proc/${pid}/cmdline`]).stdout.length === 0;
+    await until(() => pids().every(isGone));
+  },
+);
+
+t.test('an interrupted file is ended, even if its thread is stuck', async (t) => {
+  const { failures } = await runScript('for (;;);', undefined, AbortSignal.abort());
+  t.equal(failures[0], 'interrupted');
+});
+
+t.test('a skip fails a run under CI=true only, and tests get the size and the seed', async (t) => {
+  const run = (env: NodeJS.ProcessEnv) =>
+    spawnSync(process.execPath, [join(root, 'dist-test/run.js'), '1', 'test/runner/fixtures/skipping.ts'], {
+      env: { PATH: process.env['PATH'], ...env },
+      encoding: 'utf8',
+    });
+  t.match(run({}), { status: 0, stdout: /size 20, seed 1\n[^]*skipping.ts: no sandbox\n[^]*\n1 passed, 0 failed\n$/ });
+  t.match(run({ CI: 'true', SIZE: 'full', SEED: '7' }), {
+    status: 1,
+    stdout: /size 200, seed 7\n[^]*"no sandbox" is not in .*: outer > inner\n.*SEED=7\n1 passed, 1 failed\n$/,
+  });
+});
+
+t.test('an allowed skip names an existing file and the exact reason', async (t) => {
+  t.ok(isAllowedSkip('test/interop/envtest.test.ts', skipsWithoutBuild));
+  t.notOk(isAllowedSkip('test/interop/envtest.test.ts', 'no sandbox'));
+  t.notOk(isAllowedSkip('test/interop/helm.test.ts', skipsWithoutBuild));
+  const files = allTestFiles();
+  const isStale = (end: string): boolean => !files.some((file) => `/${file}`.endsWith(`/${end}`));
+  t.same(allowedSkips.flatMap(({ files }) => files).filter(isStale), []);
+});
+
+t.test('suites and ONLY choose the files, and the files choose the tools', async (t) => {
+  const files = ['packages/raft/test/a.test.ts', 'packages/raft/test/b.long.test.ts', 'test/chaos/c.test.ts'];
+  t.same(selectFiles(files, { suite: 'short' }), files.slice(0, 1));
+  t.same(selectFiles(files, { suite: 'all' }), files);
+  t.same(selectFiles(files, { suite: 'full', only: 'chaos, b.long' }), files.slice(1));
+  t.throws(() => selectFiles(files, { suite: 'full', only: 'raft kaos' }), /"kaos"/);
+  t.same(toolsNeededBy(['test/interop/helm.test.ts', 'test/interop/envtest.test.ts']), ['envtest', 'kubernetes']);
+  const short = selectFiles(allTestFiles(), { suite: 'short' }).filter((file) => !file.startsWith('test/runner/'));
+  t.same(toolsNeededBy(short), [], 'make test needs no tools');
+});
+
+t.test('only a full run draws a fresh seed, and SEED replays it', async (t) => {
+  t.same(sizeAndSeed('all', {}), { SIZE: 'small', SEED: '1' });
+  t.same(sizeAndSeed('full', { SEED: '42' }), { SIZE: 'full', SEED: '42' });
+  t.ok(new Set([1, 2, 3, 4].map(() => sizeAndSeed('full', {}).SEED)).size > 1);
+  t.throws(() => sizeAndSeed('all', { SEED: 'abc' }), /whole number/);
+});

@@ -1,0 +1,58 @@
+/** Which test files a run consists of, and at which size and seed. */
+import { randomInt } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export const root = fileURLToPath(new URL('../../', import.meta.url));
+
+/** `short` is `make test`, `all` is CI, and `full` is `make test-long`. */
+export const suites = ['short', 'all', 'full'] as const;
+export type Suite = (typeof suites)[number];
+
+export const isLong = (file: string): boolean => file.endsWith('.long.test.ts');
+
+/** Returns the path of every test file in the repository, sorted. */
+export function allTestFiles(): readonly string[] {
+  const folders = ['test', ...readdirSync(join(root, 'packages')).map((name) => `packages/${name}/test`)];
+  return folders
+    .filter((folder) => existsSync(join(root, folder)))
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+    )
+    .filter((file) => file.endsWith('.test.ts'))
+    .toSorted();
+}
+
+/** The tests of the packages and of the project's own scripts, and the README's first steps. None needs `make tools`. */
+function isShort(file: string): boolean {
+  if (isLong(file)) return false;
+  return /^(packages\/|test\/(runner\/)?[^/]+$)/.test(file) || basename(file) === 'newcomer.test.ts';
+}
+
+/**
+ * Returns the files of `suite`. `only` narrows them to the paths that contain one of its parts, which spaces or commas separate.
+ * @throws if a part matches no file, so that a typo does not look like a green run
+ */
+export function selectFiles(
+  files: readonly string[],
+  { suite, only = '' }: { readonly suite: Suite; readonly only?: string | undefined },
+): readonly string[] {
+  const inSuite = suite === 'short' ? files.filter(isShort) : files;
+  const parts = only.split(/[\s,]+/).filter((part) => part !== '');
+  const unmatched = parts.find((part) => !inSuite.some((file) => file.includes(part)));
+  if (unmatched !== undefined) throw new Error(`ONLY: no test file of this run has "${unmatched}" in its path`);
+  return parts.length === 0 ? inSuite : inSuite.filter((file) => parts.some((part) => file.includes(part)));
+}
+
+/** Returns the variables that `sized` and `seed` read. Only the `full` suite draws a fresh seed. */
+export function sizeAndSeed(
+  suite: Suite | undefined,
+  { SIZE = 'small', SEED }: NodeJS.ProcessEnv,
+): { readonly SIZE: string; readonly SEED: string } {
+  if (SIZE !== 'small' && SIZE !== 'full') throw new Error(`SIZE must be small or full, not "${SIZE}"`);
+  if (SEED && !/^\d+$/.test(SEED)) throw new Error(`SEED must be a whole number, not "${SEED}"`);
+  // Tests add to the seed and multiply it, so it stays far below 2^31.
+  if (suite === 'full') return { SIZE: 'full', SEED: SEED || String(randomInt(2, 1_000_000)) };
+  return { SIZE, SEED: SEED || '1' };
+}
