@@ -51,7 +51,8 @@ function withForbiddenSkips(file: string, outcome: Outcome): FileResult {
 
 console.log(`running ${files.length} files with ${settings}`);
 const tools = suite === 'full' ? toolsNeededBy(files) : [];
-if (tools.length > 0) execFileSync(process.execPath, [join(root, 'dist-test/tools/build.js'), ...tools], { stdio: 'inherit' });
+if (tools.length > 0)
+  execFileSync(process.execPath, [join(root, 'dist-test/tools/build.js'), ...tools], { stdio: 'inherit' });
 
 const startMs = performance.now();
 const commandOf = await prepareCommands(files);

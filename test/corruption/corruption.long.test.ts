@@ -9,13 +9,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import { contentEndOf, damagesOf, filesUnder, shortKeysOf } from './damage.ts';
 import { type Image, type Past, makePast } from './image.ts';
 import { damagedMembersComeBack, rolledBackMembersAreStopped } from './rejoin.ts';
 import { type LoneStart, type Started, startAlone } from './lone-start.ts';
 
-const seed = Number(process.env['SEED'] ?? 1);
-const more = Number(process.env['DAMAGES'] ?? 4);
+const more = Number(process.env['DAMAGES'] ?? sized({ small: 2, full: 8 }));
 const wayOut = /replace this member|start the version that wrote it|stop that one/i;
 const place = /offset \d+|row [0-9a-f]+|is missing|rows|head|cannot be (read|opened)|has a format/;
 

@@ -1,7 +1,8 @@
-/** The packed package on each release of Node that `make test-long` has put into `.node`: the oldest, and every even one since. */
+/** The packed package on each release of Node that `make` has put into `.node`: the oldest, and every even one since (or only the newest). */
 import { readdirSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { missingTools, nodeOf } from '../e2e/support/tools.ts';
 import { doorsWork, moduleSystems, runDoors } from './doors.ts';
@@ -13,10 +14,11 @@ t.teardown(remove);
 const askKubelets =
   'printf "kubelets: "; for n in 1 2 3; do kubectl --kubeconfig .flotilla/local/kubeconfig get --raw /api/v1/nodes/node-$n/proxy/healthz; done';
 
-const releases = readdirSync(join(repository, '.node'));
+const releases = readdirSync(join(repository, '.node')).toSorted();
 t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);
 
-for (const release of releases) {
+const oldestAndNewest = releases.filter((_, i) => i === 0 || i === releases.length - 1);
+for (const release of sized({ small: oldestAndNewest, full: releases })) {
   const node = nodeOf(release);
   await t.test(`programs start a store and a cluster on Node ${release}`, async (t) => {
     for (const system of moduleSystems) t.equal(await runDoors({ directory, system, node }), doorsWork, system);

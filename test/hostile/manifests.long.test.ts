@@ -1,13 +1,13 @@
-/** As `manifests.test.ts`, some ten thousand requests more, and larger ones. `SEED` draws others. */
-import process from 'node:process';
+/** As `manifests.test.ts`, with many more requests, and larger ones. */
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { attack } from './attack-api.ts';
 
-const seed = Number(process.env['SEED'] ?? 1);
+const scale = sized({ small: 1, full: 10 });
 
 for (const [name, numbers] of Object.entries({
-  'many small ones': { writes: 8_000, reads: 1_500, calls: 2_000, size: 4_000 },
-  'large ones': { writes: 800, reads: 0, calls: 200, size: 300_000 },
+  'many small ones': { writes: 800 * scale, reads: 150 * scale, calls: 200 * scale, size: 4_000 },
+  'large ones': { writes: 80 * scale, reads: 0, calls: 20 * scale, size: 300_000 },
 })) {
   t.test(name, async (t) => {
     t.strictSame(await attack(t, { seed, ...numbers }), [], `SEED=${seed}`);

@@ -4,6 +4,7 @@
  */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
+import { seed } from '@flotilla/base/test/support/test-run';
 import { brainSettings, encodeFrames, encodeValue } from '@flotilla/brain';
 import { connect, until } from '@flotilla/brain/test/support/cluster';
 import type { Message } from '@flotilla/raft';
@@ -12,7 +13,6 @@ import { forgeBytes } from './forge.ts';
 import { callRaw, framed, openSession } from './raw-calls.ts';
 import { type Victim, startVictim } from './victim.ts';
 
-const seed = Number(process.env['SEED'] ?? 1);
 const [FAILED_PRECONDITION, INVALID_ARGUMENT] = [9, 3];
 
 /** Returns the greeting of another member. */

@@ -1,6 +1,7 @@
 /** Forged requests to every gRPC method and every HTTP path: each gets a status, none finds a bug, none stays in memory. */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import { gatewayRoutes } from '@flotilla/brain';
 import {
   type Method,
@@ -19,8 +20,7 @@ import { forgeBytes, forgeGarbage, forgeJson, forgeMessage } from './forge.ts';
 import { callHttp, callRaw, framed, openSession } from './raw-calls.ts';
 import { maxRequestBytes, startVictim } from './victim.ts';
 
-const seed = Number(process.env['SEED'] ?? 1);
-const requestsEach = Number(process.env['REQUESTS'] ?? 24);
+const requestsEach = Number(process.env['REQUESTS'] ?? sized({ small: 24, full: 100 }));
 
 const methods: readonly Method[] = [
   kvService,

@@ -16,12 +16,14 @@ interface Client {
 
 const clients: readonly Client[] = [
   {
-    library: 'python-kubernetes', skip: skipWithout('python-kubernetes'),
+    library: 'python-kubernetes',
+    skip: skipWithout('python-kubernetes'),
     command: () => ['python3', join(toolSources, 'python/client.py')],
     env: (library) => ({ PYTHONPATH: library }),
   },
   {
-    library: 'java-fabric8', skip: skipWithout('java-fabric8'),
+    library: 'java-fabric8',
+    skip: skipWithout('java-fabric8'),
     command: (library) => [
       'java',
       // The Java libraries log only how busy the machine is, and that their log goes nowhere.
@@ -34,7 +36,8 @@ const clients: readonly Client[] = [
   },
   { library: 'controller-runtime', skip: skipWithout('controller-runtime'), command: (program) => [program] },
   {
-    library: 'controller-runtime', skip: skipWithout('controller-runtime'),
+    library: 'controller-runtime',
+    skip: skipWithout('controller-runtime'),
     sentence: 'an operator with a kind of its own, set up by envtest',
     command: (program) => [program, join(toolSources, 'controller/shop.yaml')],
     env: () => ({ USE_EXISTING_CLUSTER: 'true' }),

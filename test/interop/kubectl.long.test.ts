@@ -96,7 +96,10 @@ const steps: readonly Step[] = [
   ['kubectl get all -o name', /^$/],
 ];
 
-async function walk(t: Test, { cluster, name, binary }: { cluster: Cluster; name: string; binary: string }): Promise<void> {
+async function walk(
+  t: Test,
+  { cluster, name, binary }: { cluster: Cluster; name: string; binary: string },
+): Promise<void> {
   const directory = join(cluster.directory, name);
   mkdirSync(directory);
   copyFileSync(exampleManifest, join(directory, 'web.yaml'));
@@ -115,7 +118,11 @@ t.test('kubectl', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
   const cluster = await startCluster(t, smallCluster);
   const installed = kubectlBinaries();
   const binaries = [
-    ...sized({ small: installed.slice(1, 2), full: installed }).map((binary) => ({ name: basename(binary).replaceAll('.', '-'), binary, skip: false })),
+    ...sized({ small: installed.slice(1, 2), full: installed }).map((binary) => ({
+      name: basename(binary).replaceAll('.', '-'),
+      binary,
+      skip: false,
+    })),
     { name: 'conda-forge', binary: kubernetesProgram('kubectl'), skip: skipWithout('kubernetes') },
   ];
   await Promise.all(

@@ -28,5 +28,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
 ];
 
 export function isAllowedSkip(file: string, reason: string): boolean {
-  return allowedSkips.some((skip) => skip.reason === reason && skip.files.some((end) => `/${file}`.endsWith(`/${end}`)));
+  return allowedSkips.some(
+    (skip) => skip.reason === reason && skip.files.some((end) => `/${file}`.endsWith(`/${end}`)),
+  );
 }

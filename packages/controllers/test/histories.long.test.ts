@@ -1,8 +1,15 @@
 /** Random histories for each subject. `SEED` chooses other ones. */
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testHistories } from './support/histories/test-histories.ts';
 
-t.test('short histories', async (t) => testHistories(t, { histories: 100, steps: 3, threads: 1 }));
+t.test('short histories', async (t) =>
+  testHistories(t, { histories: sized({ small: 20, full: 100 }), steps: 3, threads: 1 }),
+);
 t.test('long histories', async (t) =>
-  testHistories(t, { histories: Number(process.env['HISTORIES'] ?? 2000), steps: 12, threads: 2 }),
+  testHistories(t, {
+    histories: Number(process.env['HISTORIES'] ?? sized({ small: 30, full: 2000 })),
+    steps: 12,
+    threads: sized({ small: 1, full: 2 }),
+  }),
 );

@@ -2,10 +2,11 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import { pods, type Pod } from '@flotilla/api';
 import { createManualClock } from '@flotilla/base';
+import { sized } from '@flotilla/base/test/support/test-run';
 import { main, openKubelet } from './support/kubelet-bench.ts';
 import { openMemoryRuntime, type MemoryRuntime } from './support/memory-runtime.ts';
 
-const podCount = 100;
+const podCount = sized({ small: 20, full: 100 });
 const hourSeconds = 3600;
 /** The kubelet has done all that there is to do when nothing happened for so many turns of the event loop. */
 const quietTurns = 25;
@@ -20,7 +21,7 @@ async function untilQuiet(runtime: MemoryRuntime, revision: () => number): Promi
   }
 }
 
-t.test('a hundred pods that crash for an hour restart by the back-off, and leave nothing behind', async (t) => {
+t.test(`${podCount} pods that crash for an hour restart by the back-off, and leave nothing behind`, async (t) => {
   const clock = createManualClock();
   const runtime = openMemoryRuntime({ clock, runMs: 1000, exitCode: 1 });
   const bench = await openKubelet(t, { clock, openRuntime: () => Promise.resolve(runtime), stopPodsOnClose: false });

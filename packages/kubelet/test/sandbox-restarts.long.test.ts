@@ -1,12 +1,13 @@
 /** A thousand starts of containers leave nothing: neither in a world that lives on, nor on the machine when the world is killed. */
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 import { temporaryDirectory } from './support/image-bench.ts';
 
-const [worlds, podsAWorld, startsAPod] = [25, 4, 10];
+const [worlds, podsAWorld, startsAPod] = [sized({ small: 3, full: 25 }), 4, 10];
 /** A world holds itself open by a shell and its `cat`. */
 const ownProcesses = 2;
 /** Each container leaves an orphan in a session of its own. Every other container ends by itself. */

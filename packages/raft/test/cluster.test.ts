@@ -1,9 +1,9 @@
+import { seed as firstSeed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Marks, type RunOptions, runSeed } from './support/cluster.ts';
 
-const given = process.env['SEED'];
-const seeds =
-  given === undefined ? Array.from({ length: Number(process.env['SEEDS'] ?? 400) }, (_, i) => i + 1) : [Number(given)];
+const seedCount = Number(process.env['SEEDS'] ?? sized({ small: 200, full: 2000 }));
+const seeds = Array.from({ length: seedCount }, (_, i) => firstSeed + i);
 const file = 'packages/raft/dist-test/cluster.test.js';
 
 /** A failing seed names itself and how to run it alone. */
@@ -14,7 +14,7 @@ function runAll(options: Omit<RunOptions, 'seed' | 'marks'>): { failures: string
     try {
       runSeed({ ...options, seed, marks });
     } catch (error) {
-      failures.push(`replay with SEED=${seed} node ${file} (${options.size} members): ${String(error)}`);
+      failures.push(`replay with SEED=${seed} SEEDS=1 node ${file} (${options.size} members): ${String(error)}`);
     }
   }
   return { failures, marks };
@@ -61,7 +61,7 @@ for (const [size, newcomers, events] of [
     const { failures, marks } = runAll({ size, newcomers, events });
     t.strictSame(failures.slice(0, 5), []);
     if (process.env['MARKS'] === '1') t.comment(Object.fromEntries(marks));
-    if (given === undefined) {
+    if (seedCount > 1) {
       for (const mark of newcomers > 0 ? [...reached, ...reachedByChanges] : reached)
         t.ok((marks.get(mark) ?? 0) > 0, `some run reaches: ${mark}`);
     }

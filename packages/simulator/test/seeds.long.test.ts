@@ -1,7 +1,17 @@
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testSeeds } from './support/run-seeds.ts';
 
-t.test('300 seeds that count keep every promise', async (t) => {
-  const marks = await testSeeds(t, { mustCount: 300, threads: 2 });
-  t.same(marks.missed, [], 'between them they came to every mark');
+const { mustCount, threads } = sized({ small: { mustCount: 20, threads: 1 }, full: { mustCount: 300, threads: 2 } });
+
+t.test(`${mustCount} more seeds that count keep every promise`, async (t) => {
+  await testSeeds(t, { from: seed + 1000, mustCount, threads });
 });
+
+// Some marks are rare: it takes hundreds of seeds to reach them all, and fresh ones could miss one by chance.
+if (sized({ small: false, full: true })) {
+  t.test('the first 300 seeds keep every promise, and reach every mark', async (t) => {
+    const marks = await testSeeds(t, { from: 1, mustCount, threads });
+    t.same(marks.missed, []);
+  });
+}

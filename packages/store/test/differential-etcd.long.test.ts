@@ -1,5 +1,6 @@
 /** The same requests to a store and to a real etcd: every answer must be the same, field by field. */
 import { isDeepStrictEqual } from 'node:util';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { connectService, kvService, leaseService, openChannel } from '@flotilla/wire';
@@ -13,15 +14,14 @@ import { execute } from './support/server.ts';
 const skip = hasEtcd ? false : 'there is no etcd';
 
 t.test('a store answers random requests as a real etcd does', { skip }, async (t) => {
-  await compare(t, operation, 2000);
+  await compare(t, operation, sized({ small: 1000, full: 4000 }));
 });
 
 t.test('of several faults of a request it tells the one that a real etcd tells', { skip }, async (t) => {
-  await compare(t, faultyOperation, 1000);
+  await compare(t, faultyOperation, sized({ small: 500, full: 2000 }));
 });
 
 async function compare(t: Test, drawn: fc.Arbitrary<OperationAt>, count: number): Promise<void> {
-  const seed = Number(process.env['SEED'] ?? 20_261_120);
   const etcd = await startEtcd();
   const channel = openChannel({ target: etcd.target });
   t.teardown(async () => {

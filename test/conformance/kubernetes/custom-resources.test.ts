@@ -1,4 +1,5 @@
 import { env } from 'node:process';
+import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { skipWithout } from '#tools/programs.js';
 import { compareSides } from './custom-resources/compare.ts';
@@ -10,7 +11,6 @@ void t.test(
   async (t) => {
     const sides = await startSides();
     t.teardown(() => sides.stop());
-    const seed = Number(env['SEED'] ?? 1);
     const [rounds, requests] = (env['ROUNDS'] ?? '8,10').split(',').map(Number);
     const differences = await compareSides(sides, { seed, rounds: rounds ?? 8, requests: requests ?? 10 });
     t.same(differences.slice(0, 5), [], `seed ${seed}: ${differences.length} differences`);

@@ -18,13 +18,13 @@ import {
   trackUpdate,
 } from '@flotilla/api';
 import { messageOf, seededRandomness } from '@flotilla/base';
+import { seed as firstSeed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
 import { skipWithout } from '../../tools/programs.ts';
 import { randomObjects } from './random-objects.ts';
 
 const skip = skipWithout('apimachinery');
-const firstSeed = Number(process.env['SEED'] ?? 1);
 const histories = Number(process.env['HISTORIES'] ?? 100);
 const stepsPerHistory = 8;
 const kinds = [configMaps, services, deployments, pods];

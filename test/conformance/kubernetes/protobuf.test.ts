@@ -1,13 +1,13 @@
 /** Random objects of every kind that is served, as protobuf: byte for byte what Kubernetes' Go code writes, and read as it reads. `SEED` draws others. */
 import { type KubeObject, decode, decodeProtobuf, encodeProtobuf, hasProtobuf, kinds } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
+import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { startApimachinery } from '../../tools/apimachinery.ts';
 import { skipWithout } from '../../tools/programs.ts';
 import { randomObjects } from './random-objects.ts';
 
 const skip = skipWithout('apimachinery');
-const seed = Number(process.env['SEED'] ?? 1);
 const objectsPerKind = 60;
 /** The Go packages are of 1.37, which gave its drivers a field that is always written. */
 const changedSince = 'CSINode';

@@ -1,13 +1,13 @@
 /** Some thousand quantities are read and written as apimachinery does; `SEED` draws others. */
 import { addQuantities, compareQuantities, formatQuantity, parseQuantity, subtractQuantities } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import { seed } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t from 'tap';
 import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
 import { skipWithout } from '../../tools/programs.ts';
 
 const skip = skipWithout('apimachinery');
-const seed = Number(process.env['SEED'] ?? 1);
 const count = 4000;
 
 const digits = (minLength: number, maxLength: number): fc.Arbitrary<string> =>

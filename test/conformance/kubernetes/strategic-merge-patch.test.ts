@@ -1,4 +1,5 @@
 /** Some thousand strategic merge patches have the outcome that apimachinery gives them; `SEED` draws others. */
+import { seed } from '@flotilla/base/test/support/test-run';
 import { applyStrategicMergePatch, deepEqual, deployments, pods } from '@flotilla/api';
 import fc from 'fast-check';
 import t from 'tap';
@@ -9,7 +10,6 @@ import { fields, keyed, list, objects, patches, scalar, setOf, type Shape } from
 type Json = Readonly<Record<string, unknown>>;
 
 const skip = skipWithout('apimachinery');
-const seed = Number(process.env['SEED'] ?? 1);
 const count = 1500;
 
 const text = scalar('x', 'y', '');

@@ -2,6 +2,7 @@
  * No sequence of permitted requests gives anybody more than the writer had. A slow model reads all roles and bindings after each write
  * and lists what everybody may do, in the namespace and outside of it. The model gathers aggregated roles itself, as the controller would.
  */
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t from 'tap';
 import type { ClusterRole, RoleBinding, rbacV1 } from '@flotilla/api';
@@ -159,7 +160,7 @@ t.test('no sequence of permitted requests widens what anybody may do', async (t)
         }
       },
     ),
-    { numRuns: 4, seed: Number(process.env['SEED'] ?? 1) },
+    { numRuns: sized({ small: 4, full: 20 }), seed },
   );
   const wanted = ['role', 'bind'].flatMap((type) =>
     ['Role', 'ClusterRole'].flatMap((of) => [`${type} ${of} permitted`, `${type} ${of} refused`]),

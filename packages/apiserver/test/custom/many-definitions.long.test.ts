@@ -1,8 +1,9 @@
 /** One cluster with 1,000 definitions in 50 groups, as the providers of Crossplane bring them. Each has some 100 described fields, 25 KB. */
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type RestClient, startCluster } from '../support/cluster.ts';
 
-const count = 1000;
+const count = sized({ small: 200, full: 1000 });
 const groupCount = 50;
 const writers = 8;
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
@@ -70,7 +71,7 @@ async function untilEstablished(client: RestClient): Promise<void> {
   stream.stop();
 }
 
-t.test('1,000 definitions are all served with their own schemas, also by a server that starts later', async (t) => {
+t.test(`${count} definitions are all served with their own schemas, also by a server that starts later`, async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.stop());
   const client = cluster.client();

@@ -1,5 +1,6 @@
 /** The same requests over the wire to a member and to a real etcd: codes, texts and fields must be the same. */
 import { isDeepStrictEqual } from 'node:util';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { clampInteger, etcdserverpb, fromId, isRpcError, toId } from '@flotilla/wire';
@@ -45,17 +46,16 @@ async function outcomeOf(call: Promise<object>): Promise<unknown> {
 }
 
 t.test('random requests', { skip }, async (t) => {
-  await compareRandom(t, operation, 500);
+  await compareRandom(t, operation, sized({ small: 500, full: 2000 }));
 });
 
 t.test('random requests with several faults', { skip }, async (t) => {
-  await compareRandom(t, faultyOperation, 300);
+  await compareRandom(t, faultyOperation, sized({ small: 300, full: 1000 }));
 });
 
 async function compareRandom(t: Test, drawn: fc.Arbitrary<OperationAt>, count: number): Promise<void> {
   await withBoth(t, async ({ ours, theirs, level }) => {
     const expected = expectedOf(level);
-    const seed = Number(process.env['SEED'] ?? 20_261_121);
     let differing: unknown;
     let revision = 1;
     for (const operationAt of fc.sample(drawn, { seed, numRuns: count })) {

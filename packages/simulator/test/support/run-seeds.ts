@@ -15,13 +15,13 @@ export async function reportsOf(seeds: readonly number[]): Promise<readonly RunR
 /** Each thread optimises the code anew, which costs as much as a dozen seeds. */
 export async function testSeeds(
   t: Test,
-  { mustCount, threads }: { readonly mustCount: number; readonly threads: number },
+  { from, mustCount, threads }: { readonly from: number; readonly mustCount: number; readonly threads: number },
 ): Promise<Marks> {
   const marks = new Marks();
   const seeds = Math.ceil(mustCount * (1 + spare));
   let counted = 0;
   await runSeeds({
-    seeds: seedsFrom(1, seeds),
+    seeds: seedsFrom(from, seeds),
     threads,
     onReport({ seed, violation, counts, marks: reached }) {
       if (violation !== undefined) t.fail(`seed ${seed}: ${violation}; replay: make sim SEEDS=1 FROM=${seed}`);

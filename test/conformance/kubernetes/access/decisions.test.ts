@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { clusterRoleBindings, clusterRoles, type rbacV1, roleBindings, roles } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
+import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { startTestApiServer } from '../../../components/api-server.ts';
 
@@ -73,7 +74,7 @@ t.teardown(() => server.stop());
 const client = server.client('grpc');
 
 t.test('a new cluster allows what the policy of Kubernetes does, and no more', async (t) => {
-  const random = seededRandomness(Number(process.env['SEED'] ?? 1));
+  const random = seededRandomness(seed);
   const pick = <T>(list: readonly T[]): T => list[Math.floor(random.next() * list.length)] as T;
   const reviews = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
   const wrong: string[] = [];

@@ -2,6 +2,7 @@
  * Random histories of a controller: edits by users, and all faults that can happen between a controller and its server. When no more faults
  * happen and the cluster is at rest, the invariant of the controller must hold. A failing history is shrunk, and printed as its steps.
  */
+import { seed as firstSeed } from '@flotilla/base/test/support/test-run';
 import type { ControllerSettings } from '@flotilla/controllers';
 import fc from 'fast-check';
 import { pick } from './edits.ts';
@@ -44,9 +45,6 @@ const faults = [
   'lost answers',
 ] as const;
 type Fault = (typeof faults)[number];
-
-/** Every run checks the same histories, unless `SEED` asks for others. */
-const firstSeed = Number(process.env['SEED'] ?? 1);
 
 export interface Step {
   readonly act: string;
