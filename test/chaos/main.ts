@@ -4,7 +4,7 @@
  * rolled), `NAMESPACES` which rounds are in network namespaces: `all`, `none`, or, by default, every fourth where that can be.
  */
 import { endWithScopes, withScope } from '../e2e/support/scope.ts';
-import { happenings } from './counts.ts';
+import { happenings } from './faults/counts.ts';
 import { namespacesMissing } from './namespaces.ts';
 import { runRolling } from './rolling.ts';
 import { runRounds } from './rounds.ts';

@@ -1,6 +1,6 @@
 /** The process of a round in namespaces: it has one for itself, and ends with whoever started it. */
 import { endWithScopes, withScope } from '../e2e/support/scope.ts';
-import { NamespaceNetwork } from './namespace-network.ts';
+import { NamespaceNetwork } from './network/namespace-network.ts';
 import type { NamespaceNews } from './namespaces.ts';
 import { type RoundOptions, runRound } from './round.ts';
 

@@ -6,17 +6,17 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
 import { clampInteger } from '@flotilla/wire';
 import type { Teardown } from '../e2e/support/cluster.ts';
-import { openClient } from './callers.ts';
-import { type ChangeName, Counts, type Happening, changeNames, happenings } from './counts.ts';
-import { startCrowd } from './crowd.ts';
-import { faultNames } from './faults.ts';
-import { type Verdicts, judge } from './judge.ts';
-import type { Network } from './network.ts';
-import { Operator } from './operator.ts';
-import { reconfigure } from './reconfigure.ts';
-import { Stage } from './stage.ts';
-import { Turns } from './turns.ts';
-import { wreak } from './wreak.ts';
+import { openClient } from './clients/callers.ts';
+import { type ChangeName, Counts, type Happening, changeNames, happenings } from './faults/counts.ts';
+import { startCrowd } from './clients/clients.ts';
+import { faultNames } from './faults/faults.ts';
+import { type Verdicts, judge } from './clients/checker.ts';
+import type { Network } from './network/network.ts';
+import { Operator } from './faults/operator.ts';
+import { reconfigure } from './faults/reconfigure.ts';
+import { Stage } from './testbed/testbed.ts';
+import { Turns } from './faults/mutex.ts';
+import { wreak } from './faults/inject.ts';
 
 export interface RoundOptions {
   readonly seed: number;

@@ -1,9 +1,9 @@
 /** Rounds of three and five members until the time is over. */
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { withScope } from '../e2e/support/scope.ts';
-import type { Happening } from './counts.ts';
+import type { Happening } from './faults/counts.ts';
 import { startNamespaceRound } from './namespaces.ts';
-import { ProxyNetwork } from './proxy-network.ts';
+import { ProxyNetwork } from './network/proxy-network.ts';
 import { type RoundOptions, type RoundReport, runRound } from './round.ts';
 
 const roundSeconds = 30;

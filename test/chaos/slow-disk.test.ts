@@ -1,9 +1,9 @@
 /** A disk that is called slow is slow, for the log and for the state. */
 import t from 'tap';
 import { until } from '@flotilla/brain/test/support/cluster';
-import { openClient } from './callers.ts';
-import { ProxyNetwork } from './proxy-network.ts';
-import { Stage } from './stage.ts';
+import { openClient } from './clients/callers.ts';
+import { ProxyNetwork } from './network/proxy-network.ts';
+import { Stage } from './testbed/testbed.ts';
 
 const log = 'etcd_disk_wal_fsync_duration_seconds';
 const state = 'etcd_disk_backend_commit_duration_seconds';

@@ -7,7 +7,7 @@ import { type EvictionSettings, evictionSettings } from '@flotilla/kubelet';
 import { type KubeletBench, isReady, main, openKubelet, sh } from '@flotilla/kubelet/test/support/kubelet-bench';
 import { until } from '@flotilla/kubelet/test/support/runtime-bench';
 import t from 'tap';
-import { mountSmallDisk, needsMount } from '../chaos/small-disk.ts';
+import { mountSmallDisk, needsMount } from '../chaos/testbed/small-disk.ts';
 
 t.jobs = 4;
 const linux = { skip: process.platform !== 'linux' && 'needs Linux', buffered: true };

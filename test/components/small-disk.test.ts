@@ -11,7 +11,7 @@ import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type OpenDatabase, type RowChange, type ValueWriter, openDiskDatabase } from '@flotilla/store';
 import { connectService, kvService, openChannel } from '@flotilla/wire';
 import t from 'tap';
-import { type SmallDisk, mountSmallDisk, needsMount } from '../chaos/small-disk.ts';
+import { type SmallDisk, mountSmallDisk, needsMount } from '../chaos/testbed/small-disk.ts';
 
 const skip = needsMount();
 

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { missingTools, nodeOf } from '../e2e/support/tools.ts';
-import { doorsWork, moduleSystems, runDoors } from './doors.ts';
+import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 
 const { directory, remove } = await installPackage([]);

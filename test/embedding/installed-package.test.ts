@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { missingTools } from '../e2e/support/tools.ts';
-import { doorsWork, moduleSystems, runDoors } from './doors.ts';
+import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 
 const run = promisify(execFile);

@@ -1,6 +1,6 @@
 /** Sends forged requests to the API server, and tells what was wrong with the answer. */
 import type { ClientHttp2Session } from 'node:http2';
-import { type ApiVictim, adminToken } from './api-victim.ts';
+import { type ApiVictim, adminToken } from './target-api-server.ts';
 import type { ForgedCall } from './forge-calls.ts';
 import type { ForgedRequest } from './forge-requests.ts';
 import { callRaw, framed } from './raw-calls.ts';

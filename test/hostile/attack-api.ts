@@ -6,11 +6,11 @@ import { type Kind, kinds } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { acceptedObjects } from './accepted-objects.ts';
 import { type Answered, call, send } from './api-calls.ts';
-import { type ApiVictim, startApiVictim } from './api-victim.ts';
+import { type ApiVictim, startApiVictim } from './target-api-server.ts';
 import { type ForgedCall, forgeCall } from './forge-calls.ts';
 import { acceptedObject, pick } from './forge-objects.ts';
 import { type ForgedRequest, bytesOf, collectionPath, forgeRead, forgeWrite, seedName } from './forge-requests.ts';
-import type { Teardown } from './victim.ts';
+import type { Teardown } from './target-member.ts';
 
 export interface Attack {
   readonly seed: number;

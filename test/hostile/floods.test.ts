@@ -9,7 +9,7 @@ import t, { type Test } from 'tap';
 import { connect } from '@flotilla/brain/test/support/cluster';
 import { etcdserverpb } from '@flotilla/wire';
 import { framed, openSession } from './raw-calls.ts';
-import { type Victim, startVictim } from './victim.ts';
+import { type Victim, startVictim } from './target-member.ts';
 
 /** The growth of memory that is allowed between the second and the last of several equal floods. */
 const slackMebibytes = 8;

@@ -11,7 +11,7 @@ import type { Message } from '@flotilla/raft';
 import { clampInteger } from '@flotilla/wire';
 import { forgeBytes } from './forge.ts';
 import { callRaw, framed, openSession } from './raw-calls.ts';
-import { type Victim, startVictim } from './victim.ts';
+import { type Victim, startVictim } from './target-member.ts';
 
 const [FAILED_PRECONDITION, INVALID_ARGUMENT] = [9, 3];
 

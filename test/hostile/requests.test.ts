@@ -18,7 +18,7 @@ import {
 import { methodTypes } from '@flotilla/wire/descriptor';
 import { forgeBytes, forgeGarbage, forgeJson, forgeMessage } from './forge.ts';
 import { callHttp, callRaw, framed, openSession } from './raw-calls.ts';
-import { maxRequestBytes, startVictim } from './victim.ts';
+import { maxRequestBytes, startVictim } from './target-member.ts';
 
 const requestsEach = Number(process.env['REQUESTS'] ?? sized({ small: 24, full: 100 }));
 

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { type Setting, conformance } from '../conformance/etcd/rules.ts';
+import { type Setting, conformance } from '../conformance/etcd/support/rules.ts';
 
 const base64 = (value: string | Uint8Array): string => Buffer.from(value).toString('base64');
 

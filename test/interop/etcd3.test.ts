@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { Etcd3 } from 'etcd3';
 import t from 'tap';
-import { until } from '../conformance/etcd/rules.ts';
-import { serverKinds } from '../conformance/etcd/servers.ts';
+import { until } from '../conformance/etcd/support/rules.ts';
+import { serverKinds } from '../conformance/etcd/support/servers.ts';
 
 /** `etcd3` may keep the process for this long after a lock or an election has ended. */
 const ttlSeconds = 10;

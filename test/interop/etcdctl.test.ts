@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { until } from '../conformance/etcd/rules.ts';
-import { type Server, hasEtcd, serverKinds, startEtcd } from '../conformance/etcd/servers.ts';
+import { until } from '../conformance/etcd/support/rules.ts';
+import { type Server, hasEtcd, serverKinds, startEtcd } from '../conformance/etcd/support/servers.ts';
 
 const etcdctl = process.env['ETCDCTL_PATH'] ?? '/usr/bin/etcdctl';
 const env = { ...process.env, ETCDCTL_API: '3' };

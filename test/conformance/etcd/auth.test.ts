@@ -1,8 +1,8 @@
 /** `Auth`: users, roles, tokens, and what every service asks of its callers. */
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
-import { READ, READWRITE, WRITE, authRules, withToken } from './auth-rules.ts';
-import { bytes, openStream, text } from './client.ts';
-import { refusal, until } from './rules.ts';
+import { READ, READWRITE, WRITE, authRules, withToken } from './support/auth-rules.ts';
+import { bytes, openStream, text } from './support/client.ts';
+import { refusal, until } from './support/rules.ts';
 
 const ok = 'answered';
 const noUser = '3 etcdserver: user name is empty';

@@ -1,10 +1,18 @@
 /** `etcdserverpb.Cluster`: who the members are, how that changes, and what a learner answers. */
 import t, { type Test } from 'tap';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
-import { type Client, bytes, connect, number, openStream, text } from './client.ts';
-import { type Listed, addLearner, initialClusterFor, listed, membersOf, remove, whenHealthy } from './members.ts';
-import { conformance, refusal, until } from './rules.ts';
-import type { Place, RunningMember, Server } from './servers.ts';
+import { type Client, bytes, connect, number, openStream, text } from './support/client.ts';
+import {
+  type Listed,
+  addLearner,
+  initialClusterFor,
+  listed,
+  membersOf,
+  remove,
+  whenHealthy,
+} from './support/members.ts';
+import { conformance, refusal, until } from './support/rules.ts';
+import type { Place, RunningMember, Server } from './support/servers.ts';
 
 const elsewhere = 'http://127.0.0.1:1';
 

@@ -1,7 +1,7 @@
 /** `v3electionpb.Election`: campaigns, proclamations, observers, resignation. */
 import { type v3electionpb, fromId, toId } from '@flotilla/wire';
-import { type Client, bytes, number, text } from './client.ts';
-import { type Setting, conformance, refusal, until } from './rules.ts';
+import { type Client, bytes, number, text } from './support/client.ts';
+import { type Setting, conformance, refusal, until } from './support/rules.ts';
 
 type Campaigned = v3electionpb.CampaignResponse;
 

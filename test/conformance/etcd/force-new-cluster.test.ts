@@ -1,8 +1,8 @@
 /** A dead cluster whose first member is started again with `--force-new-cluster`. */
 import { fromUnsignedId } from '@flotilla/wire';
-import { bytes, kvText, number, text } from './client.ts';
-import { conformance } from './rules.ts';
-import { keyBeforeDeath, survivorKinds, writesBeforeDeath } from './servers.ts';
+import { bytes, kvText, number, text } from './support/client.ts';
+import { conformance } from './support/rules.ts';
+import { keyBeforeDeath, survivorKinds, writesBeforeDeath } from './support/servers.ts';
 
 conformance(
   'A forced new cluster',

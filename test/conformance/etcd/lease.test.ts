@@ -1,8 +1,8 @@
 /** `Lease`: grants, keep-alives, times left, revocation, expiry. */
 import t from 'tap';
 import { type etcdserverpb, fromId, toId } from '@flotilla/wire';
-import { type Client, type Stream, bytes, number, openStream, text } from './client.ts';
-import { type Setting, conformance, refusal, until } from './rules.ts';
+import { type Client, type Stream, bytes, number, openStream, text } from './support/client.ts';
+import { type Setting, conformance, refusal, until } from './support/rules.ts';
 
 type KeepAlive = Stream<etcdserverpb.LeaseKeepAliveRequest.$Properties, etcdserverpb.LeaseKeepAliveResponse>;
 

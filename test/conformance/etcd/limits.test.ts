@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type IncomingHttpHeaders, connect as connectHttp2 } from 'node:http2';
 import { etcdserverpb } from '@flotilla/wire';
-import { conformance, refusal } from './rules.ts';
+import { conformance, refusal } from './support/rules.ts';
 
 const maxRequestBytes = 8192;
 const overheadBytes = 512 * 1024;

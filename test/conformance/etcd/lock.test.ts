@@ -1,7 +1,7 @@
 /** `v3lockpb.Lock`: order of waiters, keys, lost leases, cancelled waits. */
 import { type v3lockpb, fromId, toId } from '@flotilla/wire';
-import { type Client, bytes, number, text } from './client.ts';
-import { type Setting, conformance, refusal, until } from './rules.ts';
+import { type Client, bytes, number, text } from './support/client.ts';
+import { type Setting, conformance, refusal, until } from './support/rules.ts';
 
 type LockResponse = v3lockpb.LockResponse;
 

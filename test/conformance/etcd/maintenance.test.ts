@@ -1,8 +1,8 @@
 /** `Maintenance` and `grpc.health.v1`: status, alarms, snapshots, hashes, defragmentation, leadership, downgrades. */
 import { createHash } from 'node:crypto';
 import { etcdserverpb, fromId, grpc, toId } from '@flotilla/wire';
-import { type Client, bytes, number, text } from './client.ts';
-import { type Setting, conformance, refusal } from './rules.ts';
+import { type Client, bytes, number, text } from './support/client.ts';
+import { type Setting, conformance, refusal } from './support/rules.ts';
 
 type AlarmResponse = etcdserverpb.AlarmResponse;
 

@@ -1,8 +1,8 @@
 /** Answers of a member without a leader: at once for callers that require a leader, in time for all others. */
 import t from 'tap';
-import { type Client, bytes, number, openStream } from './client.ts';
-import { conformance, refusal } from './rules.ts';
-import { leaderlessKinds } from './servers.ts';
+import { type Client, bytes, number, openStream } from './support/client.ts';
+import { conformance, refusal } from './support/rules.ts';
+import { leaderlessKinds } from './support/servers.ts';
 
 const metadata = { hasleader: 'true' };
 const noLeader = '14 etcdserver: no leader';

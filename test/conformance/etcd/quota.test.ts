@@ -1,7 +1,7 @@
 /** The space quota: reached, alarmed, and cleared by an operator. */
 import { etcdserverpb, toId } from '@flotilla/wire';
-import { type Client, bytes, number } from './client.ts';
-import { conformance, refusal } from './rules.ts';
+import { type Client, bytes, number } from './support/client.ts';
+import { conformance, refusal } from './support/rules.ts';
 
 const { GET, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;
 const { NOSPACE } = etcdserverpb.AlarmType;

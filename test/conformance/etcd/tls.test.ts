@@ -14,8 +14,8 @@ import t from 'tap';
 import type { ChannelTls } from '@flotilla/wire';
 import { type PairFiles, createAuthority } from '@flotilla/wire/test/support/certificates';
 import { certificateFiles } from '@flotilla/wire/test/support/certificate-files';
-import { bytes, connect, text } from './client.ts';
-import { type Setting, conformance, refusal } from './rules.ts';
+import { bytes, connect, text } from './support/client.ts';
+import { type Setting, conformance, refusal } from './support/rules.ts';
 
 const files = await certificateFiles(t);
 const server = await files.make('server');

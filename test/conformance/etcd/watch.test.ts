@@ -1,7 +1,7 @@
 /** `Watch.Watch`: creating and cancelling, order, catching up, filters, progress. */
 import { etcdserverpb, fromId } from '@flotilla/wire';
-import { type Client, type Stream, bytes, number, openStream, text, watchText } from './client.ts';
-import { type Setting, conformance, refusal, until } from './rules.ts';
+import { type Client, type Stream, bytes, number, openStream, text, watchText } from './support/client.ts';
+import { type Setting, conformance, refusal, until } from './support/rules.ts';
 
 type WatchStream = Stream<etcdserverpb.WatchRequest.$Properties, etcdserverpb.WatchResponse>;
 type Create = etcdserverpb.WatchCreateRequest.$Properties;

@@ -8,7 +8,7 @@ import { startContainerdCluster } from './containerd-cluster.ts';
 import { checkRule, type Rule, type RuntimeName } from './rule.ts';
 import { streamRules } from './streams.ts';
 import { usageRules } from './usage.ts';
-import { wishRules } from './wishes.ts';
+import { wishRules } from './pod-spec.ts';
 
 const rules: readonly Rule[] = [...streamRules, ...usageRules, ...wishRules];
 

@@ -11,9 +11,9 @@ import { RpcError } from '@flotilla/wire';
 import { attempt, callTimeoutMs } from './attempts.ts';
 import { call } from './calls.ts';
 import type { Callers } from './callers.ts';
-import { type Memory, type PastRead, shownBefore } from './memory.ts';
-import { pause } from './pause.ts';
-import type { Stage } from './stage.ts';
+import { type Memory, type PastRead, shownBefore } from './history.ts';
+import { pause } from '../pause.ts';
+import type { Stage } from '../testbed/testbed.ts';
 
 const keys = 16;
 /** All keys of the key clients, and no lease's. */

@@ -1,6 +1,6 @@
 /** Calls while members come and go. */
 import { RpcError } from '@flotilla/wire';
-import { pause } from './pause.ts';
+import { pause } from '../pause.ts';
 
 /** How long a client waits for an answer. */
 export const callTimeoutMs = 3000;

@@ -1,9 +1,9 @@
 /** Operators' work on the keyspace while clients write: compactions at any revision, with watchers behind them, and defragmentations. */
 import { attempt, callTimeoutMs } from './attempts.ts';
-import type { ChangeName, Counts } from './counts.ts';
+import type { ChangeName, Counts } from '../faults/counts.ts';
 import type { Work } from './key-clients.ts';
-import { shownBefore } from './memory.ts';
-import { pause } from './pause.ts';
+import { shownBefore } from './history.ts';
+import { pause } from '../pause.ts';
 import { followEverything } from './watchers.ts';
 
 /** Between two of them, at most. */

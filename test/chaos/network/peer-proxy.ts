@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
 import type { Link } from './network.ts';
-import { pause } from './pause.ts';
+import { pause } from '../pause.ts';
 
 export interface PeerProxyOptions {
   readonly port: number;

@@ -5,8 +5,8 @@ import { RpcError, clampInteger, fromId } from '@flotilla/wire';
 import { attempt, callTimeoutMs, insistently } from './attempts.ts';
 import { call } from './calls.ts';
 import type { Work } from './key-clients.ts';
-import type { Memory, Tenancy } from './memory.ts';
-import { pause } from './pause.ts';
+import type { Memory, Tenancy } from './history.ts';
+import { pause } from '../pause.ts';
 
 const leaseTtlSeconds = 2;
 

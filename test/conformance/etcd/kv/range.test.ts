@@ -1,7 +1,7 @@
 /** `KV.Range` and `KV.RangeStream`: intervals, revisions, sorting, limits, counts, filters. */
 import { etcdserverpb } from '@flotilla/wire';
-import { type Client, bytes, kvText, number, text } from './client.ts';
-import { type Setting, conformance, refusal } from './rules.ts';
+import { type Client, bytes, kvText, number, text } from '../support/client.ts';
+import { type Setting, conformance, refusal } from '../support/rules.ts';
 
 type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 

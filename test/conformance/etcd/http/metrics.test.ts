@@ -1,9 +1,9 @@
 /** The names on `/metrics`, held against those of a real etcd: each that ours lacks is named here, with the reason. */
 import t from 'tap';
 import { connectService, etcdserverpb, kvService, openChannel } from '@flotilla/wire';
-import { connect } from './client.ts';
-import { conformance } from './rules.ts';
-import { type Level, type Server, hasEtcd, ourThree, serverKinds, startEtcd } from './servers.ts';
+import { connect } from '../support/client.ts';
+import { conformance } from '../support/rules.ts';
+import { type Level, type Server, hasEtcd, ourThree, serverKinds, startEtcd } from '../support/servers.ts';
 
 const { ACTIVATE, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;
 

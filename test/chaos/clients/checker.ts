@@ -12,7 +12,7 @@ import {
   emptyKeyspace,
   execute,
 } from '@flotilla/simulator';
-import type { LocalRead, Memory, PastRead, SeenEvent, WatchMemory } from './memory.ts';
+import type { LocalRead, Memory, PastRead, SeenEvent, WatchMemory } from './history.ts';
 
 export type Question = 'linearizable' | 'watches' | 'leases' | 'local reads' | 'past reads';
 export type Verdicts = Readonly<Record<Question, readonly string[]>>;

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import http, { type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { WebSocket } from 'ws';
-import { bytes } from './client.ts';
-import { type Setting, conformance } from './rules.ts';
+import { bytes } from '../support/client.ts';
+import { type Setting, conformance } from '../support/rules.ts';
 
 type Json = Record<string, unknown>;
 

@@ -1,7 +1,7 @@
 /** `KV.Put`, `KV.DeleteRange` and `KV.Compact`. */
 import { fromId, toId } from '@flotilla/wire';
-import { bytes, kvText, number, text } from './client.ts';
-import { conformance, refusal } from './rules.ts';
+import { bytes, kvText, number, text } from '../support/client.ts';
+import { conformance, refusal } from '../support/rules.ts';
 
 const zero = bytes('\0');
 const noLease = '5 etcdserver: requested lease not found';

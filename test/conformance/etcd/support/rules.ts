@@ -73,7 +73,7 @@ export function conformance(
   }
 }
 
-const divergences = readFileSync(new URL('../../../docs/divergence.md', import.meta.url), 'utf8');
+const divergences = readFileSync(new URL('../../../../docs/divergence.md', import.meta.url), 'utf8');
 
 function holdsIn({ since, cluster, divergence, differsSince }: Rule, { level, isOurs, targets }: Server): boolean {
   if (divergence !== undefined) {

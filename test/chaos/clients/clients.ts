@@ -7,9 +7,9 @@ import { Callers } from './callers.ts';
 import { type HousekeepingOptions, keepHouse, visit } from './housekeeping.ts';
 import { KeyClient, type Work } from './key-clients.ts';
 import { keepLeases } from './lease-clients.ts';
-import { type Memory, createMemory } from './memory.ts';
-import { pause } from './pause.ts';
-import type { Stage } from './stage.ts';
+import { type Memory, createMemory } from './history.ts';
+import { pause } from '../pause.ts';
+import type { Stage } from '../testbed/testbed.ts';
 import { followEverything } from './watchers.ts';
 
 const keyClients = 8;

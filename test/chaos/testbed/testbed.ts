@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type MemberPlan, type MemberProcess, spawnMember, stopProcess } from '@flotilla/brain/test/support/cluster';
-import { type Teardown, flotillaCommand } from '../e2e/support/cluster.ts';
+import { type Teardown, flotillaCommand } from '../../e2e/support/cluster.ts';
 import type { ProcessFaults } from './fault-hooks.ts';
-import type { ChannelTarget, Network, Place } from './network.ts';
+import type { ChannelTarget, Network, Place } from '../network/network.ts';
 import { type SmallDisk, mountSmallDisk, needsMount } from './small-disk.ts';
 
 /** Small enough that a member that was away needs a snapshot. Members come and go while others are dead: nobody is asked for health. */

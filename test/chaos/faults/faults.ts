@@ -1,10 +1,10 @@
 /** The faults of members. Each begins, lasts a while, and is undone. */
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { contentEndOf, cut, deletion, filesUnder, flip } from '../corruption/damage.ts';
-import type { CableFaults } from './network.ts';
-import { pause } from './pause.ts';
-import type { Stage } from './stage.ts';
+import { contentEndOf, cut, deletion, filesUnder, flip } from '../../corruption/damage.ts';
+import type { CableFaults } from '../network/network.ts';
+import { pause } from '../pause.ts';
+import type { Stage } from '../testbed/testbed.ts';
 
 /** Undoes what began. */
 export type Undo = () => Promise<void> | void;

@@ -1,7 +1,7 @@
 /** The part of `/metrics` about the other members. */
-import type { Client } from './client.ts';
-import { addLearner, initialClusterFor, membersOf, remove } from './members.ts';
-import { conformance, until } from './rules.ts';
+import type { Client } from '../support/client.ts';
+import { addLearner, initialClusterFor, membersOf, remove } from '../support/members.ts';
+import { conformance, until } from '../support/rules.ts';
 import { toId } from '@flotilla/wire';
 
 const knownName = 'etcd_network_known_peers';

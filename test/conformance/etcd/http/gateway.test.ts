@@ -1,6 +1,6 @@
 /** The JSON gateway and the other HTTP paths of the client port. */
 import http, { type IncomingMessage } from 'node:http';
-import { type Setting, conformance, until } from './rules.ts';
+import { type Setting, conformance, until } from '../support/rules.ts';
 
 interface Reply {
   readonly status: number;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { selfSigned, startEtcd } from '../components/api-server.ts';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
-import type { Teardown } from './victim.ts';
+import type { Teardown } from './target-member.ts';
 
 export interface ApiVictim {
   /** Carries REST and gRPC. */

@@ -1,8 +1,8 @@
 /** Ways of clients to the members, whoever is one at the moment. */
 import { type TestClient, clientOf } from '@flotilla/brain/test/support/cluster';
 import { openChannel } from '@flotilla/wire';
-import type { ChannelTarget } from './network.ts';
-import type { Stage } from './stage.ts';
+import type { ChannelTarget } from '../network/network.ts';
+import type { Stage } from '../testbed/testbed.ts';
 
 export interface Called {
   readonly member: number;

@@ -3,7 +3,7 @@ import http, { type IncomingHttpHeaders } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { text as textOf } from 'node:stream/consumers';
 import { once } from 'node:events';
-import { type Setting, conformance } from './rules.ts';
+import { type Setting, conformance } from '../support/rules.ts';
 
 type Target = Pick<Setting, 'client'>;
 

@@ -1,8 +1,8 @@
 /** `KV.Txn`: compares, branches, nesting, and what it answers. */
 import { etcdserverpb } from '@flotilla/wire';
-import { bytes, kvText, number, text } from './client.ts';
-import { type Compare, del, get, put, revisionOf, txn } from './operations.ts';
-import { conformance } from './rules.ts';
+import { bytes, kvText, number, text } from '../support/client.ts';
+import { type Compare, del, get, put, revisionOf, txn } from '../support/operations.ts';
+import { conformance } from '../support/rules.ts';
 
 const { CompareResult, CompareTarget } = etcdserverpb.Compare;
 

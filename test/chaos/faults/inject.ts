@@ -1,9 +1,9 @@
 /** Faults, one after the other or two at a time, all undone in the end. */
 import type { Counts } from './counts.ts';
 import { type FaultName, type Undo, faultsByName, isPossible, lonelyFaults } from './faults.ts';
-import { pause } from './pause.ts';
-import type { Stage } from './stage.ts';
-import type { Turns } from './turns.ts';
+import { pause } from '../pause.ts';
+import type { Stage } from '../testbed/testbed.ts';
+import type { Turns } from './mutex.ts';
 
 /** Between faults, at most. */
 const calmMs = 600;

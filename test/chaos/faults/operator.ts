@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type etcdserverpb, toId } from '@flotilla/wire';
-import { attempt, callTimeoutMs, insistently } from './attempts.ts';
-import type { Callers } from './callers.ts';
-import type { Stage } from './stage.ts';
+import { attempt, callTimeoutMs, insistently } from '../clients/attempts.ts';
+import type { Callers } from '../clients/callers.ts';
+import type { Stage } from '../testbed/testbed.ts';
 
 type Listed = etcdserverpb.Member.$Properties;
 

@@ -1,8 +1,8 @@
 /** The refusals of `KV.Txn`, their order, and that a refused transaction writes nothing. */
 import { type etcdserverpb, fromId } from '@flotilla/wire';
-import { bytes, number } from './client.ts';
-import { type Compare, type Op, del, get, put, revisionOf, txn } from './operations.ts';
-import { conformance, refusal } from './rules.ts';
+import { bytes, number } from '../support/client.ts';
+import { type Compare, type Op, del, get, put, revisionOf, txn } from '../support/operations.ts';
+import { conformance, refusal } from '../support/rules.ts';
 
 const duplicate = '3 etcdserver: duplicate key given in txn request';
 const compacted = '11 etcdserver: mvcc: required revision has been compacted';

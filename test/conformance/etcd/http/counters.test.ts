@@ -1,9 +1,9 @@
 /** Compares the metrics that a load changes with those of a real etcd under the same load. */
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
-import { type Client, bytes, connect, openStream } from './client.ts';
-import { refusal } from './rules.ts';
-import { type Server, hasEtcd, serverKinds } from './servers.ts';
+import { type Client, bytes, connect, openStream } from '../support/client.ts';
+import { refusal } from '../support/rules.ts';
+import { type Server, hasEtcd, serverKinds } from '../support/servers.ts';
 
 /** Metrics that a load must have counted, by name and labels. */
 const countedNames = [

@@ -1,7 +1,7 @@
 /** The judge says nothing of a history that is right, and finds what is wrong with one that was spoilt. */
 import t from 'tap';
-import { type Question, judge } from './judge.ts';
-import { type Memory, type SeenAnswer, type SeenEvent, createMemory } from './memory.ts';
+import { type Question, judge } from './checker.ts';
+import { type Memory, type SeenAnswer, type SeenEvent, createMemory } from './history.ts';
 
 const row = (value: string, revision: number, more: { createRevision?: number; version?: number } = {}) => ({
   key: 'k',

@@ -1,9 +1,9 @@
 /** The members of a round change: two more than it began with, and back, with some replaced on the way. */
 import type { ChangeName, Counts } from './counts.ts';
 import type { Operator } from './operator.ts';
-import { pause } from './pause.ts';
-import type { Stage } from './stage.ts';
-import type { Turns } from './turns.ts';
+import { pause } from '../pause.ts';
+import type { Stage } from '../testbed/testbed.ts';
+import type { Turns } from './mutex.ts';
 
 /** Between two changes, at most. */
 const restMs = 2000;

@@ -3,7 +3,7 @@ import { rowOf } from '@flotilla/simulator';
 import { clampInteger, type etcdserverpb } from '@flotilla/wire';
 import { attempt } from './attempts.ts';
 import type { Callers } from './callers.ts';
-import type { Memory, SeenEvent, WatchMemory } from './memory.ts';
+import type { Memory, SeenEvent, WatchMemory } from './history.ts';
 
 export interface WatcherOptions {
   readonly name: string;
