@@ -26,7 +26,7 @@ packages/api/gen/fields.js: node_modules/.installed $(wildcard packages/api/scri
 	node packages/api/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
-BUNDLED := packages/*/dist packages/*/gen packages/*/package.json packages/dashboard/src packages/cli/scripts package.json package-lock.json
+BUNDLED := packages/*/dist packages/*/gen packages/*/package.json packages/*/src packages/cli/scripts package.json package-lock.json
 # The first file that is newer than the bundle. Without a bundle it prints a complaint, which counts too.
 NEWER := find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/LICENSES.txt -print -quit 2>&1
 

@@ -7,10 +7,11 @@
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
  */
 import { createHash } from 'node:crypto';
-import { copyFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { basename } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { readScript } from '@flotilla/base/child-process';
 import { build } from 'esbuild';
 import { writeDoorTypes } from './door-types.js';
 import { licencesOf } from './licences.js';
@@ -97,6 +98,25 @@ const ownFiles = {
     }));
   },
 };
+
+/** File name → text, for all that `readScript` can load. */
+const scripts = {};
+for (const name of readdirSync(`${root}packages`)) {
+  const files = readdirSync(`${root}packages/${name}/src`, { recursive: true });
+  for (const file of files.filter((one) => /[.](sh|pl|cjs)$/.test(one))) {
+    if (basename(file) in scripts) throw new Error(`two scripts are named ${basename(file)}`);
+    scripts[basename(file)] = readScript(pathToFileURL(`${root}packages/${name}/src/${file}`));
+  }
+}
+const embeddedScripts = {
+  name: 'embedded-scripts',
+  setup({ onLoad }) {
+    onLoad({ filter: /[\\/]child-process[\\/]script[.]js$/ }, () => ({
+      contents: `const scripts = ${JSON.stringify(scripts)}; export const readScript = (url) => scripts[url.pathname.split('/').pop()];`,
+    }));
+  },
+};
+
 /** LevelDB's binaries for the systems that the package is for. */
 const levelSystems = ['darwin-x64+arm64', 'linux-arm64', 'linux-x64', 'win32-x64'];
 
@@ -137,7 +157,7 @@ const options = {
   logLevel: 'warning',
   metafile: true,
 };
-const plugins = [onDemand, ownFiles];
+const plugins = [onDemand, ownFiles, embeddedScripts];
 const main = 'packages/cli/dist/main.js';
 
 rmSync(`${outdir}.new`, { recursive: true, force: true });

@@ -3,10 +3,9 @@
  * directories may be closed even to their owner. Root of a world with the same users can remove them all. `rm` also
  * handles paths that are too long for Node.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { codeOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import { newUserSpace } from './runtime/sandbox/user-space.ts';
 import { toolEnvironment } from './runtime/sandbox/tools.ts';
 
@@ -17,11 +16,9 @@ export async function removeTree(path: string): Promise<void> {
   } catch (error) {
     if (process.platform !== 'linux' || !['EACCES', 'EPERM', 'ENOTEMPTY', 'ENAMETOOLONG'].includes(codeOf(error) ?? ''))
       throw error;
-    const child = spawn('unshare', [...newUserSpace(), 'rm', '-rf', '--', path], {
+    const { code } = await runProgram(['unshare', ...newUserSpace(), 'rm', '-rf', '--', path], {
       env: toolEnvironment(),
-      stdio: 'ignore',
     });
-    const [code] = (await once(child, 'exit')) as [number | null];
     if (code !== 0) throw error;
   }
 }

@@ -8,6 +8,7 @@ import { createBench } from '../dist/runtime/compliance-bench.js';
 import { startContainerd, testImage, withContainerd, type Containerd } from './support/containerd-bench.ts';
 import { openPrivateRegistry } from './support/image-bench.ts';
 import { isReady, openKubelet, sh, type KubeletBench } from './support/kubelet-bench.ts';
+import { openInheritableFiles } from './support/leaked-descriptors.ts';
 import { until } from './support/runtime-bench.ts';
 
 /** One for all tests: each removes its pods. */
@@ -46,6 +47,7 @@ const compliance: ComplianceOptions = {
   // containerd writes the logs, and they are shortened afterwards.
   logFileMaxBytes: 200 << 20,
 };
+await openInheritableFiles(t);
 runtimeCompliance(compliance);
 
 /** The kubelet on containerd: its pods end with the test. */

@@ -1,11 +1,13 @@
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/kubelet';
+import { openInheritableFiles } from './support/leaked-descriptors.ts';
 import { isRoot, plainUser, runAgain } from './support/other-users.ts';
 import { openBench } from './support/runtime-bench.ts';
 
 const greeter = (port: number): string =>
   `require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
 
+await openInheritableFiles(t);
 runtimeCompliance({
   register: (sentence, run) => void t.test(`the process runtime: ${sentence}`, run),
   open() {

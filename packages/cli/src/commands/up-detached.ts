@@ -1,8 +1,8 @@
 /** `flotilla up --detach`: starts the foreground command in a session of its own, and returns when it is ready. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';
+import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { loadClusterConfig } from '../config/load.ts';
 import { prepareStateDirectory, stateDirectory } from '../state/state-directory.ts';
 

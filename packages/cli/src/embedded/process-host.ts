@@ -1,7 +1,7 @@
 /** Starts the process that runs a cluster with real pods (`real-cluster.ts`). That process outlives a killed program, and cleans up after it. */
-import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
 import type { ClusterHost } from './cluster-host.ts';
 
 type Ready = Pick<ClusterHost, 'access' | 'kubeconfig'>;
@@ -11,10 +11,10 @@ export type ProcessMessage =
   | { readonly type: 'failed'; readonly code: string; readonly message: string };
 
 export async function startProcess({ nodes }: { readonly nodes: number }): Promise<ClusterHost> {
-  const child = fork(fileURLToPath(new URL('./start.cjs', import.meta.url)), ['real-cluster', String(nodes)], {
+  const start = fileURLToPath(new URL('./start.cjs', import.meta.url));
+  const child = spawn(process.execPath, [start, 'real-cluster', String(nodes)], {
     // The cluster must not get a test runner's loaders and debuggers, nor signals that are sent to the runner's process
     // group.
-    execArgv: [],
     env: { ...process.env, NODE_OPTIONS: undefined },
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],

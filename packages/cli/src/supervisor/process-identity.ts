@@ -2,8 +2,8 @@
  * Identifies a process by its start time, so that it is not confused with a later process with the same pid. Also finds
  * the owner of a process.
  */
-import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
+import { runProgramSync } from '@flotilla/base/child-process';
 
 /** A text that no other process has, nor had before the machine's last boot; undefined when there is no such process. */
 export function processIdentity(pid: number): string | undefined {
@@ -29,7 +29,9 @@ export function processOwner(pid: number): number {
 }
 
 function askPs(pid: number, column: string): string {
-  return execFileSync('ps', ['-o', column, '-p', String(pid)], { encoding: 'utf8' }).trim();
+  const { code, stdout, stderr } = runProgramSync(['ps', '-o', column, '-p', String(pid)]);
+  if (code !== 0) throw new Error(`ps found no process ${pid}: ${stderr}`);
+  return stdout.trim();
 }
 
 function startedAt(pid: number): string | undefined {

@@ -9,9 +9,9 @@
  *
  * The child holds one end of an IPC channel: when this process dies, however it dies, the channel closes and the child ends.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { type Backoff, type Clock, OperatingError, type Randomness, type Timer, createBackoff } from '@flotilla/base';
+import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { asChildMessage } from './child-messages.ts';
 
 export interface ProcessSpec {

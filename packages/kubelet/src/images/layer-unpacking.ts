@@ -3,7 +3,6 @@
  * containers' world: owners, hard links, extended attributes and rights are as the image has them, as far as the world has the users. `tar`
  * follows no link that an archive brought, and writes nowhere else.
  */
-import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -11,6 +10,7 @@ import { dirname, join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { codeOf, sleep, type Clock } from '@flotilla/base';
+import { runProgram, spawn } from '@flotilla/base/child-process';
 import { extract, pack } from 'tar-stream';
 import { readJson, writeJson } from '../durable-file.ts';
 import { removeTree } from '../remove-tree.ts';
@@ -117,18 +117,9 @@ async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): P
 async function refuseLinks({ directories, whiteouts }: LayerAdditions, { target, users }: Target): Promise<void> {
   const ways = [...new Set([...Object.keys(directories), ...whiteouts].flatMap(ancestorsOf))];
   if (ways.length === 0) return;
-  const [file = '', ...args] = users.command([
-    'xargs',
-    '-0',
-    'sh',
-    '-c',
-    'for way; do test ! -L "$way" || exit 255; done',
-    'sh',
-  ]);
-  const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'ignore'] });
-  // The child stops reading at the first link.
-  child.stdin.on('error', () => undefined).end(ways.map((way) => `${join(target, way)}\0`).join(''));
-  const [code] = (await once(child, 'close')) as [number | null];
+  const argv = users.command(['xargs', '-0', 'sh', '-c', 'for way; do test ! -L "$way" || exit 255; done', 'sh']);
+  const input = ways.map((way) => `${join(target, way)}\0`).join('');
+  const { code } = await runProgram(argv, { env: toolEnvironment(), input });
   if (code !== 0) throw unusable('a directory of a layer is a link too');
 }
 

@@ -1,6 +1,6 @@
 /** Runs the programs that set up the machine's network: `ip`, `bridge`, `nft`, and CNI plugins. */
-import { execFile } from 'node:child_process';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../runtime/sandbox/tools.ts';
 
 interface ToolInput {
@@ -8,22 +8,18 @@ interface ToolInput {
   readonly env?: NodeJS.ProcessEnv;
 }
 
-const limits = { timeout: 240_000, killSignal: 'SIGKILL', maxBuffer: 64 << 20 } as const;
+const timeoutMs = 240_000;
 
-/** @returns the program's output. @throws OperatingError `NETWORK_SETUP_FAILED` with the program's complaint */
-export function runTool([file = '', ...args]: readonly string[], { input = '', env }: ToolInput = {}): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const child = execFile(
-      file,
-      args,
-      { ...limits, env: { ...toolEnvironment(), ...env } },
-      (error, stdout, stderr) => {
-        if (!error) return resolve(stdout);
-        const complaint = `${stdout} ${stderr}`.replace(/\s+/g, ' ').trim() || error.message;
-        reject(new OperatingError('NETWORK_SETUP_FAILED', `${file}: ${complaint}`, { cause: error }));
-      },
-    );
-    // A program may end without reading its input. Its exit code tells how it went.
-    child.stdin?.on('error', () => child.stdin?.destroy()).end(input);
+/** @returns the program's stdout. @throws OperatingError `NETWORK_SETUP_FAILED` with the program's output */
+export async function runTool(argv: readonly string[], { input = '', env }: ToolInput = {}): Promise<string> {
+  const options = { input, timeoutMs, env: { ...toolEnvironment(), ...env } };
+  const { code, stdout, stderr } = await runProgram(argv, options).catch((error: unknown) => {
+    throw new OperatingError('NETWORK_SETUP_FAILED', `${argv[0]}: ${messageOf(error)}`, { cause: error });
   });
+  if (code === 0) return stdout;
+  const output = `${stdout} ${stderr}`.replace(/\s+/g, ' ').trim();
+  throw new OperatingError(
+    'NETWORK_SETUP_FAILED',
+    `${argv[0]}: ${output || (code === null ? 'killed' : `exit code ${code}`)}`,
+  );
 }

@@ -202,6 +202,20 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     if (options.otherUser) equal(lines[0], `${uid} ${gid} ${gid}`);
   });
 
+  sentence('a container and its commands start with descriptors 0, 1 and 2 only', async (bench) => {
+    // `ls` itself reads the directory through descriptor 3.
+    const cmd = options.shell('echo $(ls /proc/self/fd)');
+    const id = await bench.create(await bench.runPod(), 'echo $(ls /proc/self/fd); exec sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    deepEqual(await logHolds(bench, id, '0 1 2'), ['0 1 2 3']);
+    const { stdout } = await bench.runtime.execSync({ container_id: id, cmd, timeout: 0 });
+    equal(Buffer.from(stdout).toString(), '0 1 2 3\n');
+    for (const tty of [false, true]) {
+      const command = await bench.opened.node.streaming.exec({ container_id: id, cmd, tty, stdin: tty });
+      equal((await text(command.stdout)).trim(), '0 1 2 3');
+    }
+  });
+
   if (options.isolates) isolation(sentence);
 
   sentence('a pod is reached at its address', async (bench) => {

@@ -1,8 +1,6 @@
 /** Runs the programs that give files to the users of containers. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { text } from 'node:stream/consumers';
 import { OperatingError } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import type { FileOwners } from './node-runtime.ts';
 import { toolEnvironment } from './sandbox/tools.ts';
 
@@ -10,14 +8,9 @@ import { toolEnvironment } from './sandbox/tools.ts';
 export function fileOwners(asRoot: (words: readonly string[]) => readonly string[]): FileOwners {
   return {
     async run(words) {
-      const [file = '', ...args] = asRoot(words);
-      const child = spawn(file, args, { env: toolEnvironment(), stdio: ['ignore', 'ignore', 'pipe'] });
-      const [complaint, [code]] = await Promise.all([
-        text(child.stderr),
-        once(child, 'close') as Promise<[number | null]>,
-      ]);
+      const { code, stderr } = await runProgram(asRoot(words), { env: toolEnvironment() });
       if (code === 0) return;
-      throw new OperatingError('MOUNT_FAILED', complaint.trim() || `${words[0]} ended with ${code}`);
+      throw new OperatingError('MOUNT_FAILED', stderr.trim() || `${words[0]} ended with ${code}`);
     },
   };
 }

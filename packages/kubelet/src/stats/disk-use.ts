@@ -1,10 +1,8 @@
 /** The room that a directory takes, as `du` counts it. Links are not followed, and what can't be read is not counted. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { codeOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 
 export interface DiskUse {
   readonly bytes: number;
@@ -31,9 +29,8 @@ export async function diskUseOf(path: string): Promise<DiskUse> {
 }
 
 async function du(path: string, unit: string): Promise<number> {
-  const child = spawn('du', ['--summarize', unit, '--', path], { stdio: ['ignore', 'pipe', 'ignore'] });
-  const [printed] = await Promise.all([text(child.stdout), once(child, 'close')]);
-  return Number.parseInt(printed, 10) || 0;
+  const { stdout } = await runProgram(['du', '--summarize', unit, '--', path]);
+  return Number.parseInt(stdout, 10) || 0;
 }
 
 async function walked(path: string): Promise<DiskUse> {

@@ -2,10 +2,8 @@
  * One table of nftables, which only this process changes. The table outlives its process: the next process replaces it, in one transaction
  * unless the table is too large for that.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { text } from 'node:stream/consumers';
 import { OperatingError, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import { type Command, type Part, TableContent } from './ruleset.ts';
 
 export interface NftTable {
@@ -108,20 +106,9 @@ function transactions(commands: readonly Command[], elementsMax: number): readon
 
 /** @throws OperatingError `NFT_FAILED` */
 async function runNft(flags: readonly string[], script: string): Promise<void> {
-  const child: ChildProcess = spawn('nft', [...flags, '-f', '-'], {
-    env: toolEnvironment,
-    stdio: ['pipe', 'ignore', 'pipe'],
-  });
-  const complaint = child.stderr ? text(child.stderr) : Promise.resolve('');
-  const ended = once(child, 'close') as Promise<[number | null]>;
-  // nft may end before it has read everything; its error output says why.
-  child.stdin?.on('error', () => undefined);
-  child.stdin?.end(`${script}\n`);
-  const code = await ended.then(
-    ([status]) => status,
-    () => null,
-  );
-  if (code === 0) return;
-  const [reason = ''] = (await complaint).trim().split('\n');
+  const options = { env: toolEnvironment, input: `${script}\n` };
+  const result = await runProgram(['nft', ...flags, '-f', '-'], options).catch(() => undefined);
+  if (result?.code === 0) return;
+  const [reason = ''] = (result?.stderr ?? '').trim().split('\n');
   throw new OperatingError('NFT_FAILED', reason || 'the program "nft" cannot be started');
 }

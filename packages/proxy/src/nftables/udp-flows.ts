@@ -4,8 +4,8 @@
  * rules. So the proxy compares the kernel's flows with the routes, and makes the kernel forget those that lead
  * elsewhere, by the program `conntrack`.
  */
-import { execFile } from 'node:child_process';
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import { type Endpoint, type Route, type RouteTable, endpointKey, routeKey } from '../table/route.ts';
 import { toolEnvironment } from './nft-table.ts';
 
@@ -77,10 +77,8 @@ async function forget({ host, port, endpoint }: Flows): Promise<void> {
 
 /** @returns the output of the program; undefined when the program has failed */
 function conntrack([verb = '', ...filter]: readonly string[]): Promise<string | undefined> {
-  const options = { env: toolEnvironment, maxBuffer: 2 ** 26 };
-  return new Promise((resolve) => {
-    execFile('conntrack', [verb, '--proto', 'udp', ...filter], options, (error, text) =>
-      resolve(error ? undefined : text),
-    );
-  });
+  return runProgram(['conntrack', verb, '--proto', 'udp', ...filter], { env: toolEnvironment }).then(
+    ({ code, stdout }) => (code === 0 ? stdout : undefined),
+    () => undefined,
+  );
 }

@@ -1,9 +1,9 @@
 /** Looks for seeds that catch mutants: in another process, because what was loaded once stays as it was. */
-import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { seededRandomness } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
 import { seedsFrom } from '../farm/farm.ts';
 import { type Plan, drawPlan } from '../run/plan.ts';
 import { Chance } from '../environment/chance.ts';
@@ -68,7 +68,9 @@ export function seedsFor({ profile, needs, scenario }: Mutant, from: number, cou
 }
 
 export function startHunter(): Hunter {
-  const child = fork(probe, { execArgv: [`--max-semi-space-size=${semiSpaceMb}`] });
+  const child = spawn(process.execPath, [`--max-semi-space-size=${semiSpaceMb}`, probe], {
+    stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
+  });
   const ended = new AbortController();
   child.on('exit', (code, signal) => ended.abort(`the process that runs mutants ended with ${code ?? signal}`));
   return {

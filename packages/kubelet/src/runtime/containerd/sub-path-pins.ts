@@ -3,13 +3,12 @@
  * a `subPath` before that, and lead the mount to the machine's files (CVE-2017-1002101). So the file is opened, checked, and mounted at a
  * *pin*: a path that no container can change. containerd gets the pin, which is needed only until the container has started.
  */
-import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
 import { lstat, mkdir, open, readdir, readlink, rmdir, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { type Logger, OperatingError, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import type { Mount } from '../cri.ts';
 import { toolEnvironment } from '../sandbox/tools.ts';
 
@@ -91,6 +90,7 @@ async function unpin(path: string): Promise<void> {
   await ((await lstat(path)).isDirectory() ? rmdir(path) : unlink(path));
 }
 
-function run(file: string, args: readonly string[]): Promise<unknown> {
-  return promisify(execFile)(file, args, { env: toolEnvironment() });
+async function run(file: string, args: readonly string[]): Promise<void> {
+  const { code, stderr } = await runProgram([file, ...args], { env: toolEnvironment() });
+  if (code !== 0) throw new Error(`${file} exited with code ${code}: ${stderr.trim()}`);
 }

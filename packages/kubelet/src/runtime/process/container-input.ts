@@ -2,12 +2,12 @@
  * The standard input of a container: a named pipe in the container's folder, so that clients can attach to it, also after a restart of the
  * kubelet. It never ends by itself. With `stdinOnce`, it ends when the first attached client leaves.
  */
-import { spawnSync } from 'node:child_process';
 import { closeSync, constants, existsSync, openSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { OperatingError } from '@flotilla/base';
+import { runProgramSync } from '@flotilla/base/child-process';
 import type { ContainerConfig } from '../cri.ts';
 
 export interface ContainerInput {
@@ -25,7 +25,7 @@ export function openContainerInput(
   // A program with a terminal would see the end of its input if there were no pipe.
   if (!stdin && !tty) return undefined;
   const path = pathIn(directory);
-  if (!existsSync(path) && spawnSync('mkfifo', ['-m', '600', path]).status !== 0) {
+  if (!existsSync(path) && runProgramSync(['mkfifo', '-m', '600', path]).code !== 0) {
     throw new OperatingError('INVALID_CONTAINER', 'the standard input cannot be made: mkfifo failed');
   }
   // A reader that also holds the pipe open for writing never sees its end.

@@ -6,11 +6,11 @@
  * the log is whole. The group's leader decides the exit: when it ends, the rest of the group is killed, as in a PID
  * namespace.
  */
-import { spawn } from 'node:child_process';
 import { closeSync, fchmodSync, mkdirSync, openSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { OperatingError, assert, messageOf, sleep, type Clock, type Logger, type Timer } from '@flotilla/base';
+import { spawnConfirmed } from '@flotilla/base/child-process';
 import type { LinuxContainerResources } from '../cri.ts';
 import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import type { ContainerCgroup } from './container-cgroup.ts';
@@ -264,16 +264,12 @@ export class ContainerProcess {
     const stdin = this.#input?.fd ?? ('ignore' as const);
     let exited: Promise<ContainerExit>;
     try {
-      const child = spawn(file, args, {
+      const { child, started } = spawnConfirmed(file, args, {
         ...launch,
         detached: true,
         stdio: [stdin, stdout, stderr, ...(reportsStart ? ['pipe' as const] : [])],
       });
       const { pid } = child;
-      const settled = new Promise<void>((resolveSpawn, reject) => {
-        child.once('spawn', resolveSpawn);
-        child.once('error', reject);
-      });
       exited = new Promise((resolveExit) => {
         child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
       });
@@ -281,7 +277,7 @@ export class ContainerProcess {
       // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
       if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
       if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
-      await settled;
+      await started;
       if (reportsStart) await programBegan(child.stdio[3]);
     } finally {
       for (const fd of [stdin, stdout, stderr]) if (fd !== 'ignore') closeSync(fd);

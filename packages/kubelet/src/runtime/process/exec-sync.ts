@@ -1,6 +1,6 @@
 /** Runs a command beside a container: started as the container's own process is, marker included, so that it ends with the container. */
-import { spawn } from 'node:child_process';
 import { OperatingError, messageOf, type Clock, type Timer } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
 import type { ExecSyncResponse } from '../cri.ts';
 import type { Program } from './isolation.ts';
 import { exitCodeOfSignal, sendSignal } from './signals.ts';

@@ -3,8 +3,8 @@
  * process holds open. A line on the pipe means a clean shutdown. The end of the pipe without a line means that the
  * process died.
  */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../sandbox/tools.ts';
 import { markerVariable } from './environment.ts';
 

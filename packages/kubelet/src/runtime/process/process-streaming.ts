@@ -1,8 +1,8 @@
 /** Connections to the programs of containers that are processes of this machine. */
-import { spawn, type ChildProcess } from 'node:child_process';
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
 import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import { spawn, type ChildProcess } from '@flotilla/base/child-process';
 import type { ConnectedProgram, StreamingService } from '../streaming.ts';
 import type { ContainerProcess } from './container-process.ts';
 import type { Program } from './isolation.ts';

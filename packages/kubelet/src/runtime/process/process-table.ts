@@ -3,7 +3,7 @@
  * and the boot it belongs to. A zombie counts as gone.
  */
 import { closeSync, openSync, readFileSync, readSync, readdirSync } from 'node:fs';
-import { spawnSync } from 'node:child_process';
+import { runProgramSync } from '@flotilla/base/child-process';
 import type { NetworkInterfaceUsage } from '../cri-stats.ts';
 
 export interface ProcessIdentity {
@@ -171,9 +171,9 @@ function readProcFile(path: string): string | undefined {
 }
 
 function readPortableStat(pid: number): ProcessStat | undefined {
-  const { status, stdout } = spawnSync('ps', ['-o', 'state=,lstart=', '-p', String(pid)], { encoding: 'utf8' });
-  const match = /^\s*(\S)\S*\s+(.+?)\s*$/.exec(stdout ?? '');
+  const { code, stdout } = runProgramSync(['ps', '-o', 'state=,lstart=', '-p', String(pid)]);
+  const match = /^\s*(\S)\S*\s+(.+?)\s*$/.exec(stdout);
   const [, state, startTime] = match ?? [];
-  if (status !== 0 || state === undefined || startTime === undefined) return undefined;
+  if (code !== 0 || state === undefined || startTime === undefined) return undefined;
   return { state, sessionId: 0, startTime };
 }

@@ -1,7 +1,7 @@
 /** Terminals for programs, made by the machine's `script`: Node has none of its own. */
-import { spawn } from 'node:child_process';
 import { readlinkSync } from 'node:fs';
 import { sleep, type Clock } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
 import type { TerminalSize } from '../streaming.ts';
 import { toolEnvironment } from '../sandbox/tools.ts';
 import { descendantsOf } from './process-table.ts';

@@ -3,10 +3,10 @@
  * file names both, so that the next owner finds them. The keeper ends when the file is gone: nobody could find the
  * world any more.
  */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
 import { isRecord, readJson, writeJson } from '../../durable-file.ts';
 import { identifyChild, isRunning, type ProcessIdentity } from '../process/process-table.ts';
 import { signalGroup } from '../process/signals.ts';

@@ -2,10 +2,10 @@
  * A _last will_ removes everything that a process has made on the machine, however the process ends. A shell waits at a
  * pipe whose other end only this process holds, and runs its script when the pipe closes.
  */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
+import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
 export interface LastWill {

@@ -3,10 +3,10 @@
  * no data passes through it: it connects on behalf of this process, and listens at addresses that exist only inside. It
  * is started by the first call, and ends with its world or its owner.
  */
-import { spawn, type ChildProcess } from 'node:child_process';
 import { Socket as DatagramSocket, type SocketType } from 'node:dgram';
 import { Server, Socket } from 'node:net';
 import { type DialTarget, type NetworkAccess, OperatingError } from '@flotilla/base';
+import { spawn, type ChildProcess } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
 /** A paused socket reads nothing: the first bytes of a server that speaks first stay for whoever gets the socket. */

@@ -3,11 +3,11 @@
  * its variables, and `setpriv`, which takes the last rights from it. They bring their libraries, and are started by
  * their own loader, because an image may have others or none. They run as the container's user.
  */
-import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { chmodSync, copyFileSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { runProgramSync } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
 /** Directory of the starter's programs in a container. */
@@ -43,11 +43,11 @@ export function makeStarter(directory: string): string {
 
 /** From lines such as `libc.so.6 => /lib/libc.so.6 (0x7f…)`, and `/lib64/ld-linux-x86-64.so.2 (0x7f…)` for the loader. */
 function librariesOf(programs: readonly string[]) {
-  const { stdout, error } = spawnSync('ldd', programs, { env: toolEnvironment(), encoding: 'utf8' });
-  const found = [...(stdout ?? '').matchAll(/^\s+(?:(\S+) => )?(\/\S+) \(0x/gm)];
+  const { stdout, stderr } = runProgramSync(['ldd', ...programs], { env: toolEnvironment() });
+  const found = [...stdout.matchAll(/^\s+(?:(\S+) => )?(\/\S+) \(0x/gm)];
   const loader = found.find(([, name]) => name === undefined)?.[2];
   if (loader === undefined) {
-    throw new OperatingError('STARTER_FAILED', 'ldd does not say which libraries /bin/sh needs', { cause: error });
+    throw new OperatingError('STARTER_FAILED', 'ldd does not say which libraries /bin/sh needs', { cause: stderr });
   }
   const libraries = found.flatMap(([, name, path = '']) =>
     name === undefined ? [] : [[basename(name), path] as const],

@@ -2,12 +2,12 @@
  * Sockets of a world that take what is sent to addresses that are not their own. Perl opens them, because Node can neither set the option
  * nor learn where a datagram was sent to. The sockets are bound to the world's loopback, so only the rules of `way-out.ts` lead there.
  */
-import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Server } from 'node:net';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { type DialTarget, type IpFamily, OperatingError, assert } from '@flotilla/base';
+import { type ChildProcess, type StdioOptions, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 import { type World, enterWorld } from './world.ts';
 

@@ -2,8 +2,8 @@
  * The users of a world. Root's worlds have those of the machine. An ordinary user is root in a world of their own;
  * other users exist only if /etc/subuid and /etc/subgid give that user a range, and the package uidmap is installed.
  */
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { runProgramSync } from '@flotilla/base/child-process';
 import type { ProcessIdentity } from '../process/process-table.ts';
 import { userName } from '../user-name.ts';
 import { toolEnvironment } from './tools.ts';
@@ -59,7 +59,7 @@ export function newUserSpace(): readonly string[] {
  */
 function isLent(): boolean {
   const words = ['--user', '--map-root-user', '--map-auto', 'true'];
-  return spawnSync('unshare', words, { env: toolEnvironment(), stdio: 'ignore' }).status === 0;
+  return runProgramSync(['unshare', ...words], { env: toolEnvironment() }).code === 0;
 }
 
 /** Returns the steps that give the worlds of an ordinary user more users. */

@@ -9,7 +9,6 @@
  * A kubelet on a machine of its own owns the world of its pods, and is outside. The kubelets of a cluster on one machine share a world
  * that their supervisor owns (`world-nodes.ts`); each runs in the network of its node, and a killed one takes no pod with it.
  */
-import { spawn } from 'node:child_process';
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
@@ -17,6 +16,7 @@ import { type Server, Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork } from '@flotilla/base';
+import { runProgram, spawn } from '@flotilla/base/child-process';
 import { identify, identifyChild, isRunning, type ProcessIdentity } from '../process/process-table.ts';
 import { createSocketMaker } from './socket-maker.ts';
 import { toolEnvironment } from './tools.ts';
@@ -207,10 +207,7 @@ interface WorldScript {
 
 async function runInWorld(place: Place, { script, args }: WorldScript): Promise<void> {
   if (!isRunning(place.identity)) throw new OperatingError('WORLD_COMMAND_FAILED', 'the world of the pods has ended');
-  const child = spawn('nsenter', [...enterWorld(place), 'sh', '-c', script, 'sh', ...args], {
-    env: toolEnvironment(),
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
-  const [complaint, [code]] = await Promise.all([text(child.stderr), once(child, 'close') as Promise<[number | null]>]);
-  if (code !== 0) throw new OperatingError('WORLD_COMMAND_FAILED', complaint.trim() || `a command ended with ${code}`);
+  const argv = ['nsenter', ...enterWorld(place), 'sh', '-c', script, 'sh', ...args];
+  const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
+  if (code !== 0) throw new OperatingError('WORLD_COMMAND_FAILED', stderr.trim() || `a command ended with ${code}`);
 }

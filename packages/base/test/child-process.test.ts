@@ -1,0 +1,57 @@
+/** Runs `support/child-process-cases.ts` with each interpreter that can close descriptors, in a process that has descriptors to leak. */
+import { spawnSync } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import t from 'tap';
+
+const cases = fileURLToPath(new URL('./support/child-process-cases.js', import.meta.url));
+const secret = openSync(cases, 'r');
+t.teardown(() => closeSync(secret));
+
+/** Node marks its first 16 descriptors close-on-exec at startup, so only the higher ones can leak. */
+const stdio = Array.from({ length: 301 }, (_, fd) => (fd < 3 ? 'pipe' : [7, 40, 300].includes(fd) ? secret : 'ignore'));
+
+/** Runs Node in a mount namespace in which the given programs are not executable. */
+function nodeWithout(programs: readonly string[], args: readonly string[]) {
+  const hide = programs.map(
+    (name) => `for p in /usr/bin/${name} /bin/${name}; do [ ! -x $p ] || mount --bind /dev/null $p; done;`,
+  );
+  const unshare = [
+    ...(process.getuid?.() === 0 ? [] : ['--map-root-user']),
+    '--mount',
+    'sh',
+    '-ec',
+    `${hide.join(' ')} exec "$@"`,
+    'sh',
+  ];
+  const options = { stdio, env: { PATH: '/usr/bin:/bin' }, encoding: 'utf8' } as const;
+  return programs.length === 0
+    ? spawnSync(process.execPath, args, options)
+    : spawnSync('unshare', [...unshare, process.execPath, ...args], options);
+}
+
+const isCi = process.env['CI'] === 'true';
+const canHide = isCi || spawnSync('unshare', ['--map-root-user', '--mount', 'true']).status === 0;
+const noHiding = !canHide && 'needs mount namespaces';
+const noBusybox = !isCi && spawnSync('busybox', ['true']).status !== 0 && 'busybox not found on this machine';
+
+for (const [interpreter, hidden, skip] of [
+  ['perl', [], process.platform !== 'linux' && 'needs /proc'],
+  ['bash', ['perl'], noHiding],
+  ['busybox', ['perl', 'bash'], noHiding || noBusybox],
+] as const) {
+  await t.test(
+    `through ${interpreter}, a child inherits no descriptors and is otherwise as Node starts it`,
+    { skip },
+    async (t) => {
+      const { status, stderr } = nodeWithout(hidden, [cases, interpreter]);
+      t.same({ status, stderr }, { status: 0, stderr: '' });
+    },
+  );
+}
+
+await t.test('without any of them nothing is started, and the error names them', { skip: noHiding }, async (t) => {
+  const { status, stderr } = nodeWithout(['perl', 'bash', 'busybox'], [cases]);
+  t.equal(status, 1);
+  t.match(stderr, /install perl, bash or busybox/);
+});

@@ -1,0 +1,163 @@
+/** Nothing that `flotilla up` starts inherits the store's open files, or a descriptor that `up` itself has inherited. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import t from 'tap';
+import { parse, stringify } from 'yaml';
+import { codeOf } from '@flotilla/base';
+import { sized } from '@flotilla/base/test/support/test-run';
+import { trySandbox } from '@flotilla/kubelet';
+import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
+import { give, unprivilegedUser } from '../support/unprivileged.ts';
+
+const all = ['no config', 'single.yaml', 'local.yaml'].flatMap((config) =>
+  ['sandbox', 'process'].flatMap((runtime) => ['root', 'an ordinary user'].map((user) => [config, runtime, user])),
+);
+const small = [
+  ['no config', 'sandbox', 'root'],
+  ['single.yaml', 'process', 'an ordinary user'],
+  ['local.yaml', 'sandbox', 'an ordinary user'],
+];
+
+/** `ls` itself reads the directory through descriptor 3. */
+const list = 'echo $(ls /proc/self/fd)';
+const notes = '"${CONTAINER_ROOT:-/tmp}"';
+const note = (name: string) => ({ exec: { command: ['sh', '-c', `${list} > ${notes}/${name}`] } });
+const pod = {
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name: 'fds' },
+  spec: {
+    terminationGracePeriodSeconds: 0,
+    containers: [
+      {
+        name: 'main',
+        image: 'none',
+        command: ['sh', '-c', `${list} > ${notes}/main; exec sleep 3600`],
+        lifecycle: { postStart: note('hook') },
+        startupProbe: { ...note('probe'), periodSeconds: 1 },
+      },
+    ],
+  },
+};
+
+/** A shipped config with ports and addresses that no other cluster on this machine has. */
+function shippedConfig(name: string): string {
+  const source = readFileSync(new URL(`../../../cluster-configs/${name}`, import.meta.url), 'utf8');
+  const second = 64 + Math.floor(Math.random() * 190);
+  const moved = source.replace(
+    /\b127\.\d(\d)\.0\.0\/16/g,
+    (_, third: string) => `127.${second}.${Number(third) * 64}.0/18`,
+  );
+  const config = parse(moved, (key, value) => (/port$/i.test(String(key)) ? undefined : value)) as object;
+  return stringify({ ...config, ports: 'auto' });
+}
+
+/** Empty for a process or a descriptor that is gone. */
+function unlessGone<T>(read: () => readonly T[]): readonly T[] {
+  try {
+    return read();
+  } catch (error) {
+    if (['ENOENT', 'ESRCH'].includes(codeOf(error) ?? '')) return [];
+    throw error;
+  }
+}
+
+function withDescendants(pid: string): readonly string[] {
+  const children = unlessGone(() => readdirSync(`/proc/${pid}/task`)).flatMap((thread) =>
+    unlessGone(() => readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8').match(/\d+/g) ?? []),
+  );
+  return [pid, ...children.flatMap(withDescendants)];
+}
+
+function openFiles(pid: string): readonly string[] {
+  return unlessGone(() => readdirSync(`/proc/${pid}/fd`)).flatMap((fd) =>
+    unlessGone(() => [readlinkSync(`/proc/${pid}/fd/${fd}`)]),
+  );
+}
+
+const trial = await trySandbox();
+
+for (const [config = '', runtime, userName] of sized({ small, full: all })) {
+  const skip = runtime === 'sandbox' && !trial.works ? `${trial.reason}; ${trial.remedy}` : missingTools('kubectl');
+  await t.test(`${config}, ${runtime} runtime, as ${userName}`, { skip }, async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-fds-'));
+    const user = userName === 'root' ? {} : unprivilegedUser(flotillaCommand);
+    give(directory, user);
+    const state = join(directory, '.flotilla', config === 'local.yaml' ? 'local' : 'single');
+    // Without a temporary directory the sandbox's trial pod fails, and `up` falls back to the process runtime.
+    const env = {
+      ...process.env,
+      HOME: directory,
+      KUBECONFIG: join(state, 'kubeconfig'),
+      ...(runtime === 'process' && { TMPDIR: '/nonexistent' }),
+    };
+    const options = { ...user, cwd: directory, env };
+    const kubectl = async (args: readonly string[], input = ''): Promise<string> => {
+      const { code, stdout, stderr } = await runCommand('kubectl', args, { ...options, input });
+      if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
+      return stdout;
+    };
+    const flags = config === 'no config' ? [] : ['--config', config];
+    if (flags.length > 0) writeFileSync(join(directory, config), shippedConfig(config), { mode: 0o644 });
+    t.teardown(async () => {
+      await runCommand(process.execPath, [flotillaCommand, 'down', ...flags], options);
+      rmSync(directory, { recursive: true, force: true });
+    });
+
+    const secretFile = join(directory, 'secret');
+    const secret = openSync(secretFile, 'w');
+    const inherited = Array.from({ length: 298 }, (_, index) => ([7, 300].includes(index + 3) ? secret : 'ignore'));
+    const up = spawn(process.execPath, [flotillaCommand, 'up', '--detach', ...flags], {
+      ...options,
+      stdio: ['ignore', 'ignore', 'pipe', ...inherited],
+    });
+    closeSync(secret);
+    const [stderr] = await Promise.all([up.stderr && text(up.stderr), once(up, 'exit')]);
+    if (up.exitCode !== 0) throw new Error(`flotilla up failed: ${stderr}`);
+
+    await kubectl(['apply', '-f', '-'], JSON.stringify(pod));
+    await kubectl(['wait', '--for=condition=Ready', '--timeout=120s', 'pod/fds']);
+    t.match(
+      await kubectl(['get', 'pod/fds', '-o', 'jsonpath={.status.containerStatuses[0].containerID}']),
+      `${runtime}://`,
+    );
+
+    const { pid } = JSON.parse(readFileSync(join(state, 'running.json'), 'utf8')) as { readonly pid: number };
+    const holders = (): readonly string[] =>
+      withDescendants(String(pid)).flatMap((one) =>
+        openFiles(one).flatMap((path) => (path === secretFile || path.includes('/brain/') ? [`${one} ${path}`] : [])),
+      );
+    const before = holders();
+
+    const inPod = (script: string, ...more: string[]) => kubectl(['exec', 'fds', ...more, '--', 'sh', '-c', script]);
+    const seen = await inPod(`cd ${notes}; grep . main hook probe; printf exec:; ${list}`);
+    t.equal(seen, ['main', 'hook', 'probe', 'exec'].map((name) => `${name}:0 1 2 3\n`).join(''));
+    // kubectl asks for a terminal only if it has one.
+    const onTerminal = ['-qec', `kubectl exec -it fds -- sh -c 'test -t 0 && ${list}'`, '/dev/null'];
+    t.match((await runCommand('script', onTerminal, options)).stdout, /0 1 2 3\r/);
+
+    // A process that is being started holds its parent's descriptors for a moment; a leak is there both times.
+    const held = holders().filter((one) => before.includes(one));
+    t.same(
+      held.filter((one) => one.endsWith(secretFile)),
+      [],
+      'no process holds what up has inherited',
+    );
+    const storePids = new Set(held.map((one) => one.split(' ')[0]));
+    t.equal(storePids.size, config === 'local.yaml' ? 3 : 1, 'only the members of the store hold its files', { held });
+  });
+}
