@@ -332,6 +332,8 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
   };
 }
 
+// Each dataplane has its own namespaces.
+t.jobs = 2;
 for (const mode of ['nftables', 'userspace'] as const) {
   const trial = await tryWorld();
   const skip = trial.works ? false : `${trial.reason}; ${trial.remedy}`;

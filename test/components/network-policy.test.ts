@@ -3,6 +3,7 @@
  * as the proxy's sets, and some in the kernel. `SEED` draws other policies, and `ROUNDS` more of them for the kernel.
  */
 import assert from 'node:assert/strict';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
@@ -23,8 +24,7 @@ import {
   scene,
 } from './policy-model.ts';
 
-const seed = Number(process.env['SEED'] ?? 1);
-const rounds = Number(process.env['ROUNDS'] ?? 8);
+const rounds = Number(process.env['ROUNDS'] ?? sized({ small: 4, full: 40 }));
 
 /** Whether the sets would let the packet pass. */
 function isInSets(found: readonly PodRules[], { from, to, family, protocol, port }: Packet): boolean {
@@ -53,7 +53,7 @@ t.test('the sets hold what policies allow, and nothing else', (t) => {
     );
     return packetsOf(drawn).every((packet) => isInSets(found, packet) === mayPass(drawn, packet));
   };
-  fc.assert(fc.property(scene, isAsModel), { numRuns: 100, seed });
+  fc.assert(fc.property(scene, isAsModel), { numRuns: sized({ small: 100, full: 1000 }), seed });
   t.end();
 });
 
@@ -225,7 +225,7 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
   const closed = scenes.find((drawn) => packetsOf(drawn).some((packet) => !mayPass(drawn, packet)));
   if (!closed) throw new Error('no scene forbids anything');
   await publish(closed);
-  await wrongPackets(actors, closed);
+  t.same(await wrongPackets(actors, closed), []);
   const open = { ...closed, policies: [] };
   await Promise.all(nodes.map((actor) => actor.follow({ what: 'stop' })));
   await publish(open);

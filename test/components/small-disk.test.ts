@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LogFields, Logger } from '@flotilla/base';
+import { sized } from '@flotilla/base/test/support/test-run';
 import { type Brain, brainSettings, startBrain } from '@flotilla/brain';
 import { type TestClient, connect, planCluster, startMember, until } from '@flotilla/brain/test/support/cluster';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
@@ -43,7 +44,7 @@ t.test('a member outlives a full disk under load, and nothing acknowledged is lo
   };
   const acknowledged = new Map<string, number>();
   const member = await start();
-  for (let round = 1; round <= 2; round++) {
+  for (let round = 1; round <= sized({ small: 1, full: 2 }); round++) {
     await disk.fill();
     let timedOut = 0;
     const write = async (writer: number): Promise<void> => {
@@ -262,7 +263,8 @@ t.test('a disk that fills at once catches the state of one member of three, and 
     lines.some((line) => line.includes('applied state waits')),
     'a batch found no room',
   );
-  for (const moment of ['places', 'compaction', 'places', 'compaction'] as const) {
+  const moments = Array.from({ length: sized({ small: 1, full: 2 }) }, () => ['places', 'compaction'] as const);
+  for (const moment of moments.flat()) {
     const before = caught();
     // The little that LevelDB is given may still fit into the last block of its log.
     while (caught() === before) await strike(moment);

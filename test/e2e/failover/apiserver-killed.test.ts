@@ -1,6 +1,7 @@
 /** kill -9 of the API server that everybody uses: nobody notices. */
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { exampleManifest, startCluster } from '../support/cluster.ts';
+import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
 import { leaderOf, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
@@ -8,7 +9,12 @@ const elections = ['kube-scheduler', 'kube-controller-manager'];
 
 t.test("the kubeconfig's one address goes on answering, no leader changes, no pod restarts", async (t) => {
   const ttlSeconds = 15;
-  const cluster = await startCluster(t, { kubelets: 2, electionTtlSeconds: ttlSeconds });
+  const cluster = await startCluster(t, {
+    ...longTimeouts,
+    brains: sized({ small: 1, full: 3 }),
+    kubelets: 2,
+    electionTtlSeconds: ttlSeconds,
+  });
   await cluster.kubectl('apply', '-f', exampleManifest);
   const before = await untilReady(cluster, 3);
   await until('both elections are led', async () => {

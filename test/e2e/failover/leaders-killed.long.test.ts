@@ -1,27 +1,39 @@
 /** kill -9 of leading schedulers and controller managers, again and again: nothing is done twice. */
 import { seededRandomness } from '@flotilla/base';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { exampleManifest, startCluster } from '../support/cluster.ts';
-import { untilLed, untilReady } from '../support/objects.ts';
+import { longTimeouts, startCluster } from '../support/cluster.ts';
+import { kubectlOutput, untilLed, untilReady } from '../support/objects.ts';
 import { watchPods } from '../support/pod-history.ts';
 import { isAlive } from '../support/processes.ts';
 import { until } from '../support/until.ts';
 
-t.test('over 20 kills at random moments exactly N pods are created for N replicas', async (t) => {
-  const seed = Number(process.env['SEED'] ?? 1);
-  t.comment(`SEED=${seed}`);
+const kills = sized({ small: 6, full: 200 });
+
+t.test(`over ${kills} kills at random moments exactly N pods are created for N replicas`, async (t) => {
   const randomness = seededRandomness(seed);
-  const cluster = await startCluster(t, { electionTtlSeconds: 2, kubelets: 2 });
+  const brains = sized({ small: 1, full: 3 });
+  const cluster = await startCluster(t, { ...longTimeouts, brains, electionTtlSeconds: 2, runtime: 'process' });
   const history = await watchPods(t, cluster);
-  await cluster.kubectl('apply', '-f', exampleManifest);
   let replicas = 3;
-  for (let kill = 0; kill < 20; kill++) {
+  await kubectlOutput(
+    cluster,
+    'create',
+    'deployment',
+    'web',
+    '--image=none',
+    `--replicas=${replicas}`,
+    '--',
+    'sleep',
+    '1d',
+  );
+  for (let kill = 0; kill < kills; kill++) {
     const [component, election] =
       kill % 2 === 0
         ? (['controllers', 'kube-controller-manager'] as const)
         : (['scheduler', 'kube-scheduler'] as const);
     replicas += 1;
-    await cluster.kubectl('scale', 'deploy/web', `--replicas=${replicas}`);
+    await kubectlOutput(cluster, 'scale', 'deploy/web', `--replicas=${replicas}`);
     await new Promise((resolve) => setTimeout(resolve, randomness.next() * 300));
     // The Lease may still name one that was killed before, and is not back yet.
     await until(`the leader of ${election} runs`, async () => {

@@ -4,43 +4,44 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { type Cluster, smallCluster, startCluster } from '../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
-import { podsOf, untilReady } from '../support/objects.ts';
-import type { Told } from './telling-manager.ts';
-import { until } from '../support/until.ts';
+import { apply, podsOf, untilReady } from '../support/objects.ts';
+import type { Report } from './reporting-manager.ts';
+import { timeoutMs, until } from '../support/until.ts';
 
 interface Manager {
   readonly process: ChildProcess;
-  readonly told: readonly Told[];
+  readonly reports: readonly Report[];
 }
 
-function startManager(t: Test, cluster: Cluster, identity: string, address: string): Manager {
-  const script = fileURLToPath(new URL('telling-manager.js', import.meta.url));
+interface ManagerOptions {
+  readonly identity: string;
+  readonly address: string;
+  readonly ttlSeconds: number;
+}
+
+function startManager(t: Test, cluster: Cluster, { identity, address, ttlSeconds }: ManagerOptions): Manager {
+  const script = fileURLToPath(new URL('reporting-manager.js', import.meta.url));
   const kubeconfig = join(cluster.directory, '.flotilla/e2e/kubeconfigs/controllers');
-  const child = fork(script, [kubeconfig, `https://${address}`, identity]);
-  const told: Told[] = [];
-  child.on('message', (message) => void told.push(message as Told));
+  const child = fork(script, [kubeconfig, `https://${address}`, identity, String(ttlSeconds)]);
+  const reports: Report[] = [];
+  child.on('message', (message) => void reports.push(message as Report));
   t.teardown(async () => {
     if (child.exitCode !== null || child.signalCode !== null) return;
     const ended = once(child, 'exit');
     child.kill('SIGKILL');
     await ended;
   });
-  return { process: child, told };
+  return { process: child, reports };
 }
 
-const leaseMs = 3_000;
-
-/** The times at which its terms began. */
-function termsOf({ told }: Manager): readonly number[] {
-  return told.flatMap((one) => (one.type === 'leads' ? [one.atMs] : []));
-}
+/** Returns how often it has become the leader. */
+const termsOf = ({ reports }: Manager): number => reports.filter(({ type }) => type === 'leads').length;
 
 const manifest = (version: string) => ({
   apiVersion: 'apps/v1',
@@ -65,28 +66,24 @@ t.test('a write that a paused manager had sent is refused once another leads', a
   const cluster = await startCluster(t, { ...smallCluster, controllers: 0 });
   const address = cluster.running().apiServers[0]?.endpoint ?? '';
   const proxy = await startHoldingProxy(t, address);
-  const first = startManager(t, cluster, 'first', proxy.address);
-  await until('the first manager leads', () => termsOf(first).length > 0);
-  const file = join(cluster.directory, 'web.json');
-  const apply = async (version: string): Promise<void> => {
-    writeFileSync(file, JSON.stringify(manifest(version)));
-    await cluster.kubectl('apply', '-f', file);
-  };
-  await apply('1');
+  const first = startManager(t, cluster, { identity: 'first', address: proxy.address, ttlSeconds: 3 });
+  await until('the first manager leads', () => termsOf(first) > 0);
+  await apply(cluster, manifest('1'));
   await untilReady(cluster, 3);
 
-  const before = first.told.length;
-  await apply('2');
-  await until('the rollout has begun', () => first.told.length > before);
+  const before = first.reports.length;
+  await apply(cluster, manifest('2'));
+  await until('the rollout has begun', () => first.reports.length > before);
   // It sends one more write, which is still on its way when it is paused.
   proxy.hold();
-  const late = () => first.told.flatMap((one) => (one.type === 'late' ? [one.how] : []));
+  const late = () => first.reports.flatMap((one) => (one.type === 'late' ? [one.how] : []));
   first.process.send('write');
   await until('the manager has sent it', () => late().length > 0);
   first.process.kill('SIGSTOP');
 
-  const second = startManager(t, cluster, 'second', address);
-  await until('the second manager leads', () => termsOf(second).length > 0);
+  // This lease outlasts every wait below.
+  const second = startManager(t, cluster, { identity: 'second', address, ttlSeconds: (5 * timeoutMs) / 1000 });
+  await until('the second manager leads', () => termsOf(second) > 0);
   await until('the rollout is complete', async () => {
     const pods = await untilReady(cluster, 3);
     return pods.every(({ metadata }) => metadata.labels?.['version'] === '2');
@@ -102,26 +99,15 @@ t.test('a write that a paused manager had sent is refused once another leads', a
   t.same(await uids(), complete);
 
   await t.test('a manager that is told to stop hands over long before its lease is over', async (t) => {
-    // A busy machine takes its time: one of several hand-overs shows that nobody waits for the lease.
     const store = createEtcdClient(cluster.store);
     t.teardown(() => store.close());
     const candidates = async (): Promise<number> => {
       const range = prefixRange('/flotilla/elections/kube-controller-manager/');
       return (await store.kv.range({ ...range, keysOnly: true })).kvs.length;
     };
-    let leader = second;
-    let shortestMs = Infinity;
-    for (let round = 1; round <= 20 && shortestMs >= leaseMs / 3; round++) {
-      const next = round === 1 ? first : startManager(t, cluster, `standby-${round}`, address);
-      const known = termsOf(next).length;
-      await until('the next manager waits in line', async () => (await candidates()) === 2);
-      const toldMs = Date.now();
-      leader.process.kill('SIGTERM');
-      await until('the next manager leads', () => termsOf(next).length > known);
-      shortestMs = Math.min(shortestMs, (termsOf(next)[known] ?? Infinity) - toldMs);
-      leader = next;
-    }
-    t.comment(`handed over within ${shortestMs} ms`);
-    t.ok(shortestMs < leaseMs / 3, `${shortestMs} ms`);
+    const terms = termsOf(first);
+    await until('the first manager campaigns again', async () => (await candidates()) === 2);
+    second.process.kill('SIGTERM');
+    await t.resolves(until('the first manager leads again', () => termsOf(first) > terms));
   });
 });

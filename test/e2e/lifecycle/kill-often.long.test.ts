@@ -1,5 +1,6 @@
-/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` sets how often. Default: 20. */
+/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` overrides how often. */
 import { fileURLToPath } from 'node:url';
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { trySandbox } from '@flotilla/kubelet';
 import { buildImage, busyboxEntries, copyImage, temporaryDirectory } from '@flotilla/kubelet/test/support/image-bench';
@@ -10,7 +11,7 @@ import { missingTools } from '../support/tools.ts';
 
 const trial = await trySandbox();
 const program = fileURLToPath(new URL('kill-often.js', import.meta.url));
-const times = Number(process.env['KILLS'] ?? 20);
+const times = Number(process.env['KILLS'] ?? sized({ small: 5, full: 200 }));
 
 function whyNot(): string | false {
   if (process.getuid?.() !== 0) return 'only root can give the test a machine of its own';

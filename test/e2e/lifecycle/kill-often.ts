@@ -8,6 +8,8 @@ import { once } from 'node:events';
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { seededRandomness } from '@flotilla/base';
+import { seed } from '@flotilla/base/test/support/test-run';
 import { stringify } from 'yaml';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { type Traces, tracesOnMachine } from './own-machine.ts';
@@ -31,6 +33,7 @@ const livesAFullOne = 4;
 /** Words that only processes of the pods have. */
 const sleeper = 'sleep 86399';
 
+const randomness = seededRandomness(seed);
 const [times = '1', archive = ''] = process.argv.slice(2);
 spawnSync('ip', ['link', 'set', 'lo', 'up']);
 spawnSync('mount', ['-t', 'tmpfs', 'shm', '/dev/shm']);
@@ -108,7 +111,7 @@ try {
     const cluster = up((i + Math.floor(i / livesAFullOne)) % 2 === 0 ? 'one' : 'separate');
     const ended = once(cluster, 'exit');
     if (i % livesAFullOne === 0) await until('pods run', podsRun);
-    else await new Promise((resolve) => setTimeout(resolve, Math.random() * longestLifeMs));
+    else await new Promise((resolve) => setTimeout(resolve, randomness.next() * longestLifeMs));
     if (podsRun()) killsWithPods++;
     cluster.kill('SIGKILL');
     await ended;

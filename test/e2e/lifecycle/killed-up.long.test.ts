@@ -8,7 +8,7 @@ import { processIdentity } from '@flotilla/cli';
 import { trySandbox } from '@flotilla/kubelet';
 import t from 'tap';
 import { type Cluster, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { childProcesses } from '../support/processes.ts';
+import { childProcesses, isAlive } from '../support/processes.ts';
 import { missingTools } from '../support/tools.ts';
 import { unprivilegedUser } from '../support/unprivileged.ts';
 import { until } from '../support/until.ts';
@@ -30,26 +30,17 @@ async function startPod(cluster: Cluster): Promise<number> {
   return pid;
 }
 
-function runs(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 async function killUp(cluster: Cluster): Promise<void> {
   const { pid } = cluster.running();
   process.kill(pid, 'SIGKILL');
-  await until('it is gone', () => !runs(pid));
+  await until('it is gone', () => !isAlive(pid));
 }
 
 t.test('pods end with the `flotilla up` that was killed', { skip }, async (t) => {
   const cluster = await startCluster(t, smallCluster);
   const pid = await startPod(cluster);
   await killUp(cluster);
-  await until('the pod has ended', () => !runs(pid));
+  await until('the pod has ended', () => !isAlive(pid));
 });
 
 /** The damage that a power loss does to a file that was not synced. */
@@ -76,7 +67,7 @@ t.test(
     for (const damage of [ofEarlierBoot(stranger.pid ?? 0), () => '']) {
       const supervisor = cluster.running().pid;
       process.kill(supervisor, 'SIGKILL');
-      await until('no process is left', () => !runs(supervisor) && !runs(pid));
+      await until('no process is left', () => !isAlive(supervisor) && !isAlive(pid));
       const records = readdirSync(join(state, 'nodes'), { recursive: true, encoding: 'utf8' }).filter((name) =>
         name.endsWith('.json'),
       );
@@ -91,7 +82,7 @@ t.test(
         pid = last;
         return true;
       });
-      t.ok(runs(pid));
+      t.ok(isAlive(pid));
       t.same(
         [stranger.exitCode, stranger.signalCode],
         [null, null],
@@ -106,18 +97,18 @@ t.test('pods that are to be kept run on, and the next `flotilla up` has them', {
   const pid = await startPod(cluster);
   const before = await podIn(cluster);
   await killUp(cluster);
-  t.ok(runs(pid));
+  t.ok(isAlive(pid));
   await cluster.start();
   await until('its node is ready again', async () => {
     const { code, stdout } = await cluster.kubectl('get', 'nodes', '--no-headers');
     return code === 0 && / Ready /.test(stdout);
   });
   const after = await podIn(cluster);
-  t.ok(runs(pid));
+  t.ok(isAlive(pid));
   t.equal(after.status?.containerStatuses?.[0]?.containerID, before.status?.containerStatuses?.[0]?.containerID);
   t.equal(after.status?.containerStatuses?.[0]?.restartCount, 0);
   await cluster.kubectl('delete', 'pod', 'web', '--now');
-  await until('the pod has ended', () => !runs(pid));
+  await until('the pod has ended', () => !isAlive(pid));
 });
 
 const trial = await trySandbox();

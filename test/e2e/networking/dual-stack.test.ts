@@ -1,11 +1,9 @@
 /** A dual-stack cluster of an ordinary user: whatever leads to a pod does so by IPv4 and by IPv6. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import t from 'tap';
 import type { EndpointSlice, Node, Service } from '@flotilla/api';
 import { trySandbox } from '@flotilla/kubelet';
-import { exampleManifest, startCluster } from '../support/cluster.ts';
-import { fetchText, outputOf, serviceUrl, untilReady } from '../support/objects.ts';
+import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
+import { apply, outputOf, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -17,13 +15,13 @@ const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.rea
 const small = { brains: 1, apiServers: 1, schedulers: 1, controllers: 1 } as const;
 
 t.test('a dual-stack cluster', { skip }, async (t) => {
-  const cluster = await startCluster(t, { ...small, runtime: 'sandbox', kubelets: 2, dualStack: true });
-  const apply = async (object: object): Promise<void> => {
-    const file = join(cluster.directory, 'object.json');
-    writeFileSync(file, JSON.stringify(object));
-    const { code, stderr } = await cluster.kubectl('apply', '-f', file);
-    t.equal(code, 0, stderr);
-  };
+  const cluster = await startCluster(t, {
+    ...small,
+    ...longTimeouts,
+    runtime: 'sandbox',
+    kubelets: 2,
+    dualStack: true,
+  });
   await cluster.kubectl('apply', '-f', exampleManifest);
   const pods = await untilReady(cluster, 3);
   const service = async (name: string): Promise<Service> =>
@@ -72,7 +70,7 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
   });
 
   await t.test('a load balancer and a node port of this machine lead to pods by IPv6 alone', async (t) => {
-    await apply({
+    await apply(cluster, {
       apiVersion: 'v1',
       kind: 'Service',
       metadata: { name: 'six' },
@@ -81,15 +79,13 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
     const url = await serviceUrl(cluster, 'six');
     const nodePort = (await service('six')).spec.ports?.[0]?.nodePort;
     for (const place of [url, `http://127.0.0.1:${nodePort}/`]) {
-      await until(`${place} answers`, async () =>
-        (await fetchText(place).catch(() => '')).startsWith('hello from web-'),
-      );
+      await until(`${place} answers`, async () => (await tryFetchText(place)).startsWith('hello from web-'));
     }
     t.match((await service('six')).spec.clusterIP, /^fd00:10:96::/);
   });
 
   await t.test('a network policy holds for both families', async (t) => {
-    await apply({
+    await apply(cluster, {
       apiVersion: 'networking.k8s.io/v1',
       kind: 'NetworkPolicy',
       metadata: { name: 'friends' },
@@ -110,7 +106,7 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
       namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'kube-system' } },
       podSelector: { matchLabels: { 'k8s-app': 'kube-dns' } },
     };
-    await apply({
+    await apply(cluster, {
       apiVersion: 'networking.k8s.io/v1',
       kind: 'NetworkPolicy',
       metadata: { name: 'names-only' },

@@ -6,8 +6,8 @@ import t, { type Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { trySandbox } from '@flotilla/kubelet';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import { exampleManifest, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { fetchText, outputOf, untilReady } from '../support/objects.ts';
+import { exampleManifest, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
+import { outputOf, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -48,7 +48,14 @@ function writeManifest(t: Test): string {
 
 async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: boolean }): Promise<void> {
   const apply = writeManifest(t);
-  const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', kubelets: 2, keepsRoot, apply });
+  const cluster = await startCluster(t, {
+    ...smallCluster,
+    ...longTimeouts,
+    runtime: 'sandbox',
+    kubelets: 2,
+    keepsRoot,
+    apply,
+  });
   const firstOpenPort = Number(readFileSync('/proc/sys/net/ipv4/ip_unprivileged_port_start', 'utf8'));
   const isMoved = (port: number): boolean => statSync(cluster.directory).uid !== 0 && port < firstOpenPort;
   const served = (port: number): number => (isMoved(port) ? port + 8000 : port);
@@ -57,14 +64,13 @@ async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: b
     await until(`up prints the address of ${name}`, () => find() !== undefined);
     return new URL(find() ?? '');
   };
-  const answerAt = (url: string): Promise<string> => fetchText(url).catch(() => '');
   const url = await printedFor('web');
   await untilReady(cluster, 2);
 
   await t.test('`up`, `url` and an event name the address at which port 80 of a load balancer answers', async (t) => {
     t.equal(Number(url.port || 80), served(80));
     await until('curl is answered', async () => (await runCommand('curl', ['-s', url.href])).stdout !== '');
-    t.match(await answerAt(url.href), /^hello from web-/);
+    t.match(await tryFetchText(url.href), /^hello from web-/);
     t.equal((await cluster.flotilla('url', 'web')).stdout, `http://${url.hostname}:${served(80)}/\n`);
     const events = async (): Promise<string> =>
       (await cluster.kubectl('get', 'events', '--field-selector=reason=ServedAtOtherPort')).stdout;
@@ -108,7 +114,7 @@ for name in ["web", "further"]:
     t.same(new Set(pods.map(({ spec }) => spec.nodeName)), new Set(['node-1', 'node-2']));
     for (const { metadata } of pods) {
       const isHeard = async (): Promise<boolean> =>
-        (await answerAt(`http://127.0.0.1:${hostPort}/`)) === `hello from ${metadata.name}\n`;
+        (await tryFetchText(`http://127.0.0.1:${hostPort}/`)) === `hello from ${metadata.name}\n`;
       await until(`${metadata.name} answers`, isHeard);
     }
   });

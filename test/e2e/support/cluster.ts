@@ -2,8 +2,10 @@
  * A cluster as users have one: `flotilla up` as a process, in a directory of its own, on ports of its own, ended with the test.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -60,6 +62,9 @@ export const smallCluster: ClusterShape = {
   kubelets: 1,
 };
 
+/** For tests that are not about timeouts: a busy machine must not make a node look dead, or end a leader's term. */
+export const longTimeouts: ClusterShape = { monitorGraceSeconds: 300, electionTtlSeconds: 120 };
+
 interface RunningProcess {
   readonly name: string;
   readonly component: string;
@@ -101,6 +106,10 @@ export interface Output {
 export interface Cluster {
   readonly directory: string;
   readonly kubeconfig: string;
+  /** The namespace that `kubectl` and the functions of `objects.ts` work in. */
+  readonly namespace: string;
+  /** Creates a namespace, and returns the same cluster with that as its `namespace`. */
+  createNamespace(name: string): Promise<Cluster>;
   readonly store: StoreAccess;
   running(): RunningFile;
   /** The process id of a component that runs. */
@@ -123,20 +132,32 @@ export interface Cluster {
   start(): Promise<void>;
 }
 
-/** The addresses of one cluster must not be another's: two may be up at once. */
-function networkOf(): Readonly<Record<string, string>> {
-  const second = 64 + Math.floor(Math.random() * 190);
-  return {
-    podRange: `127.${second}.0.0/17`,
-    serviceRange: `127.${second}.128.0/18`,
-    loadBalancerRange: `127.${second}.192.0/18`,
-  };
+/**
+ * Claims 127.OCTET.0.0/16 until the test ends, so that clusters of concurrent tests share no address. The lock is an
+ * abstract socket, which only Linux has.
+ */
+async function claimLoopbackRange(t: Teardown): Promise<number> {
+  const [first, count] = [64, 190];
+  const start = randomInt(count);
+  for (let i = 0; i < count; i++) {
+    const octet = first + ((start + i) % count);
+    if (process.platform !== 'linux') return octet;
+    try {
+      const lock = createServer().listen(`\0flotilla-e2e-range-${octet}`);
+      await once(lock.unref(), 'listening');
+      t.teardown(() => void lock.close());
+      return octet;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
+    }
+  }
+  throw new Error('all loopback ranges are in use');
 }
 
 const named = (prefix: string, count: number): { name: string }[] =>
   Array.from({ length: count }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
 
-function configOf(shape: ClusterShape): unknown {
+function configOf(shape: ClusterShape, octet: number): unknown {
   return {
     name: 'e2e',
     processes: shape.processes ?? 'separate',
@@ -150,7 +171,11 @@ function configOf(shape: ClusterShape): unknown {
     dualStack: shape.dualStack ?? false,
     electionTtlSeconds: shape.electionTtlSeconds ?? 5,
     nodes: { monitorGraceSeconds: shape.monitorGraceSeconds ?? 10, keepPods: shape.keepPods ?? false },
-    network: networkOf(),
+    network: {
+      podRange: `127.${octet}.0.0/17`,
+      serviceRange: `127.${octet}.128.0/18`,
+      loadBalancerRange: `127.${octet}.192.0/18`,
+    },
   };
 }
 
@@ -161,7 +186,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const configFile = join(directory, 'e2e.yaml');
   const runningFile = join(directory, '.flotilla', 'e2e', 'running.json');
   const kubeconfig = join(directory, '.flotilla', 'e2e', 'kubeconfig');
-  writeFileSync(configFile, stringify(configOf(shape)), { mode: 0o644 });
+  writeFileSync(configFile, stringify(configOf(shape, await claimLoopbackRange(t))), { mode: 0o644 });
   give(directory, user);
 
   let supervisor: ChildProcess | undefined;
@@ -218,9 +243,19 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   });
   await start();
 
-  return {
+  const inNamespace = (namespace: string, flags: readonly string[]): Cluster => ({
     directory,
     kubeconfig,
+    namespace,
+    async createNamespace(name) {
+      const { code, stderr } = await run('kubectl', ['create', 'namespace', name]);
+      if (code !== 0) throw new Error(`kubectl create namespace: ${stderr}`);
+      // Pods are rejected until then.
+      const hasAccount = async (): Promise<boolean> =>
+        (await run('kubectl', ['get', 'serviceaccount', 'default', '-n', name])).code === 0;
+      await until(`${name} has its default ServiceAccount`, hasAccount);
+      return inNamespace(name, ['-n', name]);
+    },
     get store() {
       return storeAccess(running());
     },
@@ -232,9 +267,9 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
         const one = running().processes.find((process) => process.name === name);
         return one?.pid !== undefined && one.pid !== oldPid && one.state === 'ready';
       }),
-    kubectl: (...args) => run('kubectl', args),
+    kubectl: (...args) => run('kubectl', [...flags, ...args]),
     async kubectlJson(...args) {
-      const { code, stdout, stderr } = await run('kubectl', [...args, '-o', 'json']);
+      const { code, stdout, stderr } = await run('kubectl', [...flags, ...args, '-o', 'json']);
       if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
       return JSON.parse(stdout) as unknown;
     },
@@ -243,7 +278,8 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
     printed: () => printed,
     stop,
     start,
-  };
+  });
+  return inNamespace('default', []);
 }
 
 function storeAccess({ brainEndpoints, storeCredential }: RunningFile): StoreAccess {

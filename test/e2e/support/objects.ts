@@ -1,14 +1,52 @@
-/** Questions about a cluster, answered by kubectl. */
+/** Reads and waits for objects of a cluster. Polling goes straight to the API: a kubectl for each poll would keep a core busy. */
+import { randomUUID } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
 import { type IncomingMessage, get } from 'node:http';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { Pod, Service } from '@flotilla/api';
-import { timeoutSignal } from '@flotilla/base';
+import { type Pod, leases, pods, services } from '@flotilla/api';
+import { type ApiClient, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
+import { codeOf, timeoutSignal } from '@flotilla/base';
 import type { Cluster } from './cluster.ts';
-import { patienceMs, until } from './until.ts';
+import { timeoutMs, until } from './until.ts';
 
-export async function podsOf(cluster: Cluster, selector = 'app=web'): Promise<readonly Pod[]> {
-  const list = (await cluster.kubectlJson('get', 'pods', '-l', selector)) as { items: Pod[] };
-  return list.items;
+/** By kubeconfig. An idle client does not keep the process alive. */
+const clients = new Map<string, ApiClient>();
+
+/** Returns the administrator's client. */
+export async function clientOf({ kubeconfig }: Cluster): Promise<ApiClient> {
+  const client =
+    clients.get(kubeconfig) ?? createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest', timeoutMs });
+  clients.set(kubeconfig, client);
+  return client;
+}
+
+/** Like `until`, with longer pauses: each read of the API costs the cluster some 10 ms of CPU. */
+export function pollApi(what: string, condition: () => Promise<boolean>): Promise<void> {
+  return until(what, condition, 200);
+}
+
+/** Returns kubectl's output, and throws if it fails. */
+export async function kubectlOutput(cluster: Cluster, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await cluster.kubectl(...args);
+  if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
+  return stdout;
+}
+
+/** Runs `kubectl apply`, and throws if it fails. */
+export async function apply(cluster: Cluster, ...items: readonly object[]): Promise<void> {
+  const file = join(cluster.directory, `${randomUUID()}.json`);
+  writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
+  await kubectlOutput(cluster, 'apply', '-f', file);
+}
+
+export async function podsOf(cluster: Cluster, labelSelector = 'app=web'): Promise<readonly Pod[]> {
+  const { items } = await (
+    await clientOf(cluster)
+  )
+    .resource(pods)
+    .list({ namespace: cluster.namespace, labelSelector });
+  return items;
 }
 
 export function isReady({ metadata, status }: Pod): boolean {
@@ -18,30 +56,31 @@ export function isReady({ metadata, status }: Pod): boolean {
 
 /** Waits until exactly so many pods exist and all are ready. */
 export async function untilReady(cluster: Cluster, count: number, selector?: string): Promise<readonly Pod[]> {
-  let pods: readonly Pod[] = [];
-  await until(`${count} pods are ready`, async () => {
-    pods = await podsOf(cluster, selector);
-    return pods.length === count && pods.every(isReady);
+  let found: readonly Pod[] = [];
+  await pollApi(`${count} pods are ready`, async () => {
+    found = await podsOf(cluster, selector);
+    return found.length === count && found.every(isReady);
   });
-  return pods;
+  return found;
 }
 
 /** The whole output of a pod that runs the script. */
 export async function outputOf(cluster: Cluster, name: string, script: string): Promise<string> {
-  await cluster.kubectl('run', name, '--image=none', '--restart=Never', '--command', '--', 'sh', '-c', script);
-  await until(`${name} has ended`, async () => {
-    const { stdout } = await cluster.kubectl('get', 'pod', name, '-o', 'jsonpath={.status.phase}');
-    return stdout === 'Succeeded' || stdout === 'Failed';
+  await kubectlOutput(cluster, 'run', name, '--image=none', '--restart=Never', '--command', '--', 'sh', '-c', script);
+  await pollApi(`${name} has ended`, async () => {
+    const [pod] = await podsOf(cluster, `run=${name}`);
+    return pod?.status?.phase === 'Succeeded' || pod?.status?.phase === 'Failed';
   });
-  return (await cluster.kubectl('logs', name)).stdout;
+  return kubectlOutput(cluster, 'logs', name);
 }
 
 /** The URL at which the service's load balancer answers on this machine. */
 export async function serviceUrl(cluster: Cluster, name = 'web'): Promise<string> {
+  const client = await clientOf(cluster);
   let address: string | undefined;
   let port: number | undefined;
-  await until('the service has an address', async () => {
-    const { spec, status } = (await cluster.kubectlJson('get', 'service', name)) as Service;
+  await pollApi('the service has an address', async () => {
+    const { spec, status } = await client.resource(services).get({ namespace: cluster.namespace, name });
     address = status?.loadBalancer?.ingress?.[0]?.ip;
     port = spec.ports?.[0]?.port;
     return address !== undefined;
@@ -55,22 +94,37 @@ export async function serviceUrl(cluster: Cluster, name = 'web'): Promise<string
  */
 export async function fetchText(url: string): Promise<string> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, { agent: false, signal: timeoutSignal(patienceMs) }, resolve).on('error', reject);
+    get(url, { agent: false, signal: timeoutSignal(timeoutMs) }, resolve).on('error', reject);
   });
   return await text(response);
 }
 
-/** Returns the holder of a component's Lease: the leader as people see it. */
+/** Like {@link fetchText}, but returns '' while nothing serves the URL. */
+export async function tryFetchText(url: string): Promise<string> {
+  try {
+    return await fetchText(url);
+  } catch (error) {
+    if (['ECONNREFUSED', 'ECONNRESET', 'EPIPE'].includes(codeOf(error) ?? '')) return '';
+    throw error;
+  }
+}
+
+/** Returns the holder of a component's Lease, or '' if there is none. */
 export async function leaderOf(cluster: Cluster, election: string): Promise<string> {
-  const output = 'jsonpath={.spec.holderIdentity}';
-  const { code, stdout } = await cluster.kubectl('get', 'lease', election, '-n', 'kube-system', '-o', output);
-  return code === 0 ? stdout : '';
+  const client = await clientOf(cluster);
+  try {
+    const { spec } = await client.resource(leases).get({ namespace: 'kube-system', name: election });
+    return spec?.holderIdentity ?? '';
+  } catch (error) {
+    if (isNotFound(error)) return '';
+    throw error;
+  }
 }
 
 /** Waits for another leader than `otherThan`, and returns it. */
 export async function untilLed(cluster: Cluster, election: string, otherThan = ''): Promise<string> {
   let leader = '';
-  await until(`${election} is led`, async () => {
+  await pollApi(`${election} is led`, async () => {
     leader = await leaderOf(cluster, election);
     return leader !== '' && leader !== otherThan;
   });

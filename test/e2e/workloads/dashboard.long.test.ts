@@ -4,12 +4,16 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kubeconfigOf, loadKubeconfig } from '@flotilla/api-client';
+import { sized } from '@flotilla/base/test/support/test-run';
 import { type Locator, type Page, chromium } from 'playwright-core';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { exampleManifest, flotillaCommand, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
+
+/** A row has more than four elements, so a table that drew all rows would have over 1,000 at either size. */
+const manyPods = sized({ small: 250, full: 1000 });
 
 /** Starts a command of `flotilla` that runs until the test ends. Returns a function that gives its output so far. */
 function startCommand(t: Test, ...args: string[]): () => string {
@@ -171,25 +175,28 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await shows(t, page.locator('.xterm-rows'), 'No shell was opened');
   });
 
-  await t.test('it goes on after the API server was killed, and draws 1,000 pods with few elements', async (t) => {
-    await page.goto(`${link}#/pods`);
-    await shows(t, region('Pods'), 'Pods 4');
-    const pid = cluster.pidOf('apiserver-1');
-    cluster.kill('apiserver-1');
-    await cluster.untilBack('apiserver-1', pid);
-    await until('the API server answers', async () => (await cluster.kubectl('cordon', 'node-1')).code === 0);
-    startCommand(t, 'nodes', '--kubeconfig', cluster.kubeconfig, '--simulate', '12');
-    const untainted = async (): Promise<number | undefined> =>
-      (await kubectl('get nodes -o custom-columns=:.spec.taints')).match(/<none>/g)?.length;
-    await until('the nodes take pods', async () => (await untainted()) === 12);
-    await kubectl('create deployment many --image=none --replicas=1000');
-    await shows(t, region('Pods'), 'Pods 1004');
-    t.ok((await page.locator('*').count()) < 1_000);
-    await page.keyboard.press('/');
-    await page.keyboard.type('many running');
-    await shows(t, region('Pods'), 'Pods 1000');
-    await fitsScreens(t, page, 'pods');
-  });
+  await t.test(
+    `it goes on after the API server was killed, and draws ${manyPods} pods with few elements`,
+    async (t) => {
+      await page.goto(`${link}#/pods`);
+      await shows(t, region('Pods'), 'Pods 4');
+      const pid = cluster.pidOf('apiserver-1');
+      cluster.kill('apiserver-1');
+      await cluster.untilBack('apiserver-1', pid);
+      await until('the API server answers', async () => (await cluster.kubectl('cordon', 'node-1')).code === 0);
+      startCommand(t, 'nodes', '--kubeconfig', cluster.kubeconfig, '--simulate', '12');
+      const untainted = async (): Promise<number | undefined> =>
+        (await kubectl('get nodes -o custom-columns=:.spec.taints')).match(/<none>/g)?.length;
+      await until('the nodes take pods', async () => (await untainted()) === 12);
+      await kubectl(`create deployment many --image=none --replicas=${manyPods}`);
+      await shows(t, region('Pods'), `Pods ${manyPods + 4}`);
+      t.ok((await page.locator('*').count()) < 1_000);
+      await page.keyboard.press('/');
+      await page.keyboard.type('many running');
+      await shows(t, region('Pods'), `Pods ${manyPods}`);
+      await fitsScreens(t, page, 'pods');
+    },
+  );
 
   await t.test('a member that does not answer is down', async (t) => {
     await follow('Overview');

@@ -2,19 +2,16 @@
  * The controllers of workloads, with real processes and kubectl. The StatefulSet runs a store of three members, each a `flotilla brain`:
  * a member that lost its name or its volume could not join again, and what was written would be lost.
  */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
-import t from 'tap';
-import { flotillaCommand, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { isReady, podsOf, untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import type { Test } from 'tap';
+import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
+import { apply, isReady, kubectlOutput, podsOf, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
 const members = ['brain-0', 'brain-1', 'brain-2'];
 const [clientPort, peerPort] = [12_379, 12_380];
 const selector = { matchLabels: { app: 'brain' } };
-const patience = '--timeout=300s';
+const timeout = '--timeout=300s';
 
 /** Pods that are processes have no cluster DNS. So each member has a service, whose address outlives the pod. */
 const serviceOf = (name: string): object => ({
@@ -117,21 +114,34 @@ const cronJobOf = (name: string, schedule: string): object => ({
 
 const uidsOf = (pods: readonly Pod[]): readonly unknown[] => pods.map(({ metadata }) => metadata.uid);
 
-t.test('workloads run as processes', { skip: missingTools('kubectl', 'etcdctl') }, async (t) => {
-  // A busy machine must not make a node look dead, or end a leader's term.
-  const times = { monitorGraceSeconds: 300, electionTtlSeconds: 120 };
-  const cluster = await startCluster(t, { ...smallCluster, ...times, kubelets: 3 });
-  const kubectl = async (...args: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await cluster.kubectl(...args);
-    if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
-    return stdout;
-  };
-  const apply = async (...items: readonly object[]): Promise<void> => {
-    const file = join(cluster.directory, 'objects.json');
-    writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
-    await kubectl('apply', '-f', file);
-  };
-  await apply(...members.map(serviceOf));
+export async function testDaemonSet(t: Test, cluster: Cluster): Promise<void> {
+  const kubectl = (...args: string[]): Promise<string> => kubectlOutput(cluster, ...args);
+  await apply(cluster, agent);
+  await kubectl('rollout', 'status', 'daemonset/agent', timeout);
+  const before = await untilReady(cluster, 3, 'app=agent');
+  await kubectl('rollout', 'restart', 'daemonset/agent');
+  await kubectl('rollout', 'status', 'daemonset/agent', timeout);
+  const after = await untilReady(cluster, 3, 'app=agent');
+  t.equal(new Set(after.map(({ spec }) => spec.nodeName)).size, 3);
+  t.equal(new Set(uidsOf([...before, ...after])).size, 6);
+}
+
+export async function testCronJob(t: Test, cluster: Cluster): Promise<void> {
+  const kubectl = (...args: string[]): Promise<string> => kubectlOutput(cluster, ...args);
+  await apply(cluster, cronJobOf('often', '@every 1s'), cronJobOf('never', '0 0 30 2 *'));
+  await kubectl('create', 'job', 'by-hand', '--from=cronjob/never');
+  await kubectl('wait', 'job/by-hand', '--for=condition=Complete', timeout);
+  const lines = (await kubectl('logs', '-l', 'job-name=by-hand')).trim().split('\n');
+  t.same(lines.sort(), ['index 0', 'index 1', 'index 2']);
+  await kubectl('wait', 'cronjob/often', '--for=jsonpath={.status.lastSuccessfulTime}', timeout);
+  await kubectl('delete', 'cronjob', 'often', 'never', '--cascade=foreground', timeout);
+  t.equal(await kubectl('get', 'jobs,pods', '-l', 'job-name', '-o', 'name'), '');
+}
+
+/** Ends by draining nodes, for which it waits until the cluster's other tests are done. */
+export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise<unknown>): Promise<void> {
+  const kubectl = (...args: string[]): Promise<string> => kubectlOutput(cluster, ...args);
+  await apply(cluster, ...members.map(serviceOf));
   const addresses = (await kubectl('get', 'svc', ...members, '-o', 'jsonpath={.items[*].spec.clusterIP}')).split(' ');
   const etcdctl = (member: number, ...args: string[]) =>
     runCommand('etcdctl', [`--endpoints=${addresses[member]}:${clientPort}`, ...args]);
@@ -141,7 +151,7 @@ t.test('workloads run as processes', { skip: missingTools('kubectl', 'etcdctl') 
     written.push(key);
   };
   const untilWhole = async (): Promise<readonly Pod[]> => {
-    await kubectl('rollout', 'status', 'statefulset/brain', patience);
+    await kubectl('rollout', 'status', 'statefulset/brain', timeout);
     const pods = await untilReady(cluster, members.length, 'app=brain');
     for (const [member, name] of members.entries()) {
       await until(`${name} has all that was written`, async () => {
@@ -152,30 +162,8 @@ t.test('workloads run as processes', { skip: missingTools('kubectl', 'etcdctl') 
     return pods;
   };
 
-  await t.test('a DaemonSet is on each node, and is rolled', async (t) => {
-    await apply(agent);
-    await kubectl('rollout', 'status', 'daemonset/agent', patience);
-    const before = await untilReady(cluster, 3, 'app=agent');
-    await kubectl('rollout', 'restart', 'daemonset/agent');
-    await kubectl('rollout', 'status', 'daemonset/agent', patience);
-    const after = await untilReady(cluster, 3, 'app=agent');
-    t.equal(new Set(after.map(({ spec }) => spec.nodeName)).size, 3);
-    t.equal(new Set(uidsOf([...before, ...after])).size, 6);
-  });
-
-  await t.test('a CronJob makes jobs by the clock, and one is made from it by hand', async (t) => {
-    await apply(cronJobOf('often', '@every 1s'), cronJobOf('never', '0 0 30 2 *'));
-    await kubectl('create', 'job', 'by-hand', '--from=cronjob/never');
-    await kubectl('wait', 'job/by-hand', '--for=condition=Complete', patience);
-    const lines = (await kubectl('logs', '-l', 'job-name=by-hand')).trim().split('\n');
-    t.same(lines.sort(), ['index 0', 'index 1', 'index 2']);
-    await kubectl('wait', 'cronjob/often', '--for=jsonpath={.status.lastSuccessfulTime}', patience);
-    await kubectl('delete', 'cronjob', 'often', 'never', '--cascade=foreground', patience);
-    t.equal(await kubectl('get', 'jobs,pods', '-l', 'job-name', '-o', 'name'), '');
-  });
-
   await t.test('a store of three members is rolled', async (t) => {
-    await apply(storeAt(addresses));
+    await apply(cluster, storeAt(addresses));
     const before = await untilWhole();
     await write('first');
     await kubectl('rollout', 'restart', 'statefulset/brain');
@@ -198,15 +186,16 @@ t.test('workloads run as processes', { skip: missingTools('kubectl', 'etcdctl') 
     // The answer may be lost, since this ends the container.
     await cluster.kubectl('exec', 'brain-1', '--', 'sh', '-c', 'kill -9 $(cat "$CONTAINER_ROOT/data/pid")');
     await write('after the kill');
-    await kubectl('wait', 'pod/brain-1', '--for=jsonpath={.status.containerStatuses[0].restartCount}=1', patience);
+    await kubectl('wait', 'pod/brain-1', '--for=jsonpath={.status.containerStatuses[0].restartCount}=1', timeout);
     await untilWhole();
   });
 
   await t.test('a budget lets one node be drained, and keeps the majority from a second', async (t) => {
+    await others;
     await kubectl('create', 'pdb', 'brain', '--selector=app=brain', '--min-available=2');
     const [, second, third] = (await untilWhole()).map(({ spec }) => spec.nodeName ?? '');
-    await kubectl('wait', 'pdb/brain', '--for=jsonpath={.status.disruptionsAllowed}=1', patience);
-    t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', patience), /pod\/brain-2 evicted/u);
+    await kubectl('wait', 'pdb/brain', '--for=jsonpath={.status.disruptionsAllowed}=1', timeout);
+    t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', timeout), /pod\/brain-2 evicted/u);
     await until('a drain is refused', async () => {
       const { code, stderr } = await cluster.kubectl('drain', second ?? '', '--ignore-daemonsets', '--timeout=1s');
       if (code === 0) throw new Error('a second member was evicted');
@@ -217,4 +206,4 @@ t.test('workloads run as processes', { skip: missingTools('kubectl', 'etcdctl') 
     await kubectl('uncordon', second ?? '', third ?? '');
     await untilWhole();
   });
-});
+}

@@ -1,8 +1,10 @@
 /** The store under kill -9, on the real cluster: nothing acknowledged is lost, and writes go on. */
+import { sized } from '@flotilla/base/test/support/test-run';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
-import t from 'tap';
-import { startCluster } from '../support/cluster.ts';
+import type { Test } from 'tap';
+import type { Cluster } from '../support/cluster.ts';
 import { leadingBrain } from '../support/objects.ts';
+import { median } from '../support/timing.ts';
 import { until } from '../support/until.ts';
 import { startWriteStream } from '../support/write-stream.ts';
 
@@ -12,15 +14,17 @@ async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise
   return keys.filter((key) => !present.has(key));
 }
 
-t.test('kill -9 of the leading brain under a stream of writes loses nothing, and writes go on', async (t) => {
-  const cluster = await startCluster(t, { kubelets: 0, schedulers: 1, controllers: 1, apiServers: 1 });
-  const client = createEtcdClient(cluster.store);
-  t.teardown(() => client.close());
+export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> {
+const client = createEtcdClient(cluster.store);
+t.teardown(() => client.close());
+
+await t.test('kill -9 of the leading brain under a stream of writes loses nothing, and writes go on', async (t) => {
   const gapsMs: number[] = [];
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < sized({ small: 3, full: 21 }); round++) {
     const leader = await leadingBrain(cluster);
     const oldPid = cluster.pidOf(leader);
-    const writer = startWriteStream(client, { prefix: 'stream/' });
+    // Keys of an earlier round would hide a loss.
+    const writer = startWriteStream(client, { prefix: `stream/${round}/` });
     await until('the stream flows', () => writer.acknowledged.length > 100);
     cluster.kill(leader);
     const atKill = writer.acknowledged.length;
@@ -31,15 +35,12 @@ t.test('kill -9 of the leading brain under a stream of writes loses nothing, and
     gapsMs.push(writer.longestGapMs());
     await cluster.untilBack(leader, oldPid);
   }
-  const [, median = Infinity] = gapsMs.sort((a, b) => a - b);
-  t.ok(median < 1000, `the median of the longest gaps, ${Math.round(median)} ms, is below 1 s`);
+  const gapMs = median(gapsMs);
+  t.ok(gapMs < 1000, `the median of the longest gaps, ${Math.round(gapMs)} ms, is below 1 s`);
 });
 
-t.test('kill -9 of all three brains at once: everything is back after their restart', async (t) => {
-  const cluster = await startCluster(t, { kubelets: 1, schedulers: 1, controllers: 1, apiServers: 1 });
-  const client = createEtcdClient(cluster.store);
-  t.teardown(() => client.close());
-  const writer = startWriteStream(client, { prefix: 'stream/' });
+await t.test('kill -9 of all three brains at once: everything is back after their restart', async (t) => {
+  const writer = startWriteStream(client, { prefix: 'stream/all/' });
   await until('the stream flows', () => writer.acknowledged.length > 200);
   const brains = ['brain-1', 'brain-2', 'brain-3'];
   const pids = brains.map((name) => cluster.pidOf(name));
@@ -50,3 +51,4 @@ t.test('kill -9 of all three brains at once: everything is back after their rest
   t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
   await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code === 0);
 });
+}

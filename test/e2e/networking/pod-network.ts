@@ -2,21 +2,15 @@
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
-import { trySandbox } from '@flotilla/kubelet';
-import { exampleManifest, startCluster } from '../support/cluster.ts';
-import { fetchText, outputOf, serviceUrl, untilReady } from '../support/objects.ts';
+import type { Test } from 'tap';
+import { type Cluster, exampleManifest } from '../support/cluster.ts';
+import { apply, fetchText, outputOf, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
-
-const trial = await trySandbox();
-const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.reason}; ${trial.remedy}`;
 
 /** An address of this machine that is none of its loopback. */
 function machineAddress(): string | undefined {
@@ -24,8 +18,8 @@ function machineAddress(): string | undefined {
   return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
 }
 
-t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
-  const cluster = await startCluster(t, { runtime: 'sandbox', kubelets: 2, schedulers: 1, controllers: 1 });
+/** Ends by killing a kubelet, for which it waits until the cluster's other tests are done. Works in the namespace `default`. */
+export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<unknown>): Promise<void> {
   await cluster.kubectl('apply', '-f', exampleManifest);
   const pods = await untilReady(cluster, 3);
   const host = machineAddress();
@@ -41,22 +35,26 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
     );
   });
 
-  await t.test('a pod reaches services, the API server, and what this machine reaches', async (t) => {
+  await t.test('a pod reaches services and the API server', async (t) => {
     const { stdout: address } = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
-    const server = createServer((_, response) => response.end('from outside\n')).listen(0, '0.0.0.0');
+    const output = await outputOf(
+      cluster,
+      'client',
+      `curl -s http://${address}:8080/; curl -sk https://10.96.0.1/healthz`,
+    );
+    t.match(output, /^hello from web-[\w-]+\nok$/);
+  });
+
+  const needsAddress = { skip: host === undefined && 'this machine has only loopback addresses' };
+  await t.test('a pod reaches this machine by TCP', needsAddress, async (t) => {
+    const server = createServer((_, response) => response.end('from outside')).listen(0, '0.0.0.0');
     await once(server, 'listening');
     t.teardown(() => server.close());
     const { port } = server.address() as AddressInfo;
-    const outside = host === undefined ? 'echo from outside' : `curl -s http://${host}:${port}/`;
-    const output = await outputOf(
-      cluster,
-      'traveller',
-      `curl -s http://${address}:8080/; curl -sk https://10.96.0.1/healthz; echo; ${outside}`,
-    );
-    t.match(output, /^hello from web-[\w-]+\nok\nfrom outside\n$/);
+    t.equal(await outputOf(cluster, 'egress', `curl -s http://${host}:${port}/`), 'from outside');
   });
 
-  await t.test('a pod reaches this machine by UDP', { skip: host === undefined && 'no address' }, async (t) => {
+  await t.test('a pod reaches this machine by UDP', needsAddress, async (t) => {
     const server = createSocket('udp4').bind(0);
     server.on('message', (message, from) => server.send(`heard ${message.toString()}`, from.port, from.address));
     await once(server, 'listening');
@@ -82,7 +80,7 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
     await cluster.kubectl('expose', 'deployment', 'web', '--name=np', '--type=NodePort', '--port=8080');
     const { stdout: port } = await cluster.kubectl('get', 'service', 'np', '-o', 'jsonpath={.spec.ports[0].nodePort}');
     await until('the node port answers', async () => {
-      const answer = await fetchText(`http://127.0.0.1:${port}/`).catch(() => '');
+      const answer = await tryFetchText(`http://127.0.0.1:${port}/`);
       return answer.startsWith('hello from web-');
     });
   });
@@ -116,18 +114,17 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
         ingress: [{ from: [{ podSelector: { matchLabels: { run: 'friend' } } }], ports: [{ port: 8080 }] }],
       },
     };
-    const file = join(cluster.directory, 'policy.json');
-    writeFileSync(file, JSON.stringify(policy));
-    await cluster.kubectl('apply', '-f', file);
+    await apply(cluster, policy);
     // Each waits for what is to come: for rules that are not there yet, and for its own address to be let in.
     const refused = 'while curl -s -m 1 http://web:8080/ >/dev/null; do sleep 0.1; done; echo refused';
     t.equal(await outputOf(cluster, 'stranger', refused), 'refused\n');
     t.match(await outputOf(cluster, 'friend', 'until curl -s -m 1 http://web:8080/; do :; done'), /^hello from web-/);
-    await cluster.kubectl('delete', '-f', file);
+    await cluster.kubectl('delete', 'networkpolicy', 'friends');
     await untilReady(cluster, 3);
   });
 
   await t.test('a killed kubelet takes no pod with it', async (t) => {
+    await others;
     const before = cluster.pidOf('node-1');
     cluster.kill('node-1');
     await cluster.untilBack('node-1', before);
@@ -142,4 +139,4 @@ t.test('a cluster of pods with networks of their own', { skip }, async (t) => {
     t.match(await fetchText(await serviceUrl(cluster)), /^hello from web-/);
     t.match(cluster.printed(), /pods have a network, files and processes of their own\n/);
   });
-});
+}

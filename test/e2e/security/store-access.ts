@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
-import t from 'tap';
-import { exampleManifest, flotillaCommand, runCommand, startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { codeOf } from '@flotilla/base';
+import type { Test } from 'tap';
+import { type Cluster, exampleManifest, flotillaCommand, runCommand } from '../support/cluster.ts';
+import { untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
-
-const skip = missingTools('kubectl', 'etcdctl');
+import { testEtcd3 } from './etcd3.ts';
 
 /** Whether a GET was answered. */
 async function answers(url: string, options: https.RequestOptions = {}): Promise<boolean> {
@@ -18,17 +18,19 @@ async function answers(url: string, options: https.RequestOptions = {}): Promise
     const [response] = (await once(request, 'response')) as [http.IncomingMessage];
     response.resume();
     return response.statusCode === 200;
-  } catch {
+  } catch (error) {
+    // A server that is down or mistrusted would prove nothing.
+    if (!/^(ECONNRESET|EPIPE|ERR_SSL_\w*ALERT)/.test(codeOf(error) ?? '')) throw error;
     return false;
   }
 }
 
-void t.test('the store of a cluster', { skip }, async (t) => {
-  const cluster = await startCluster(t);
+export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> {
   const { storeCredential, brainEndpoints } = cluster.running();
 
   await t.test('pods run, and all members are healthy to etcdctl', async (t) => {
     t.equal((await cluster.kubectl('apply', '-f', exampleManifest)).code, 0);
+    await untilReady(cluster, 3);
     await until('the deployment is available', async () => {
       const { stdout } = await cluster.kubectl(
         'get',
@@ -47,6 +49,8 @@ void t.test('the store of a cluster', { skip }, async (t) => {
     const members = await cluster.etcdctl('member', 'list');
     t.equal([...members.stdout.matchAll(/https:\/\/127\.0\.0\.1:\d+, https:/g)].length, 3, members.stdout);
   });
+
+  await t.test('npm etcd3: put, get, transaction, lease, watch and lock', (t) => testEtcd3(t, cluster));
 
   await t.test('flotilla status sees the members', async (t) => {
     const { code, stdout } = await runCommand(process.execPath, [flotillaCommand, 'status'], {
@@ -94,4 +98,4 @@ void t.test('the store of a cluster', { skip }, async (t) => {
     await until('all members are healthy', async () => (await cluster.etcdctl('endpoint', 'health')).code === 0);
     t.equal((await cluster.kubectl('get', 'pods')).code, 0);
   });
-});
+}

@@ -1,10 +1,7 @@
 /** `kubectl autoscale` on a fresh cluster: the load is measured and followed with nothing else installed. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import t from 'tap';
-import { smallCluster, startCluster } from '../support/cluster.ts';
-import { untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import type { Test } from 'tap';
+import type { Cluster } from '../support/cluster.ts';
+import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
 
 /** Works a little and rests a little: more than a hundredth of a processor on any machine. */
 const work = 'while :; do i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; sleep 0.2; done';
@@ -28,16 +25,14 @@ const deployment = {
   },
 };
 
-t.test('pods that have much to do get company', { skip: missingTools('kubectl') }, async (t) => {
-  const cluster = await startCluster(t, smallCluster);
-  const file = join(cluster.directory, 'web.json');
-  writeFileSync(file, JSON.stringify(deployment));
-  await cluster.kubectl('apply', '-f', file);
-  await cluster.kubectl('autoscale', 'deployment', 'web', '--cpu-percent=50', '--min=1', '--max=3');
+export async function testAutoscaler(t: Test, cluster: Cluster): Promise<void> {
+  await apply(cluster, deployment);
+  await kubectlOutput(cluster, 'autoscale', 'deployment', 'web', '--cpu-percent=50', '--min=1', '--max=3');
   await untilReady(cluster, 3);
   const { stdout } = await cluster.kubectl('describe', 'hpa', 'web');
   t.match(
     stdout,
     /SuccessfulRescale .*New size: 3; reason: cpu resource utilization \(percentage of request\) above target/,
   );
-});
+  await kubectlOutput(cluster, 'delete', 'hpa,deployment', 'web');
+}

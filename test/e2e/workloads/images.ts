@@ -1,8 +1,7 @@
 /** Common images and servers in a cluster of an ordinary user: containers with other users, port 80, updates without failed requests. */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import t from 'tap';
-import { trySandbox } from '@flotilla/kubelet';
+import type { Test } from 'tap';
 import {
   buildImage,
   busyboxEntries,
@@ -10,16 +9,12 @@ import {
   openRegistry,
   temporaryDirectory,
 } from '@flotilla/kubelet/test/support/image-bench';
-import { type Cluster, startCluster } from '../support/cluster.ts';
+import type { Cluster } from '../support/cluster.ts';
 import { buildNginxImage, type NginxRecipe } from './nginx-image.ts';
-import { fetchText, serviceUrl, untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { fetchText, kubectlOutput, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
-const trial = await trySandbox();
-const skip = trial.works
-  ? missingTools('kubectl', 'nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap')
-  : `${trial.reason}; ${trial.remedy}`;
+export const imageTools = ['nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap'];
 
 /** Settings of Debian's docker-registry, which is written in Go. */
 const registry = { version: '0.1', storage: { inmemory: {} }, http: { addr: ':80', secret: 'test' } };
@@ -30,22 +25,19 @@ function hasOtherUsers(): boolean {
   return existsSync('/etc/subuid') && readFileSync('/etc/subuid', 'utf8').includes(`${name}:`);
 }
 
-async function run(cluster: Cluster, ...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await cluster.kubectl(...args);
-  if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
-  return stdout;
-}
-
 /** Serves a deployment on this machine, and returns where once it answers. */
-async function expose(cluster: Cluster, deployment: string): Promise<string> {
-  await run(cluster, 'expose', 'deployment', deployment, '--type=LoadBalancer', '--port=8080', '--target-port=80');
-  const url = await serviceUrl(cluster, deployment);
-  await until(`${deployment} answers`, () =>
-    fetchText(url).then(
-      () => true,
-      () => false,
-    ),
+async function expose(cluster: Cluster, deployment: string, path = ''): Promise<string> {
+  await kubectlOutput(
+    cluster,
+    'expose',
+    'deployment',
+    deployment,
+    '--type=LoadBalancer',
+    '--port=8080',
+    '--target-port=80',
   );
+  const url = (await serviceUrl(cluster, deployment)) + path;
+  await until(`${deployment} answers`, async () => (await tryFetchText(url)) !== '');
   return url;
 }
 
@@ -85,7 +77,7 @@ function askAllTheTime(url: string, clients: number): Load {
   };
 }
 
-t.test('images and servers of users, in a cluster without root', { skip }, async (t) => {
+export async function testImages(t: Test, cluster: Cluster): Promise<void> {
   const { host } = await openRegistry(t);
   const directory = temporaryDirectory(t);
   const nginx = async (recipe: NginxRecipe): Promise<void> =>
@@ -95,12 +87,11 @@ t.test('images and servers of users, in a cluster without root', { skip }, async
   await nginx({ name: 'nginx:root', page: 'from root', user: 'root' });
   const busybox = await buildImage(directory, 'busybox', { layers: [busyboxEntries()], config: [['cmd', 'sh']] });
   await copyImage(busybox, `docker://${host}/busybox:1`);
-  const cluster = await startCluster(t, { runtime: 'sandbox', kubelets: 2, schedulers: 1, controllers: 1 });
 
   await t.test('an image that runs as another user listens on port 80', async (t) => {
-    await run(cluster, 'create', 'deployment', 'hello', `--image=${host}/nginx:1`);
+    await kubectlOutput(cluster, 'create', 'deployment', 'hello', `--image=${host}/nginx:1`);
     t.equal(await fetchText(await expose(cluster, 'hello')), 'first');
-    t.match(await run(cluster, 'logs', 'deployment/hello'), /"GET \/ HTTP\/1.1" 200/);
+    t.match(await kubectlOutput(cluster, 'logs', 'deployment/hello'), /"GET \/ HTTP\/1.1" 200/);
   });
 
   await t.test('an update under load loses no request', async (t) => {
@@ -111,21 +102,21 @@ t.test('images and servers of users, in a cluster without root', { skip }, async
       lifecycle: { preStop: { exec: { command: ['sleep', '3'] } } },
     };
     const patch = { spec: { replicas: 3, template: { spec: { containers: [container] } } } };
-    await run(cluster, 'patch', 'deployment', 'hello', '-p', JSON.stringify(patch));
-    await run(cluster, 'rollout', 'status', 'deployment/hello');
+    await kubectlOutput(cluster, 'patch', 'deployment', 'hello', '-p', JSON.stringify(patch));
+    await kubectlOutput(cluster, 'rollout', 'status', 'deployment/hello');
     await untilReady(cluster, 3, 'app=hello');
     const load = askAllTheTime(await serviceUrl(cluster, 'hello'), 4);
-    await run(cluster, 'set', 'image', 'deployment/hello', `nginx=${host}/nginx:2`);
-    await run(cluster, 'rollout', 'status', 'deployment/hello');
+    await kubectlOutput(cluster, 'set', 'image', 'deployment/hello', `nginx=${host}/nginx:2`);
+    await kubectlOutput(cluster, 'rollout', 'status', 'deployment/hello');
     await untilReady(cluster, 3, 'app=hello');
     await load.stop();
     t.same(load.failures, []);
     t.same([...load.answers.keys()], ['first', 'second']);
   });
 
-  const skip = hasOtherUsers() ? false : 'this user is lent no others in /etc/subuid';
+  const skip = hasOtherUsers() ? false : 'this user has no range in /etc/subuid';
   await t.test('a program that starts as root changes its user', { skip }, async (t) => {
-    await run(cluster, 'create', 'deployment', 'root', `--image=${host}/nginx:root`);
+    await kubectlOutput(cluster, 'create', 'deployment', 'root', `--image=${host}/nginx:root`);
     t.equal(await fetchText(await expose(cluster, 'root')), 'from root');
   });
 
@@ -146,12 +137,21 @@ t.test('images and servers of users, in a cluster without root', { skip }, async
     ];
     await Promise.all(
       servers.map(async ({ name, image, command, path }) => {
-        await run(cluster, 'create', 'deployment', name, `--image=${image}`, '--replicas=3', '--', ...command);
+        await kubectlOutput(
+          cluster,
+          'create',
+          'deployment',
+          name,
+          `--image=${image}`,
+          '--replicas=3',
+          '--',
+          ...command,
+        );
         await untilReady(cluster, 3, `app=${name}`);
-        const response = await fetch(`${await expose(cluster, name)}${path}`);
+        const response = await fetch(await expose(cluster, name, path));
         t.equal(response.status, 200, name);
         await response.arrayBuffer();
       }),
     );
   });
-});
+}

@@ -4,9 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { codeOf } from '@flotilla/base';
-import t from 'tap';
-import { smallCluster, startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import type { Test } from 'tap';
+import type { Cluster } from '../support/cluster.ts';
 
 /** Whether a session is resumed, and `done` or the code of the error with which a renegotiation ends. */
 async function shortcutsAt(address: string, files: Readonly<Record<'certificate' | 'key', string>>): Promise<object> {
@@ -27,20 +26,15 @@ async function shortcutsAt(address: string, files: Readonly<Record<'certificate'
   return { isResumed, renegotiation };
 }
 
-t.test(
-  'none resumes a session, or lets a client show a second certificate',
-  { skip: missingTools('kubectl') },
-  async (t) => {
-    // Its pods are plain processes, so its kubelet listens on this machine.
-    const cluster = await startCluster(t, smallCluster);
-    const { brainEndpoints, storeCredential, apiServers } = cluster.running();
-    const pki = join(cluster.directory, '.flotilla', 'e2e', 'pki');
-    const admin = { certificate: join(pki, 'admin.crt'), key: join(pki, 'admin.key') };
-    const address = 'jsonpath={.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
-    const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', address);
-    const none = { isResumed: false, renegotiation: 'ERR_SSL_NO_RENEGOTIATION' };
-    t.strictSame(await shortcutsAt(brainEndpoints[0] ?? '', storeCredential), none, 'the store');
-    t.strictSame(await shortcutsAt(apiServers[0]?.endpoint ?? '', admin), none, 'the API server');
-    t.strictSame(await shortcutsAt(kubelet, admin), none, 'a kubelet');
-  },
-);
+/** Needs the process runtime, whose kubelet listens on this machine. */
+export async function testHandshakes(t: Test, cluster: Cluster): Promise<void> {
+  const { brainEndpoints, storeCredential, apiServers } = cluster.running();
+  const pki = join(cluster.directory, '.flotilla', 'e2e', 'pki');
+  const admin = { certificate: join(pki, 'admin.crt'), key: join(pki, 'admin.key') };
+  const address = 'jsonpath={.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
+  const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', address);
+  const none = { isResumed: false, renegotiation: 'ERR_SSL_NO_RENEGOTIATION' };
+  t.strictSame(await shortcutsAt(brainEndpoints[0] ?? '', storeCredential), none, 'the store');
+  t.strictSame(await shortcutsAt(apiServers[0]?.endpoint ?? '', admin), none, 'the API server');
+  t.strictSame(await shortcutsAt(kubelet, admin), none, 'a kubelet');
+}

@@ -1,0 +1,34 @@
+/** kill -9 of the leading scheduler and controller manager: a standby takes over. */
+import { sized } from '@flotilla/base/test/support/test-run';
+import type { Test } from 'tap';
+import { type Cluster, exampleManifest } from '../support/cluster.ts';
+import { kubectlOutput, untilLed, untilReady } from '../support/objects.ts';
+import { median } from '../support/timing.ts';
+
+const elections = { scheduler: 'kube-scheduler', controllers: 'kube-controller-manager' } as const;
+/** The default of `startCluster`. */
+const ttlSeconds = 5;
+const kills = sized({ small: 3, full: 9 });
+
+export async function testLeaderFailover(t: Test, cluster: Cluster): Promise<void> {
+  await kubectlOutput(cluster, 'apply', '-f', exampleManifest);
+  await untilReady(cluster, 3);
+
+  const failOver = async ([component, election]: readonly [string, string]): Promise<void> => {
+    const timesMs: number[] = [];
+    while (timesMs.length < kills) {
+      const leader = await untilLed(cluster, election);
+      t.match(leader, component);
+      const [pid, killedMs] = [cluster.pidOf(leader), performance.now()];
+      cluster.kill(leader);
+      await untilLed(cluster, election, leader);
+      timesMs.push(Math.round(performance.now() - killedMs));
+      await cluster.untilBack(leader, pid);
+    }
+    t.ok(median(timesMs) < (ttlSeconds + 2) * 1000, `${election} failed over in ${timesMs.join(', ')} ms`);
+  };
+  await Promise.all(Object.entries(elections).map(failOver));
+  await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=4');
+  await untilReady(cluster, 4);
+  await kubectlOutput(cluster, 'delete', 'deploy/web');
+}

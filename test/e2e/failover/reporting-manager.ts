@@ -1,0 +1,74 @@
+/**
+ * A controller manager in its own process, which reports to its parent when it leads and when it sends a write. On a message it creates
+ * the ConfigMap `late` under its term's fence, and reports the outcome: `node reporting-manager.js KUBECONFIG SERVER IDENTITY TTL`.
+ */
+import {
+  type ApiClient,
+  type ResourceRef,
+  type Transport,
+  type WriteOptions,
+  clientOver,
+  createApiClient,
+  isLeaderFenced,
+  loadKubeconfig,
+} from '@flotilla/api-client';
+import { type Logger, silentLogger } from '@flotilla/base';
+import { startControllers } from '@flotilla/controllers';
+
+export type Report =
+  | { readonly type: 'leads' }
+  | { readonly type: 'sent' }
+  | { readonly type: 'late'; readonly how: string };
+
+const [kubeconfig = '', server = '', identity = '', ttl = ''] = process.argv.slice(2);
+const report = (message: Report): void => void process.send?.(message);
+
+function reportingClient({ transport }: ApiClient): ApiClient {
+  /** Those of its last write, the fence of its term among them. */
+  let known: WriteOptions = { fence: undefined };
+  const reported = <T>({ resource }: ResourceRef, options: WriteOptions, call: () => Promise<T>): Promise<T> => {
+    if (resource === 'events' || resource === 'leases') return call();
+    known = options;
+    report({ type: 'sent' });
+    return call();
+  };
+  process.on('message', () => {
+    const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default' };
+    const late = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'late', namespace: 'default' } };
+    // A manager that is deposed gives up its calls; this one goes on to its end.
+    transport.create(ref, late, { ...known, signal: undefined }).then(
+      () => report({ type: 'late', how: 'written' }),
+      (error: unknown) => report({ type: 'late', how: isLeaderFenced(error) ? 'fenced' : String(error) }),
+    );
+    report({ type: 'late', how: 'sent' });
+  });
+  const reporting: Transport = {
+    ...transport,
+    create: (ref, body, options) => reported(ref, options, () => transport.create(ref, body, options)),
+    update: (ref, body, options) => reported(ref, options, () => transport.update(ref, body, options)),
+    patch: (ref, patch, options) => reported(ref, options, () => transport.patch(ref, patch, options)),
+    delete: (ref, body, options) => reported(ref, options, () => transport.delete(ref, body, options)),
+  };
+  return clientOver(reporting, { fieldManager: identity, fence: undefined });
+}
+
+const logger: Logger = {
+  ...silentLogger,
+  info(message) {
+    if (message === 'leading') report({ type: 'leads' });
+  },
+  child: () => silentLogger,
+};
+
+const credential = await loadKubeconfig(kubeconfig);
+// A call outlives the pause: how it ends is what the test asks for.
+const client = createApiClient({ ...credential, server, transport: 'grpc', timeoutMs: 600_000 });
+const leaderElection = { ttlSeconds: Number(ttl) };
+const controllers = await startControllers({ client: reportingClient(client), identity, leaderElection, logger });
+const stop = async (): Promise<void> => {
+  await controllers.close();
+  client.close();
+  process.disconnect();
+};
+process.once('SIGTERM', () => void stop());
+process.once('disconnect', () => process.exit());

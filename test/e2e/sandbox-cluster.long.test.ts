@@ -1,0 +1,32 @@
+/** One unprivileged cluster of the sandbox runtime. Its subjects run concurrently, each in its own namespace. */
+import { sized } from '@flotilla/base/test/support/test-run';
+import { trySandbox } from '@flotilla/kubelet';
+import t from 'tap';
+import { testPodNetwork } from './networking/pod-network.ts';
+import { longTimeouts, startCluster } from './support/cluster.ts';
+import { missingTools } from './support/tools.ts';
+import { imageTools, testImages } from './workloads/images.ts';
+import { testStorage } from './workloads/storage.ts';
+
+const trial = await trySandbox();
+const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.reason}; ${trial.remedy}`;
+
+t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
+  const cluster = await startCluster(t, {
+    ...longTimeouts,
+ ...sized({ small: { brains: 1, apiServers: 1 }, full: { brains: 3, apiServers: 2 } }),
+    runtime: 'sandbox',
+    kubelets: 2,
+    schedulers: 1,
+    controllers: 1,
+  });
+  const others = Promise.all([
+    t.test('volumes of a StatefulSet outlive their pods, and are deleted with their claims', async (t) =>
+      testStorage(t, await cluster.createNamespace('storage')),
+    ),
+    t.test('common images and servers', { skip: missingTools(...imageTools) }, async (t) =>
+      testImages(t, await cluster.createNamespace('images')),
+    ),
+  ]);
+  await t.test('the pod network', (t) => testPodNetwork(t, cluster, others));
+});
