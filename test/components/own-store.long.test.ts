@@ -6,6 +6,7 @@ import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { spawnTests } from '../runner/spawn-tests.ts';
@@ -24,7 +25,11 @@ const sources = ['packages/apiserver/test', 'test/components', 'test/conformance
   .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.long.test.ts'))
   .filter((file) => /start(?:Cluster|TestApiServer)\(/u.test(readFileSync(join(root, file), 'utf8')));
 
+/** The small size keeps the files that lean most on the store: transactions, paging, compaction, leases and watches. */
+const core = /\/(writes|list|compactor|fences|watch|watch-resume)\.test\.ts$/u;
+const chosen = sized({ small: sources.filter((file) => core.test(file)), full: sources });
+
 t.test('on our store', async (t) => {
-  t.ok(sources.length > 20, `${sources.length} files`);
-  await spawnTests(t, sources, { env: { ETCD_PATH: store } });
+  t.ok(chosen.length >= sized({ small: 6, full: 21 }), `${chosen.length} files`);
+  await spawnTests(t, chosen, { env: { ETCD_PATH: store } });
 });
