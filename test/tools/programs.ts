@@ -20,6 +20,7 @@ export const goPackages = {
   envtest: './envtest',
   'apiextensions-apiserver': 'k8s.io/apiextensions-apiserver',
   etcd: 'go.etcd.io/etcd/server/v3',
+  h2spec: 'github.com/summerwind/h2spec/cmd/h2spec',
 } as const;
 export type GoProgram = keyof typeof goPackages;
 
