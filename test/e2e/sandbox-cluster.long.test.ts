@@ -14,7 +14,7 @@ const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.rea
 t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
   const cluster = await startCluster(t, {
     ...longTimeouts,
- ...sized({ small: { brains: 1, apiServers: 1 }, full: { brains: 3, apiServers: 2 } }),
+    ...sized({ small: { brains: 1, apiServers: 1 }, full: { brains: 3, apiServers: 2 } }),
     runtime: 'sandbox',
     kubelets: 2,
     schedulers: 1,

@@ -15,40 +15,40 @@ async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise
 }
 
 export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> {
-const client = createEtcdClient(cluster.store);
-t.teardown(() => client.close());
+  const client = createEtcdClient(cluster.store);
+  t.teardown(() => client.close());
 
-await t.test('kill -9 of the leading brain under a stream of writes loses nothing, and writes go on', async (t) => {
-  const gapsMs: number[] = [];
-  for (let round = 0; round < sized({ small: 3, full: 21 }); round++) {
-    const leader = await leadingBrain(cluster);
-    const oldPid = cluster.pidOf(leader);
-    // Keys of an earlier round would hide a loss.
-    const writer = startWriteStream(client, { prefix: `stream/${round}/` });
-    await until('the stream flows', () => writer.acknowledged.length > 100);
-    cluster.kill(leader);
+  await t.test('kill -9 of the leading brain under a stream of writes loses nothing, and writes go on', async (t) => {
+    const gapsMs: number[] = [];
+    for (let round = 0; round < sized({ small: 3, full: 21 }); round++) {
+      const leader = await leadingBrain(cluster);
+      const oldPid = cluster.pidOf(leader);
+      // Keys of an earlier round would hide a loss.
+      const writer = startWriteStream(client, { prefix: `stream/${round}/` });
+      await until('the stream flows', () => writer.acknowledged.length > 100);
+      cluster.kill(leader);
+      const atKill = writer.acknowledged.length;
+      await until('writes go on', () => writer.acknowledged.length > atKill + 100);
+      await writer.stop();
+      t.comment(`${leader} killed: longest gap ${Math.round(writer.longestGapMs())} ms`);
+      t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
+      gapsMs.push(writer.longestGapMs());
+      await cluster.untilBack(leader, oldPid);
+    }
+    const gapMs = median(gapsMs);
+    t.ok(gapMs < 1000, `the median of the longest gaps, ${Math.round(gapMs)} ms, is below 1 s`);
+  });
+
+  await t.test('kill -9 of all three brains at once: everything is back after their restart', async (t) => {
+    const writer = startWriteStream(client, { prefix: 'stream/all/' });
+    await until('the stream flows', () => writer.acknowledged.length > 200);
+    const brains = ['brain-1', 'brain-2', 'brain-3'];
+    const pids = brains.map((name) => cluster.pidOf(name));
+    for (const pid of pids) process.kill(pid, 'SIGKILL');
     const atKill = writer.acknowledged.length;
     await until('writes go on', () => writer.acknowledged.length > atKill + 100);
     await writer.stop();
-    t.comment(`${leader} killed: longest gap ${Math.round(writer.longestGapMs())} ms`);
     t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
-    gapsMs.push(writer.longestGapMs());
-    await cluster.untilBack(leader, oldPid);
-  }
-  const gapMs = median(gapsMs);
-  t.ok(gapMs < 1000, `the median of the longest gaps, ${Math.round(gapMs)} ms, is below 1 s`);
-});
-
-await t.test('kill -9 of all three brains at once: everything is back after their restart', async (t) => {
-  const writer = startWriteStream(client, { prefix: 'stream/all/' });
-  await until('the stream flows', () => writer.acknowledged.length > 200);
-  const brains = ['brain-1', 'brain-2', 'brain-3'];
-  const pids = brains.map((name) => cluster.pidOf(name));
-  for (const pid of pids) process.kill(pid, 'SIGKILL');
-  const atKill = writer.acknowledged.length;
-  await until('writes go on', () => writer.acknowledged.length > atKill + 100);
-  await writer.stop();
-  t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
-  await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code === 0);
-});
+    await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code === 0);
+  });
 }
