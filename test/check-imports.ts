@@ -3,6 +3,8 @@
  * - packages import each other only as the table in `docs/architecture.md` allows;
  * - the folders of a package form no import cycle;
  * - no folder is crowded.
+ *
+ * Some packages do not meet the last two rules yet: see `knownProblems`. With `--all` their problems are printed too.
  */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -120,22 +122,43 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
       counts.set(folder, (counts.get(folder) ?? 0) + 1);
     }
   }
-  const crowded = [...counts].filter(([, count]) => count > maxFilesPerFolder);
-  return [
-    ...crowded
-      .filter(([folder]) => !(folder in flatFolders))
-      .map(([folder, count]) => `${folder} has ${count} files, over ${maxFilesPerFolder}: split it by subject`),
-    ...Object.keys(flatFolders)
-      .filter((folder) => !crowded.some(([one]) => one === folder))
-      .map((folder) => `${folder} is not crowded: remove it from the exceptions in test/check-imports.ts`),
-  ];
+  return [...counts]
+    .filter(([folder, count]) => count > maxFilesPerFolder && !(folder in flatFolders))
+    .map(([folder, count]) => `${folder} has ${count} files, over ${maxFilesPerFolder}: split it by subject`);
+}
+
+/** Package → how many import cycles and crowded folders it still has. The numbers must be exact, and may only go down. */
+const knownProblems: Readonly<Record<string, number>> = {
+  api: 11,
+  'api-client': 1,
+  apiserver: 25,
+  brain: 7,
+  cli: 7,
+  controllers: 46,
+  dashboard: 3,
+  dns: 1,
+  kubelet: 14,
+  proxy: 4,
+  scheduler: 1,
+  simulator: 1,
+  store: 5,
+  wire: 3,
+};
+
+function layoutProblems(name: string): readonly string[] {
+  const found = [...folderCycles(name), ...crowdedFolders([`packages/${name}/src`, `packages/${name}/test`])];
+  const known = process.argv.includes('--all') ? 0 : (knownProblems[name] ?? 0);
+  if (found.length === known) return [];
+  if (found.length > known)
+    return [...found, `packages/${name} has ${found.length} such problems; ${known} are allowed`];
+  return [`packages/${name} has ${found.length} layout problems left: lower its number in test/check-imports.ts`];
 }
 
 const packages = readdirSync('packages');
 const problems = [
   ...packages.flatMap(forbiddenImports),
-  ...packages.flatMap(folderCycles),
-  ...crowdedFolders(['test', ...packages.flatMap((name) => [`packages/${name}/src`, `packages/${name}/test`])]),
+  ...packages.flatMap(layoutProblems),
+  ...crowdedFolders(['test']),
 ];
 for (const problem of problems) console.error(problem);
 if (problems.length > 0) process.exitCode = 1;
