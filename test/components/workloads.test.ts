@@ -98,10 +98,11 @@ t.test('StatefulSet with volumes, DaemonSet, Job and an eviction within its budg
     admin.resource(pods).patch(first, { type: 'application/merge-patch+json', body: { metadata: { finalizers } } });
   await hold(['example.com/hold']);
   await evictPod(admin, first);
-  const refused: unknown = await evictPod(admin, { namespace: 'default', name: 'web-1' }).catch(
-    (error: unknown) => error,
+  const isRejected = await evictPod(admin, { namespace: 'default', name: 'web-1' }).then(
+    () => false,
+    isTooManyRequests,
   );
-  t.ok(isTooManyRequests(refused), 'one at a time');
+  t.ok(isRejected, 'one at a time');
   await until(podDisruptionBudgets, 'web', ({ status }) => status?.disruptedPods?.['web-0'] === undefined);
   await hold([]);
   await until(podDisruptionBudgets, 'web', ({ status }) => status?.disruptionsAllowed === 1);

@@ -4,6 +4,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { runCommand } from '../e2e/support/cluster.ts';
 import { installPackage, repository } from './installed-package.ts';
 
 const run = promisify(execFile);
@@ -66,7 +67,7 @@ t.test('the packed package', async (t) => {
     await writeFile(join(directory, 'package.json'), '{ "type": "module" }');
     await writeFile(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['program.ts'] }));
     const tsc = join(repository, 'node_modules', '.bin', 'tsc');
-    const found = await run(tsc, ['-p', directory]).catch((error: { readonly stdout: string }) => error);
-    t.equal(found.stdout, '');
+    const { code, stdout } = await runCommand(tsc, ['-p', directory]);
+    t.strictSame({ code, stdout }, { code: 0, stdout: '' });
   });
 });

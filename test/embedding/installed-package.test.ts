@@ -1,15 +1,12 @@
 /** The packed package in projects of every kind: module systems, TypeScript's ways to find a module, and the command in an empty directory. */
-import { execFile } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import t from 'tap';
+import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
 import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
-
-const run = promisify(execFile);
 
 /** Returns the paths to which the relative links of a page lead. */
 function linksOf(page: string): readonly string[] {
@@ -86,8 +83,8 @@ t.test('the packed package', async (t) => {
       const compilerOptions = { ...way, target: 'es2022', strict: true, noEmit: true, types: ['node'] };
       await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
       const tsc = join(repository, 'node_modules', '.bin', 'tsc');
-      const found = await run(tsc, ['-p', project]).catch((error: { readonly stdout: string }) => error);
-      t.equal(found.stdout, '');
+      const { code, stdout } = await runCommand(tsc, ['-p', project]);
+      t.strictSame({ code, stdout }, { code: 0, stdout: '' });
     });
   }
 

@@ -1,4 +1,4 @@
-/** What the runner prints: a line per file, the output of failed files, and a summary that ends with `N passed, N failed`. */
+/** The runner’s output: a line per file, the output of failed files, and a summary that ends with `N passed, N failed`. */
 import type { Outcome } from './run-file.ts';
 
 export interface FileResult extends Outcome {

@@ -29,7 +29,7 @@ const header = '# file\twall seconds\tCPU seconds (written by make test-times)\n
 const rowOf = (file: string, { wallSeconds, cpuSeconds }: Times): string =>
   `${file}\t${wallSeconds.toFixed(1)}\t${cpuSeconds.toFixed(1)}\n`;
 
-/** Of several rows for one file, the last counts. */
+/** The last row for a file wins. */
 function readRows(path: string): ReadonlyMap<string, Times> {
   const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
   return new Map(

@@ -81,9 +81,10 @@ t.test('a cluster in a test', async (t) => {
 
   await t.test('waits and gives up while a test has replaced timers and the clock', async (t) => {
     const stopped = [t.capture(globalThis, 'setTimeout'), t.capture(performance, 'now', () => 0)];
-    const failure: unknown = await cluster.ready('pod/never', { timeoutMs: 100 }).catch((error: unknown) => error);
-    for (const one of stopped) one.restore();
-    t.match(failure, { code: 'NOT_READY' });
+    const waiting = cluster.ready('pod/never', { timeoutMs: 100 }).finally(() => {
+      for (const one of stopped) one.restore();
+    });
+    await t.rejects(waiting, { code: 'NOT_READY' });
   });
 
   await t.test('goes back to a snapshot', async (t) => {

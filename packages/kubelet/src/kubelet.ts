@@ -10,14 +10,15 @@ import { join } from 'node:path';
 import { type Pod, gitVersion, isFinished, quantityUnits, services } from '@flotilla/api';
 import { createEventRecorder, createInformer, type ApiClient, type EventDraft } from '@flotilla/api-client';
 import {
+  type Clock,
+  type Logger,
+  type Running,
   createTaskGroup,
+  markHandled,
   messageOf,
   systemClock,
   systemRandomness,
   timeoutSignal,
-  type Clock,
-  type Logger,
-  type Running,
 } from '@flotilla/base';
 import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
 import { configurationOf, kubeletDefaults } from './configuration.ts';
@@ -193,7 +194,10 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
     directories,
     logsDirectory: join(dataDirectory, 'logs'),
     async services() {
-      await serviceInformer.waitForSync(timeoutSignal(servicesPatienceMs)).catch((error: unknown) => error);
+      const timeout = timeoutSignal(servicesPatienceMs);
+      await serviceInformer.waitForSync(timeout).catch((error: unknown) => {
+        if (!timeout.aborted) throw error;
+      });
       return serviceInformer.list();
     },
     portClashes(pod, container) {
@@ -289,7 +293,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   setMaxListeners(0, group.signal);
   const registered = nodeAgent.registered(group.signal);
   // If the kubelet closes early, a caller that does not await the registration must not get an unhandled rejection.
-  registered.catch((error: unknown) => error);
+  markHandled(registered);
   nodeAgent.start(group);
   routes?.start(group);
   statuses.start(group);

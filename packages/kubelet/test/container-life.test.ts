@@ -187,8 +187,7 @@ t.test('deletion asks first, and a shorter grace shortens a longer one', async (
   await bench.deletePod('stubborn', 3600);
   await bench.podUntil('stubborn', ({ metadata }) => metadata.deletionTimestamp !== undefined);
   await bench.deletePod('stubborn', 1);
-  await bench.podGone('stubborn');
-  t.pass('both are gone long before their first grace');
+  await t.resolves(bench.podGone('stubborn'), 'both are gone long before their first grace period ends');
 });
 
 t.test('lifecycle hooks run after the start and before the end', async (t) => {

@@ -153,7 +153,8 @@ t.test('the server wants a certificate of the cluster', async (t) => {
   const { cert, key } = (await testCertificates()).foreign;
   t.equal((await bench.get('/healthz', { cert, key })).status, 401);
   t.equal((await bench.get('/nothing')).status, 404);
-  t.match(JSON.parse((await bench.get('/pods')).text), { kind: 'PodList', items: [] });
+  const { kind, items } = JSON.parse((await bench.get('/pods')).text) as Readonly<Record<string, unknown>>;
+  t.strictSame({ kind, items }, { kind: 'PodList', items: [] });
 });
 
 t.test('logs are served whole, in part, with times, and as they come', async (t) => {

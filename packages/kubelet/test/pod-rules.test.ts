@@ -59,8 +59,8 @@ t.test('a new pod gets a sandbox and its containers', (t) => {
 });
 
 t.test('a running pod needs nothing', (t) => {
-  const none = plan(pod(), view(container('main')));
-  t.match(none, { newSandbox: undefined, starts: [], stops: [], over: false });
+  const { newSandbox, starts, stops, over } = plan(pod(), view(container('main')));
+  t.strictSame({ newSandbox, starts, stops, over }, { newSandbox: undefined, starts: [], stops: [], over: false });
   t.end();
 });
 

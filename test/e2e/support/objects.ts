@@ -10,7 +10,7 @@ import { codeOf, timeoutSignal } from '@flotilla/base';
 import type { Cluster } from './cluster.ts';
 import { timeoutMs, until } from './until.ts';
 
-/** By kubeconfig. An idle client does not keep the process alive. */
+/** One client per kubeconfig. An idle client does not keep the process alive. */
 const clients = new Map<string, ApiClient>();
 
 /** Returns the administrator's client. */

@@ -44,7 +44,7 @@ export function spawn<const Stdio extends node.StdioOptions>(
 export function spawnConfirmed(
   file: string,
   args: readonly string[],
-  options: SpawnOptions & { readonly stdio: StdioList },
+  options: Omit<SpawnOptions, 'stdio'> & { readonly stdio: StdioList },
 ): { readonly child: node.ChildProcess; readonly started: Promise<void> } {
   const statusFd = needsWrapper(options) ? options.stdio.length : undefined;
   const child = start(

@@ -17,6 +17,7 @@ import {
   OperatingError,
   type OptionTable,
   endAll,
+  markHandled,
   messageOf,
   parseOptions,
 } from '@flotilla/base';
@@ -77,12 +78,13 @@ export const testApiServerComponent: Component = {
         });
       },
     );
-    failed.catch((error: unknown) => error);
+    markHandled(failed);
     return {
       stopped: Promise.race([server.stopped, failed]),
       async close() {
         closing.abort();
-        await starting.catch((error: unknown) => error);
+        // `stopped` reports a failed start.
+        await Promise.allSettled([starting]);
         await endAll(endings);
       },
     };

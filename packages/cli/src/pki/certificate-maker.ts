@@ -1,6 +1,7 @@
 /** Makes certificates on a thread. A first start needs fifteen or more, which take as long as the start of an API server. */
 import { on } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { markHandled } from '@flotilla/base';
 import type { ClusterCertificatesOptions } from './cluster-certificates.ts';
 
 export interface CertificateMaker {
@@ -19,7 +20,7 @@ export function openCertificateMaker(): CertificateMaker {
       worker.postMessage(job);
       last = last.then(async () => void (await answers.next()));
       // The caller may wait for other things first.
-      last.catch((error: unknown) => error);
+      markHandled(last);
       return last;
     },
     async close() {

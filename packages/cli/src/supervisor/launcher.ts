@@ -10,6 +10,7 @@ import {
   type Randomness,
   type Running,
   createLogger,
+  markHandled,
   messageOf,
 } from '@flotilla/base';
 import type { ComponentName } from '../components/component.ts';
@@ -166,7 +167,7 @@ function createInProcessLauncher(options: LauncherOptions): Launcher {
   const failed = new Promise<never>((_, reject) => {
     fail = reject;
   });
-  failed.catch((error: unknown) => error);
+  markHandled(failed);
   let closed = false;
   return {
     async start(planned) {

@@ -2,7 +2,7 @@
  * Starts the parts of a cluster. The members come first, because their election takes longest; meanwhile a thread makes the certificates. Then come
  * the front door, the API servers, and their clients, which the front door holds until the first API server serves.
  */
-import { type Clock, type EndStep, type Logger, allEnded } from '@flotilla/base';
+import { type Clock, type EndStep, type Logger, allEnded, markHandled } from '@flotilla/base';
 import type { ComponentName } from '../components/component.ts';
 import { loadComponent } from '../components/load-component.ts';
 import { type ClusterConfig, kubeletPorts } from '../config/cluster-config.ts';
@@ -124,7 +124,7 @@ function createStarting(launcher: Launcher): Starting {
     fail = reject;
   });
   // Between two steps nothing awaits this promise. The next step sees the failure.
-  failed.catch((error: unknown) => error);
+  markHandled(failed);
   return {
     start(planned) {
       for (const one of planned) {

@@ -10,7 +10,15 @@
  * The child holds one end of an IPC channel: when this process dies, however it dies, the channel closes and the child ends.
  */
 import { closeSync, openSync } from 'node:fs';
-import { type Backoff, type Clock, OperatingError, type Randomness, type Timer, createBackoff } from '@flotilla/base';
+import {
+  type Backoff,
+  type Clock,
+  OperatingError,
+  type Randomness,
+  type Timer,
+  createBackoff,
+  markHandled,
+} from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { asChildMessage } from './child-messages.ts';
 
@@ -67,7 +75,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     settle = { resolve, reject };
   });
   // A caller that only closes the process needs no second report of the failure.
-  firstReady.catch((error: unknown) => error);
+  markHandled(firstReady);
 
   const run = (): void => {
     state = 'starting';

@@ -4,6 +4,7 @@
  * process died.
  */
 import { once } from 'node:events';
+import { markHandled } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../sandbox/tools.ts';
 import { markerVariable } from './environment.ts';
@@ -33,7 +34,8 @@ export function startGuard(markerPrefix: string): Guard {
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
-  const exited = once(child, 'exit').catch((error: unknown) => error);
+  const exited = once(child, 'exit');
+  markHandled(exited);
   // The guard may exit before its owner.
   child.stdin.on('error', () => child.stdin.destroy());
   child.unref();

@@ -1,7 +1,7 @@
 /** Connections to the programs of containers that are processes of this machine. */
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
-import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import { type Clock, OperatingError, markHandled, messageOf } from '@flotilla/base';
 import { spawn, type ChildProcess } from '@flotilla/base/child-process';
 import type { ConnectedProgram, StreamingService } from '../streaming.ts';
 import type { ContainerProcess } from './container-process.ts';
@@ -96,7 +96,7 @@ function connectCommand(
     stdout.end();
     stderr.end();
   });
-  ended.catch((error: unknown) => error);
+  markHandled(ended);
   return {
     stdin: stdin ? (child.stdin ?? undefined) : undefined,
     stdout,

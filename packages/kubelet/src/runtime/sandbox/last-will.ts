@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
+import { markHandled } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
@@ -23,7 +24,8 @@ export function leaveLastWill(script: string, args: readonly string[]): LastWill
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
-  const exited = once(child, 'exit').catch((error: unknown) => error);
+  const exited = once(child, 'exit');
+  markHandled(exited);
   child.unref();
   if (child.stdin instanceof Socket) child.stdin.unref();
   return {

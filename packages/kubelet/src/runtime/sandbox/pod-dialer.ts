@@ -10,8 +10,9 @@ export function podDialer(world: World, containers: RuntimeService): StreamingSe
     const { status } = await containers.podSandboxStatus({ pod_sandbox_id: id });
     const { ip } = status.network;
     // A program that listens at the pod's own address can be reached without a process in the pod's network.
-    const direct = await world.access.dial({ host: ip, port }, options).catch((error: unknown) => error);
-    if (!(direct instanceof Error)) return direct as Awaited<ReturnType<typeof world.access.dial>>;
+    // If that fails, the second attempt reports its own error.
+    const [direct] = await Promise.allSettled([world.access.dial({ host: ip, port }, options)]);
+    if (direct.status === 'fulfilled') return direct.value;
     const own = podNetwork(world, id);
     const inside = createSocketMaker(enterWorld({ ...world, network: existsSync(own) ? own : world.network }));
     try {
