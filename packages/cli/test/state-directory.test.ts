@@ -149,7 +149,7 @@ t.test('a shell that reads etcdctl.env has its variables, whatever the paths are
 
 t.test('the hint for a cluster that is not up starts that cluster', (t) => {
   const { base: stateDir } = prepared(t);
-  const hint = (config: string) => ({ message: `\`npx flotilla up --config ${config} --state-dir ${stateDir}\`` });
+  const hint = (config: string) => ({ message: ` up --config ${config} --state-dir ${stateDir}\`` });
   t.throws(() => chooseRunning({ stateDir, cluster: 'local' }), hint('local'));
   t.throws(() => chooseRunning({ stateDir, cluster: 'mine' }), hint('FILE'));
   t.end();

@@ -207,7 +207,7 @@ void t.test(
     const second = await place.run('up', '--config', 'test.yaml');
     t.match(second, {
       code: 1,
-      stderr: /cluster test is up already \(process \d+\): `npx flotilla down --cluster test` stops it/,
+      stderr: /cluster test is up already \(process \d+\): `\S+flotilla\.js down --cluster test` stops it/,
     });
 
     t.match((await place.run('get', 'nodes')).stdout, /^NAME +STATUS[^]*node-1 +Ready/);
@@ -254,7 +254,7 @@ void t.test(
     t.same(processesOf(place.directory), [], 'no process is left');
     t.match(await place.run('status'), {
       code: 1,
-      stderr: /no cluster is up in \.flotilla: `npx flotilla up` starts one/,
+      stderr: /no cluster is up in \.flotilla: `\S+flotilla\.js up` starts one/,
     });
 
     const again = await place.run('up', '--config', 'test.yaml', '--detach');
@@ -374,7 +374,7 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   t.match(stdout, /It runs in the background/, stderr);
   t.notMatch(stdout, /Ctrl-C|another terminal/);
   const type = (hint: RegExp, then = '', printed = stdout): string => {
-    const line = (hint.exec(printed)?.[0] ?? 'false').replaceAll('npx flotilla', `"${process.execPath}" "${command}"`);
+    const line = hint.exec(printed)?.[0] ?? 'false';
     return execSync(line + then, {
       cwd: place.directory,
       env: { ...process.env, KUBECONFIG: 'another' },
@@ -383,11 +383,11 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   };
   t.match(type(/export KUBECONFIG.*/, '; cat "$KUBECONFIG"'), /flotilla-admin/);
   t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
-  t.match(type(/npx flotilla get.*/), /node-1/);
-  t.equal(type(/npx flotilla example.*/), 'deployments.apps/web created\nservices/web created\n');
+  t.match(type(/\S+flotilla\.js get.*/), /node-1/);
+  t.equal(type(/\S+flotilla\.js example.*/), 'deployments.apps/web created\nservices/web created\n');
   const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
-  t.match(type(/npx flotilla status[^`]*/, '', second.stderr), /^cluster test .* is up/);
-  t.equal(type(/npx flotilla down.*/), 'cluster test is down\n');
+  t.match(type(/[^`]+flotilla\.js status[^`]*/, '', second.stderr), /^cluster test .* is up/);
+  t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');
 });
 
 void t.test('a data directory of another cluster is refused, with the way out', async (t) => {

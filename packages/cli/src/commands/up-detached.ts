@@ -1,6 +1,5 @@
 /** `flotilla up --detach`: starts the foreground command in a session of its own, and returns when it is ready. */
 import { closeSync, openSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { loadClusterConfig } from '../config/load.ts';
@@ -21,7 +20,8 @@ export interface UpDetachedOptions {
   readonly write: (text: string) => void;
 }
 
-const command = fileURLToPath(new URL('../../bin/flotilla.js', import.meta.url));
+/** The path that the user ran, so that the background process's hints name it too. */
+const command = process.argv.slice(1, 2);
 
 /** @throws OperatingError `UP_FAILED` with the error message of the background process */
 export async function upDetached({ configFile, stateDir, apply, write }: UpDetachedOptions): Promise<void> {
@@ -36,7 +36,7 @@ export async function upDetached({ configFile, stateDir, apply, write }: UpDetac
     ...(apply === undefined ? [] : ['--apply', apply]),
   ];
   const log = openSync(state.log('up'), 'a', 0o600);
-  const child = spawn(process.execPath, [command, ...args], {
+  const child = spawn(process.execPath, [...command, ...args], {
     detached: true,
     stdio: ['ignore', log, log, 'ipc'],
     env: { ...process.env, [detachedVariable]: '1' },

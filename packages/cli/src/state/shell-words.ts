@@ -1,9 +1,19 @@
 /** Words of the commands that we suggest, written so that a shell reads them as they are meant. */
-import { isAbsolute, relative, resolve } from 'node:path';
+import { basename, delimiter, dirname, isAbsolute, relative, resolve } from 'node:path';
 import { defaultStateBase } from './state-directory.ts';
 
-/** The command's name in a hint. With `npx` a shell finds the command wherever it is: in a project, installed globally, or in npm's cache. */
-export const ownCommand = 'npx flotilla';
+/**
+ * The command in a hint, as it works in another terminal. It is never run through npx, which would fetch whatever
+ * package has our name in the registry.
+ */
+export const ownCommand = commandWord(process.argv[1] ?? 'flotilla');
+
+function commandWord(script: string): string {
+  const directory = dirname(script);
+  // npm and the README put `node_modules/.bin` on the PATH of one shell only.
+  const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
+  return isOnPath ? basename(script) : pathWord(script, './');
+}
 
 export function quoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
