@@ -22,8 +22,6 @@ export interface LeaseCheckpointsOptions {
   readonly proposals: Pick<Proposals, 'submit'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Raft's current term. */
-  readonly term: () => number;
   /** How often {@link LeaseCheckpoints.look} is called. */
   readonly tickMs: number;
   readonly onFailure: (error: unknown) => void;
@@ -32,11 +30,20 @@ export interface LeaseCheckpointsOptions {
 export class LeaseCheckpoints {
   readonly #options: LeaseCheckpointsOptions;
   #lowering = false;
+  #term = 0;
   /** The leases whose whole TTL goes into the next entry, and the promise of that write. */
   #restoring: { readonly ids: Set<bigint>; readonly written: Promise<void> } | undefined;
 
   constructor(options: LeaseCheckpointsOptions) {
     this.#options = options;
+  }
+
+  /**
+   * Sets the term in which the lessor became primary. Checkpoints carry it, not raft's current term: raft steps down
+   * before the lessor is demoted, and a checkpoint with the new term would be forwarded to the new leader and applied.
+   */
+  promoted(term: number): void {
+    this.#term = term;
   }
 
   /** Writes a checkpoint for leases whose time has fallen by a step. The leader calls this at each tick. */
@@ -108,8 +115,8 @@ export class LeaseCheckpoints {
 
   /** @throws RpcError when it is refused or lost, or this member has ceased to lead meanwhile. */
   async #write(lessor: Lessor, leases: readonly LeaseRemainder[]): Promise<void> {
-    const { proposals, term } = this.#options;
-    const body = encodeLeaseCheckpoint({ term: term(), leases });
+    const { proposals } = this.#options;
+    const body = encodeLeaseCheckpoint({ term: this.#term, leases });
     const outcome = await proposals.submit('leaseCheckpoint', body);
     if (!outcome.ok) throw toRpcError(outcome.error.code);
     if (!lessor.isPrimary) throw toRpcError('notPrimaryLessor');

@@ -59,12 +59,13 @@ export class Leases {
 
   /** The leader starts to track the time of leases once it has applied an entry of its own term. */
   consider(term: number): void {
-    const { machine, leadership, electionTimeoutMs } = this.#options;
+    const { machine, leadership, checkpoints, electionTimeoutMs } = this.#options;
     const { lessor, store } = machine;
     if (!leadership.leads) {
       if (lessor.isPrimary) lessor.demote();
     } else if (!lessor.isPrimary && store.appliedTerm === term) {
       lessor.promote({ extendMs: electionTimeoutMs });
+      checkpoints.promoted(term);
     }
   }
 

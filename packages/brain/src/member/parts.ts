@@ -104,7 +104,7 @@ export function createParts(core: MemberCore): MemberParts {
   const rules = new ReconfigurationRules({ settings, machine, peerList, clock });
   const reconfiguration = new Reconfiguration({ ...shared, rules, metrics: environment.metrics });
   const departure = new Departure({ ...shared, peerList, leave: () => leaveForGood(core) });
-  const checkpoints = new LeaseCheckpoints({ ...shared, term: () => raft.term });
+  const checkpoints = new LeaseCheckpoints(shared);
   const leases = new Leases({ ...shared, checkpoints, metrics: environment.metrics.leases });
   const corruption = new CorruptionChecks({ ...shared, others: () => peerList.others });
   const snapshotSender = new SnapshotSender({ ...shared, catchUpEntries: settings.catchUpEntries });
