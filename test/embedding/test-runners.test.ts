@@ -2,6 +2,7 @@
 import { cp, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { runCommand } from '../e2e/support/cluster.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 import { installPackage, repository } from './installed-package.ts';
 
@@ -16,14 +17,19 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
   await symlink(join(runners, 'vitest'), join(directory, 'node_modules', 'vitest'));
   const options = { cwd: directory };
   const example = (name: string): string => join('examples', 'testing', name);
+  /** These runners print no TAP. Both exit with 1 if they find no test. */
+  const passes = async (name: string, args: readonly string[]): Promise<void> => {
+    const { code, stdout, stderr } = await runCommand(process.execPath, args, options);
+    t.equal(code, 0, name, { stdout, stderr });
+  };
 
   await t.spawn(process.execPath, ['--test', example('web.node.test.mjs')], options, 'node:test');
 
   const vitest = ['run', `--testTimeout=${patienceMs}`, `--hookTimeout=${patienceMs}`, example('web.vitest.test.mjs')];
-  await t.test('vitest', (t) => t.spawn(process.execPath, [join(runners, 'vitest', 'vitest.mjs'), ...vitest], options));
+  await passes('vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
 
   const jest = ['--rootDir=.', `--testTimeout=${patienceMs}`, example('web.jest.test.cjs')];
-  await t.test('jest', (t) => t.spawn(process.execPath, [join(runners, 'jest', 'bin', 'jest.js'), ...jest], options));
+  await passes('jest', [join(runners, 'jest', 'bin', 'jest.js'), ...jest]);
 
   await t.test('the guide shows them as they are', async (t) => {
     const guide = await readFile(join(repository, 'docs', 'testing.md'), 'utf8');

@@ -12,6 +12,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
   {
     reason: 'needs a Go or Java build: make test-long',
     files: [
+      'conformance/h2spec.test.ts',
       'conformance/kubernetes/custom-resources.test.ts',
       'conformance/kubernetes/managed-fields.test.ts',
       'conformance/kubernetes/protobuf.test.ts',

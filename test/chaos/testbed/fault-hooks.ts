@@ -79,7 +79,7 @@ if (path !== undefined && !threads.isMainThread) {
   threads.Worker = SlowWorker;
   syncBuiltinESMExports();
   // The store calls these two, and only so.
-  const level = require('../../packages/cli/dist/bundle/level-binding.cjs') as LevelWrites;
+  const level = require('../../../packages/cli/dist/bundle/level-binding.cjs') as LevelWrites;
   level.batch_do = slowed(level.batch_do);
   level.db_compact_range = slowed(level.db_compact_range);
   // The parent process has ended.
