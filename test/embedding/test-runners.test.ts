@@ -15,15 +15,14 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
   await cp(join(repository, 'examples'), join(directory, 'examples'), { recursive: true });
   const runners = join(programPath('test-runners'), 'node_modules');
   await symlink(join(runners, 'vitest'), join(directory, 'node_modules', 'vitest'));
-  const options = { cwd: directory };
   const example = (name: string): string => join('examples', 'testing', name);
   /** These runners print no TAP. Both exit with 1 if they find no test. */
   const passes = async (name: string, args: readonly string[]): Promise<void> => {
-    const { code, stdout, stderr } = await runCommand(process.execPath, args, options);
+    const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: directory });
     t.equal(code, 0, name, { stdout, stderr });
   };
 
-  await t.spawn(process.execPath, ['--test', example('web.node.test.mjs')], options, 'node:test');
+  await t.spawn(process.execPath, ['--test', example('web.node.test.mjs')], { cwd: directory }, 'node:test');
 
   const vitest = ['run', `--testTimeout=${patienceMs}`, `--hookTimeout=${patienceMs}`, example('web.vitest.test.mjs')];
   await passes('vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
