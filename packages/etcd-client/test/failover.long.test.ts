@@ -124,7 +124,7 @@ void t.test('three members', async (t) => {
     await client.kv.put({ key: 'hang', value: '0' });
     const inUse = cluster.members[0] as EtcdMember;
     t.teardown(() => inUse.thaw());
-    inUse.freeze();
+    await inUse.freeze();
     t.equal((await client.kv.range({ key: 'hang' })).count, 1);
   });
 

@@ -78,7 +78,7 @@ void t.test('a client that writes much follows the leader', async (t) => {
   await until(async () => leads(await put()));
 
   const leader = await put();
-  leader.freeze();
+  await leader.freeze();
   t.equal(await put().catch(codeOf), 'ETCD_UNKNOWN_OUTCOME', 'a write to a leader that hangs is given up');
   t.not(await put(), leader, 'the next one goes to another member');
 

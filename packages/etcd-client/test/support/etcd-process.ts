@@ -14,7 +14,7 @@ export interface EtcdMember {
   /** Kills it as a power loss would. */
   kill(): Promise<void>;
   /** Freezes it: its sockets stay open and nothing answers. */
-  freeze(): void;
+  freeze(): Promise<void>;
   thaw(): void;
   /** Starts it again on the same ports and data. */
   start(): Promise<void>;
@@ -82,7 +82,11 @@ function createMember(place: MemberPlace): EtcdMember {
       dying.kill('SIGKILL');
       await gone;
     },
-    freeze: () => void child?.kill('SIGSTOP'),
+    async freeze() {
+      child?.kill('SIGSTOP');
+      // On a busy machine the member may serve another request before the signal takes effect.
+      while (!execFileSync('ps', ['-o', 'state=', '-p', String(child?.pid)]).includes('T')) await delay(5);
+    },
     thaw: () => void child?.kill('SIGCONT'),
   };
 }
