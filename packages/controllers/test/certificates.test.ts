@@ -1,4 +1,5 @@
 import { X509Certificate } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { makeCertificate } from '@flotilla/base/certificate';
@@ -37,6 +38,19 @@ async function find(cluster: Cluster, name: string): Promise<CertificateSigningR
     if (isNotFound(error)) return undefined;
     throw error;
   }
+}
+
+/** Signing runs on the thread pool, in real time: advancing the manual clock does not wait for it. */
+async function untilSignedOrFailed(cluster: Cluster, ...names: readonly string[]): Promise<void> {
+  await cluster.run(500);
+  for (const name of names) {
+    const isAnswered = async (): Promise<boolean> => {
+      const { certificate, conditions = [] } = (await find(cluster, name))?.status ?? {};
+      return certificate !== undefined || conditions.some(({ type }) => type === 'Failed');
+    };
+    while (!(await isAnswered())) await nextTurn();
+  }
+  await cluster.run(500);
 }
 
 async function startSigning(lifeMs = 1000 * hourMs): Promise<{ cluster: Cluster; authority: X509Certificate }> {
@@ -79,7 +93,7 @@ t.test('an approved request gets the certificate that it asks for, and no other 
   for (const name of ['client', 'server', 'user']) await decide(cluster, name, 'Approved');
   await decide(cluster, 'denied', 'Denied');
   const startMs = cluster.clock.wallMs();
-  await cluster.run(500);
+  await untilSignedOrFailed(cluster, 'client', 'server', 'user');
   for (const name of ['denied', 'pending']) t.equal((await find(cluster, name))?.status?.certificate, undefined);
   const signed = async (name: string): Promise<X509Certificate> => {
     const pem = (await find(cluster, name))?.status?.certificate ?? '';
@@ -133,7 +147,7 @@ t.test('a request that its signer does not take fails, and says why', async (t) 
     await ask(cluster, `r${i}`, asked);
     await decide(cluster, `r${i}`, 'Approved');
   }
-  await cluster.run(500);
+  await untilSignedOrFailed(cluster, ...cases.map((_, i) => `r${i}`));
   for (const [i, [, message]] of cases.entries()) {
     const { conditions, certificate } = (await find(cluster, `r${i}`))?.status ?? {};
     t.match(conditions?.[1], { type: 'Failed', status: 'True', reason: 'SignerValidationFailure', message });
@@ -152,7 +166,7 @@ t.test('requests go an hour after they are done, a day after nobody cared, and w
   await decide(cluster, 'denied', 'Denied');
   const left = async (): Promise<readonly string[]> =>
     (await cluster.client.resource(certificateSigningRequests).list()).items.map(({ metadata }) => metadata.name);
-  await cluster.run(500);
+  await untilSignedOrFailed(cluster, 'issued');
   t.same(await left(), ['denied', 'issued', 'pending', 'unissued']);
   const steps = [
     [0.5, ['denied', 'pending', 'unissued']],
