@@ -107,8 +107,10 @@ function transactions(commands: readonly Command[], elementsMax: number): readon
 /** @throws OperatingError `NFT_FAILED` */
 async function runNft(flags: readonly string[], script: string): Promise<void> {
   const options = { env: toolEnvironment, input: `${script}\n` };
-  const result = await runProgram(['nft', ...flags, '-f', '-'], options).catch(() => undefined);
-  if (result?.code === 0) return;
-  const [reason = ''] = (result?.stderr ?? '').trim().split('\n');
-  throw new OperatingError('NFT_FAILED', reason || 'the program "nft" cannot be started');
+  const { code, stderr } = await runProgram(['nft', ...flags, '-f', '-'], options).catch((cause: unknown) => {
+    throw new OperatingError('NFT_FAILED', `the program "nft" cannot be started: ${messageOf(cause)}`, { cause });
+  });
+  if (code === 0) return;
+  const [reason = ''] = stderr.trim().split('\n');
+  throw new OperatingError('NFT_FAILED', reason || `nft ended with code ${code}`);
 }
