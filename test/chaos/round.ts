@@ -16,7 +16,7 @@ import { Operator } from './faults/operator.ts';
 import { reconfigure } from './faults/reconfigure.ts';
 import { Stage } from './testbed/testbed.ts';
 import { Turns } from './faults/mutex.ts';
-import { wreak } from './faults/inject.ts';
+import { injectFaults } from './faults/inject.ts';
 
 export interface RoundOptions {
   readonly seed: number;
@@ -80,7 +80,13 @@ export async function runRound(t: Teardown, options: RoundOptions, network: Netw
       turns,
     });
     reconfiguring.catch(() => 'broken off');
-    await wreak(stage, { random, seconds, wanted: faultNames.filter((name) => wanted.has(name)), counts, turns });
+    await injectFaults(stage, {
+      random,
+      seconds,
+      wanted: faultNames.filter((name) => wanted.has(name)),
+      counts,
+      turns,
+    });
     isOver = true;
     await reconfiguring;
     await stage.allServe();

@@ -10,7 +10,7 @@ const calmMs = 600;
 /** A fault lasts, at most. */
 const faultMs = 2500;
 
-export interface WreakOptions {
+export interface InjectionOptions {
   /** In [0, 1) */
   readonly random: () => number;
   readonly seconds: number;
@@ -20,7 +20,10 @@ export interface WreakOptions {
   readonly turns: Turns;
 }
 
-export async function wreak(stage: Stage, { random, seconds, wanted, counts, turns }: WreakOptions): Promise<void> {
+export async function injectFaults(
+  stage: Stage,
+  { random, seconds, wanted, counts, turns }: InjectionOptions,
+): Promise<void> {
   const endMs = performance.now() + seconds * 1000;
   let active: Undo[] = [];
   const begin = async (name: FaultName): Promise<void> => {
