@@ -6,7 +6,7 @@ import { etcdserverpb } from '@flotilla/wire';
 export function addAlarmMetric(registry: Registry, list: () => readonly Alarm[]): void {
   const active: Gauge<'server_id' | 'alarm_type'> = new Gauge({
     name: 'etcd_debugging_server_alarms',
-    help: 'Alarms of every member in the cluster: 1 for each that is active.',
+    help: 'Alarms for every member in the cluster: 1 for each active alarm.',
     labelNames: ['server_id', 'alarm_type'],
     registers: [registry],
     collect() {

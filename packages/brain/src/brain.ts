@@ -55,8 +55,8 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
   const options = { ...openDisk(given.settings, logger), ...given };
   const { extensiveMetrics, featureGates, idleFlags } = options.settings;
   const { on: gatesOn, idle } = featureGates;
-  if (idle.length > 0) logger.warn('feature gates that change nothing here', { gates: idle });
-  if (idleFlags.length > 0) logger.warn('flags of etcd that change nothing here', { flags: idleFlags });
+  if (idle.length > 0) logger.warn('ignoring feature gates that have no effect', { gates: idle });
+  if (idleFlags.length > 0) logger.warn('ignoring etcd flags that have no effect', { flags: idleFlags });
   const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn });
   const servers = createServers(options.settings, { metrics, logger });
   const tls = await openMemberTls(options.settings, logger);

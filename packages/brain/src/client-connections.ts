@@ -10,22 +10,22 @@ export const connectionOptionTable = {
     kind: 'integer',
     min: 1,
     max: 2 ** 32 - 1,
-    help: 'Most calls that a connection of a client may have under way (default: 100000)',
+    help: 'Maximum concurrent streams per client connection (default: 100000)',
   },
   'grpc-keepalive-min-time': {
     ...duration,
     default: '5s',
-    help: 'A client that pings more often than this, several times in a row, is cut off',
+    help: 'Minimum interval between client pings; a client that repeatedly pings faster is disconnected',
   },
   'grpc-keepalive-interval': {
     ...duration,
     default: '2h0m0s',
-    help: 'A client that is silent for so long is pinged; 0 is never',
+    help: 'Ping a client after this much idle time; 0 disables it',
   },
   'grpc-keepalive-timeout': {
     ...duration,
     default: '20s',
-    help: 'How long a client may take to answer a ping; 0 is as long as it likes',
+    help: 'Time to wait for a ping response before closing the connection; 0 disables it',
   },
 } as const satisfies OptionTable;
 

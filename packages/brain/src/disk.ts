@@ -21,8 +21,8 @@ export function openDisk({ unsafeNoFsync, dataDir }: BrainSettings, logger: Logg
   const syncs = !unsafeNoFsync;
   if (!syncs) {
     logger.warn(
-      '--unsafe-no-fsync: nothing is synced to disk. When the machine stops without a shutdown, acknowledged writes may be ' +
-        'lost, two leaders may be elected, and this data directory may be refused; for tests only',
+      '--unsafe-no-fsync: nothing is synced to disk. If the machine crashes, acknowledged writes may be ' +
+        'lost, two leaders may be elected, and this data directory may become unusable; for tests only',
       { directory: dataDir },
     );
   }

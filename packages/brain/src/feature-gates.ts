@@ -32,8 +32,8 @@ const booleans: ReadonlyMap<string, boolean> = new Map([
 const known: readonly string[] = [...gates, ...idleGates, allAlpha];
 
 export const gatesHelp =
-  `Features that are off by default, as NAME=true,…: ${gates.join(', ')}, and ${allAlpha} for both; ` +
-  'the other gates of etcd 3.7 are taken and change nothing';
+  `Feature gates, as NAME=true,… (all off by default): ${gates.join(', ')}, or ${allAlpha} for both; ` +
+  'the other gates of etcd 3.7 are accepted and ignored';
 
 export interface FeatureGates {
   readonly on: ReadonlySet<Gate>;
@@ -46,9 +46,9 @@ export function parseGates(text: string): FeatureGates | string {
   const given = new Map<string, boolean>();
   for (const pair of text.split(',').filter((part) => part !== '')) {
     const [name = '', ...words] = pair.split('=').map((part) => part.trim());
-    if (!known.includes(name)) return `"${name}" is none of the feature gates ${known.join(', ')}`;
+    if (!known.includes(name)) return `"${name}" is not one of the feature gates ${known.join(', ')}`;
     const value = booleans.get(words.join('='));
-    if (value === undefined) return `"${pair}" says neither ${name}=true nor ${name}=false`;
+    if (value === undefined) return `"${pair}" must be ${name}=true or ${name}=false`;
     given.set(name, value);
   }
   const isOn = (gate: Gate): boolean => given.get(gate) ?? given.get(allAlpha) ?? false;

@@ -5,7 +5,7 @@
 import { durationProblem } from '@flotilla/base';
 import type { OptionTable } from '@flotilla/base';
 
-const help = "Etcd's; changes nothing here";
+const help = 'Accepted for etcd compatibility; has no effect';
 const text = { kind: 'string', help } as const;
 const count = { kind: 'integer', min: 0, help } as const;
 const flag = { kind: 'boolean', help } as const;

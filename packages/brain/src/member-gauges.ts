@@ -55,16 +55,19 @@ const rows: Readonly<Record<keyof MemberGauges, readonly Row[]>> = {
   proposalsApplied: [gauge('etcd_server_proposals_applied_total', 'The total number of consensus proposals applied.')],
   proposalsFailed: [counter('etcd_server_proposals_failed_total', 'The total number of failed proposals seen.')],
   slowReadRounds: [
-    counter('etcd_server_slow_read_indexes_total', 'Answers to ReadIndex rounds that came too late, or not in time.'),
+    counter(
+      'etcd_server_slow_read_indexes_total',
+      'The total number of ReadIndex responses that were stale or timed out.',
+    ),
   ],
   failedReadRounds: [
-    counter('etcd_server_read_indexes_failed_total', 'ReadIndex rounds that a change of leader broke off.'),
+    counter(
+      'etcd_server_read_indexes_failed_total',
+      'The total number of ReadIndex rounds aborted by a leader change.',
+    ),
   ],
   installsSnapshot: [
-    gauge(
-      'etcd_server_snapshot_apply_in_progress_total',
-      '1 while a received snapshot becomes the state, 0 otherwise.',
-    ),
+    gauge('etcd_server_snapshot_apply_in_progress_total', '1 while a received snapshot is being applied, 0 otherwise.'),
   ],
   quotaBytes: [gauge('etcd_server_quota_backend_bytes', 'Current backend storage quota size in bytes.')],
   dbSizeBytes: [gauge('etcd_mvcc_db_total_size_in_bytes', 'Total size of the underlying database in bytes.')],
@@ -73,7 +76,7 @@ const rows: Readonly<Record<keyof MemberGauges, readonly Row[]>> = {
   ],
   currentRevision: [gauge('etcd_debugging_mvcc_current_revision', 'The current revision of the store.')],
   compactRevision: [gauge('etcd_debugging_mvcc_compact_revision', 'The revision of the last compaction in the store.')],
-  authRevision: [gauge('etcd_debugging_auth_revision', 'The current revision of users, roles and permissions.')],
+  authRevision: [gauge('etcd_debugging_auth_revision', 'The current revision of the auth store.')],
   keys: [gauge('etcd_debugging_mvcc_keys_total', 'Total number of keys.')],
   // etcd 3.4 has them under both names.
   ranges: underBothNames('range', 'Total number of ranges seen by this member.'),
@@ -84,13 +87,13 @@ const rows: Readonly<Record<keyof MemberGauges, readonly Row[]>> = {
     gauge('etcd_debugging_mvcc_total_put_size_in_bytes', 'The total size of keys and values put by this member.'),
   ],
   compactedChanges: [
-    counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Total number of changes dropped by compactions.'),
+    counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Total number of key revisions compacted.'),
   ],
   watchStreams: [gauge('etcd_debugging_mvcc_watch_stream_total', 'Total number of watch streams.')],
   watchers: [gauge('etcd_debugging_mvcc_watcher_total', 'Total number of watchers.')],
-  slowWatchers: [gauge('etcd_debugging_mvcc_slow_watcher_total', 'Total number of watchers that are behind.')],
+  slowWatchers: [gauge('etcd_debugging_mvcc_slow_watcher_total', 'Total number of unsynced slow watchers.')],
   sentEvents: [counter('etcd_debugging_mvcc_events_total', 'Total number of events sent by this member.')],
-  pendingEvents: [gauge('etcd_debugging_mvcc_pending_events_total', 'Total number of events that wait for clients.')],
+  pendingEvents: [gauge('etcd_debugging_mvcc_pending_events_total', 'Total number of pending events to be sent.')],
   leases: [gauge('etcd_debugging_lease_total', 'Total number of leases.')],
 };
 

@@ -111,16 +111,16 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
   const grpcLabels = ['grpc_type', 'grpc_service', 'grpc_method'] as const;
   return {
     registry,
-    walBytes: talliedGauge('etcd_disk_wal_write_bytes_total', 'Total number of bytes written in the log.', registry),
+    walBytes: talliedGauge('etcd_disk_wal_write_bytes_total', 'Total number of bytes written to the log.', registry),
     walSyncSeconds: new GatheredHistogram({
       name: 'etcd_disk_wal_fsync_duration_seconds',
-      help: 'Time that a sync of the log takes.',
+      help: 'The latency distribution of log syncs.',
       buckets: diskBuckets,
       registers,
     }),
     stateWriteSeconds: histogram(
       'etcd_disk_backend_commit_duration_seconds',
-      'Time that a batch of applied state takes to be written.',
+      'The latency distribution of applied state commits.',
       diskBuckets,
     ),
     peerSentBytes: tallied('etcd_network_peer_sent_bytes_total', 'Bytes sent to peers.', ['To']),
@@ -136,18 +136,21 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
     peerConnections: new PeerConnections(registry),
     learnerPromotions: tally(
       'etcd_server_learner_promote_successes',
-      'Learners that were promoted while this member led.',
+      'The total number of successful learner promotions while this member is leader.',
     ),
     failedLearnerPromotions: tallied(
       'etcd_server_learner_promote_failures',
-      'Promotions of learners that were refused while this member led.',
+      'The total number of failed learner promotions while this member is leader.',
       ['Reason'],
     ),
     heartbeatFailures: tally(
       'etcd_server_heartbeat_send_failures_total',
-      'Heartbeats that left more than two intervals after the one before, once for each member that they were for.',
+      'The total number of heartbeats sent more than two intervals after the previous one, counted per peer.',
     ),
-    slowApplies: tally('etcd_server_slow_apply_total', 'Runs of entries that took longer than 100 ms to apply.'),
+    slowApplies: tally(
+      'etcd_server_slow_apply_total',
+      'The total number of entry batches that took longer than 100 ms to apply.',
+    ),
     requests: requestMetrics(registry),
     leases: {
       granted: tally('etcd_debugging_lease_granted_total', 'The total number of granted leases.'),
@@ -158,12 +161,12 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
     },
     hashSeconds: histogram(
       'etcd_mvcc_hash_duration_seconds',
-      'Time that a hash of everything takes.',
+      'The latency distribution of storage hash operations.',
       doubling(0.01, 15),
     ),
     revisionsHashSeconds: histogram(
       'etcd_mvcc_hash_rev_duration_seconds',
-      'Time that a hash up to a revision takes.',
+      'The latency distribution of storage hash-by-revision operations.',
       doubling(0.01, 15),
     ),
     compactions: compactionMetrics(registry),
@@ -176,13 +179,13 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
     grpcSent: tallied('grpc_server_msg_sent_total', 'Messages sent by the server.', grpcLabels),
     clientRequests: tallied(
       'etcd_server_client_requests_total',
-      'Requests by the version that clients say they have.',
+      'The total number of client requests per client version.',
       ['type', 'client_api_version'],
     ),
     grpcHandlingSeconds: extensive
       ? new Histogram({
           name: 'grpc_server_handling_seconds',
-          help: 'Time that the server takes for an RPC.',
+          help: 'The latency distribution of RPCs handled by the server.',
           labelNames: [...grpcLabels],
           buckets: handlingBuckets,
           registers,
@@ -224,25 +227,25 @@ function compactionMetrics(registry: Registry): CompactionMetrics {
   return {
     indexPauseMs: new Histogram({
       name: `${debugging}_index_compaction_pause_duration_milliseconds`,
-      help: 'Time that a slice of a compaction holds the index.',
+      help: 'The distribution of index pauses per compaction slice.',
       buckets: doubling(0.5, 14),
       registers,
     }),
     pauseMs: new Histogram({
       name: `${debugging}_db_compaction_pause_duration_milliseconds`,
-      help: 'Time that a slice of a compaction takes.',
+      help: 'The latency distribution of compaction slices.',
       buckets: doubling(1, 13),
       registers,
     }),
     totalMs: new Histogram({
       name: `${debugging}_db_compaction_total_duration_milliseconds`,
-      help: 'Time that a compaction takes.',
+      help: 'The distribution of total compaction durations.',
       buckets: doubling(100, 14),
       registers,
     }),
     last: new Gauge({
       name: `${debugging}_db_compaction_last`,
-      help: 'The unix time of the end of the last compaction; 0 after a start.',
+      help: 'The Unix time of the last compaction; resets to 0 on start.',
       registers,
     }),
   };

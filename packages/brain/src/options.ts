@@ -33,7 +33,7 @@ import { tlsOptionTable } from './tls/option-table.ts';
 import { type MemberTlsSettings, type TlsContext, tlsSettings } from './tls/options.ts';
 
 function oneOf(...values: readonly string[]): (value: string) => string | undefined {
-  return (value) => (values.includes(value) ? undefined : `"${value}" is none of ${values.join(', ')}`);
+  return (value) => (values.includes(value) ? undefined : `"${value}" is not one of ${values.join(', ')}`);
 }
 
 export const brainOptionTable = {
@@ -42,117 +42,125 @@ export const brainOptionTable = {
   'listen-client-urls': {
     kind: 'list',
     default: ['http://localhost:2379'],
-    help: 'URLs to listen on for clients; unix://PATH and unixs://PATH are sockets on this machine',
+    help: 'URLs to listen on for client traffic; unix://PATH and unixs://PATH are Unix sockets',
     placeholder: 'URL,…',
   },
   'listen-client-http-urls': {
     kind: 'list',
     default: [],
-    help: 'URLs to listen on for what clients ask over HTTP/1.1; the other client URLs serve only gRPC then',
+    help: 'URLs to listen on for HTTP/1.1 client traffic; the other client URLs then serve only gRPC',
     placeholder: 'URL,…',
   },
   'advertise-client-urls': {
     kind: 'list',
     default: ['http://localhost:2379'],
-    help: 'URLs of this member that clients are told',
+    help: 'Client URLs to advertise',
     placeholder: 'URL,…',
   },
   'listen-peer-urls': {
     kind: 'list',
     default: ['http://localhost:2380'],
-    help: 'URLs to listen on for the other members',
+    help: 'URLs to listen on for peer traffic',
     placeholder: 'URL,…',
   },
   'initial-advertise-peer-urls': {
     kind: 'list',
     default: ['http://localhost:2380'],
-    help: 'URLs of this member that the other members are told',
+    help: 'Peer URLs to advertise to the rest of the cluster',
     placeholder: 'URL,…',
   },
   'listen-metrics-urls': {
     kind: 'list',
     default: [],
-    help: 'More URLs to serve metrics and health on',
+    help: 'Additional URLs to serve metrics and health checks on',
     placeholder: 'URL,…',
   },
   'initial-cluster': {
     kind: 'string',
-    help: 'All members as NAME=URL,… (default: this one alone)',
+    help: 'Initial cluster members as NAME=URL,… (default: only this member)',
     placeholder: 'NAME=URL,…',
   },
   'initial-cluster-state': {
     kind: 'string',
     default: 'new',
     check: oneOf('new', 'existing'),
-    help: 'Whether the cluster is new or existing',
+    help: 'Initial cluster state: new or existing',
   },
-  'initial-cluster-token': { kind: 'string', default: 'etcd-cluster', help: 'Token that sets clusters apart' },
+  'initial-cluster-token': {
+    kind: 'string',
+    default: 'etcd-cluster',
+    help: 'Token that distinguishes this cluster during bootstrap',
+  },
   ...discoveryOptionTable,
-  'heartbeat-interval': { kind: 'integer', default: 100, min: 1, help: 'Time between heartbeats, milliseconds' },
+  'heartbeat-interval': { kind: 'integer', default: 100, min: 1, help: 'Heartbeat interval in milliseconds' },
   'election-timeout': {
     kind: 'integer',
     default: 1000,
     min: 5,
     max: 50_000,
-    help: 'Time without a leader before an election, milliseconds',
+    help: 'Election timeout in milliseconds',
   },
   'snapshot-count': {
     kind: 'integer',
     default: 10_000,
     min: 1,
-    help: 'Applied entries between truncations of the log',
+    help: 'Number of applied entries between log truncations',
   },
   'snapshot-catchup-entries': {
     kind: 'integer',
     default: 5000,
     min: 1,
-    help: 'Entries that the log keeps for slow members',
+    help: 'Number of entries retained for slow followers to catch up',
   },
   'quota-backend-bytes': {
     kind: 'integer',
     default: 2 * 1024 ** 3,
-    help: 'Bytes of state from which writes that need room are refused; 0 is 2 GiB, negative is no limit',
+    help: 'Space quota in bytes, above which writes are rejected; 0 is 2 GiB, negative is unlimited',
   },
-  'max-request-bytes': { kind: 'integer', default: 1.5 * 1024 ** 2, min: 1, help: 'Largest request, bytes' },
+  'max-request-bytes': { kind: 'integer', default: 1.5 * 1024 ** 2, min: 1, help: 'Maximum request size in bytes' },
   ...connectionOptionTable,
-  'max-txn-ops': { kind: 'integer', default: 128, min: 1, help: 'Most operations of one transaction' },
+  'max-txn-ops': { kind: 'integer', default: 128, min: 1, help: 'Maximum number of operations in a transaction' },
   'watch-progress-notify-interval': {
     kind: 'string',
     default: '10m0s',
     check: durationProblem,
     placeholder: 'DURATION',
-    help: 'Time between progress answers of an idle watch, at least 100ms',
+    help: 'Interval between progress notifications on an idle watch, at least 100ms',
   },
   'auto-compaction-mode': {
     kind: 'string',
     default: 'periodic',
     check: oneOf('periodic', 'revision'),
-    help: 'How retention is counted',
+    help: 'How to interpret --auto-compaction-retention',
   },
   'auto-compaction-retention': {
     kind: 'string',
     default: '0',
-    help: 'Retention of automatic compaction: hours, a duration like 30m, or revisions; 0 turns it off',
+    help: 'Auto-compaction retention: hours, a duration like 30m, or revisions; 0 disables it',
   },
   'force-new-cluster': {
     kind: 'boolean',
     default: false,
-    help: 'Go on alone, with the data of this member of a cluster that is dead for good; its other members are removed',
+    help: "Create a one-member cluster from this member's data, removing all other members; for disaster recovery",
   },
   'unsafe-no-fsync': {
     kind: 'boolean',
     default: false,
-    help: 'Sync nothing to disk: a machine that stops may lose acknowledged writes, and the cluster its consistency',
+    help: 'Disable fsync: a machine crash may lose acknowledged writes and leave the cluster inconsistent',
   },
-  'max-learners': { kind: 'integer', default: 1, min: 0, help: 'Most learners that the cluster may have' },
-  'strict-reconfig-check': { kind: 'boolean', default: true, help: 'Refuse membership changes that would lose quorum' },
+  'max-learners': { kind: 'integer', default: 1, min: 0, help: 'Maximum number of learners in the cluster' },
+  'strict-reconfig-check': {
+    kind: 'boolean',
+    default: true,
+    help: 'Reject membership changes that would cause quorum loss',
+  },
   ...corruptionOptionTable,
-  'pre-vote': { kind: 'boolean', default: true, help: 'Ask before an election' },
+  'pre-vote': { kind: 'boolean', default: true, help: 'Enable the Raft pre-vote phase' },
   'grpc-server': {
     kind: 'string',
     default: 'flotilla',
     check: oneOf(...rpcServerKinds),
-    help: `What serves gRPC: ${rpcServerKinds.join(' or ')}`,
+    help: `gRPC server implementation: ${rpcServerKinds.join(' or ')}`,
   },
   'auth-token': {
     kind: 'string',
@@ -161,39 +169,39 @@ export const brainOptionTable = {
       const parsed = parseTokenOptions(value, durationMs);
       return typeof parsed === 'string' ? parsed : undefined;
     },
-    help: 'Kind of tokens: simple, or jwt,sign-method=METHOD,pub-key=PATH,priv-key=PATH,ttl=DURATION',
+    help: 'Auth token type: simple, or jwt,sign-method=METHOD,pub-key=PATH,priv-key=PATH,ttl=DURATION',
   },
-  'auth-token-ttl': { kind: 'integer', default: 300, min: 1, help: 'Time that a simple token lives unused, seconds' },
+  'auth-token-ttl': { kind: 'integer', default: 300, min: 1, help: 'Idle lifetime of a simple token in seconds' },
   'bcrypt-cost': {
     kind: 'integer',
     default: 10,
     min: 4,
     max: 31,
-    help: 'Cost of hashing a password: the binary logarithm of the rounds',
+    help: 'bcrypt cost factor for hashing passwords',
   },
   metrics: {
     kind: 'string',
     default: 'basic',
     check: oneOf('basic', 'extensive'),
-    help: 'How much is measured: basic, or extensive, which times every call',
+    help: 'Level of detail for metrics: basic, or extensive, which adds gRPC latency histograms',
   },
   'log-level': {
     kind: 'string',
     default: 'info',
     check: oneOf(...logLevels, 'panic', 'fatal'),
-    help: `Least level of log lines: ${logLevels.join(', ')}; etcd's panic and fatal are silent`,
+    help: `Minimum log level: ${logLevels.join(', ')}; etcd's panic and fatal log nothing`,
   },
   'host-whitelist': {
     kind: 'list',
     default: ['*'],
     placeholder: 'HOST,…',
-    help: 'Hosts that requests in clear text HTTP may name; * is any',
+    help: 'Host headers accepted over plaintext HTTP; * allows any',
   },
   cors: {
     kind: 'list',
     default: [],
     placeholder: 'ORIGIN,…',
-    help: 'Origins whose web pages may read HTTP answers and call the JSON gateway; * is any, and by default none may',
+    help: 'CORS origins that may read HTTP responses and call the JSON gateway; * allows any (default: none)',
   },
   ...tlsOptionTable,
   ...idleOptionTable,
@@ -381,7 +389,7 @@ function checkUrls(values: BrainOptionValues, problems: string[]): void {
     }
   }
   for (const url of values['listen-client-http-urls'].filter((http) => isAmong(values['listen-client-urls'], http))) {
-    problems.push(`--listen-client-http-urls: ${url} is where --listen-client-urls listens: give it another port`);
+    problems.push(`--listen-client-http-urls: ${url} is also in --listen-client-urls: use another port`);
   }
 }
 
@@ -400,7 +408,7 @@ function openProblem(url: string): string | undefined {
   if (socketOf(url)) return undefined;
   const { host, tls } = addressOf(url);
   if (tls || isLoopback(host)) return undefined;
-  return `${host} is not a loopback address, and a member in clear text listens on loopback only: use 127.0.0.1, or https`;
+  return `${host} is not a loopback address, and plaintext listeners are limited to loopback: use 127.0.0.1, or https`;
 }
 
 /** Members and clients speak TLS where a URL of theirs says so. */

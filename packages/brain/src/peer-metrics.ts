@@ -21,13 +21,13 @@ export class PeerConnections {
     const registers = [registry];
     this.#active = new Gauge({
       name: 'etcd_network_active_peers',
-      help: 'Whether messages to a peer can leave: 1 while there is a connection, 0 once there is none any more.',
+      help: 'Whether a peer is connected: 1 if it is, 0 otherwise.',
       labelNames: [...labelNames],
       registers,
     });
     this.#disconnected = new TalliedCounter({
       name: 'etcd_network_disconnected_peers_total',
-      help: 'Connections to a peer that were lost.',
+      help: 'The total number of lost connections to a peer.',
       labelNames,
       registers,
     });

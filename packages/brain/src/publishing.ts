@@ -27,7 +27,7 @@ export async function publish(given: {
       await member.proposals.submit('memberAttributes', body);
       return;
     } catch (error) {
-      environment.logger.debug('the URLs of this member are not published yet', { reason: messageOf(error) });
+      environment.logger.debug("failed to publish this member's URLs; retrying", { reason: messageOf(error) });
       await sleep(environment.clock, publishRetryMs, signal);
     }
   }

@@ -72,19 +72,19 @@ const doubling = (from: number, length: number): number[] => Array.from({ length
 export function requestMetrics(registry: Registry): RequestMetrics {
   const answered = new CountedHistogram<string>({
     name: 'etcd_server_request_duration_seconds',
-    help: 'Time from when a request was taken until it was answered.',
+    help: 'The latency distribution of requests, from receipt to response.',
     buckets: doubling(0.001, 14),
     registry,
   });
   const applied = new CountedHistogram<string>({
     name: 'etcd_server_apply_duration_seconds',
-    help: 'Time that entries of the log take to be applied.',
+    help: 'The latency distribution of applying log entries.',
     buckets: doubling(0.0001, 20),
     registry,
   });
   const ranges = new CountedHistogram<'success'>({
     name: 'etcd_server_range_duration_seconds',
-    help: 'Time that ranges take to be read.',
+    help: 'The latency distribution of range reads.',
     buckets: doubling(0.0001, 20),
     registry,
   });

@@ -60,5 +60,5 @@ export async function restoreMember(
 async function rejectPopulated(directory: string): Promise<void> {
   await systemFiles.makeDirectory(directory);
   if ((await systemFiles.list(directory)).length === 0) return;
-  throw new OperatingError('DATA_DIRECTORY', `the data directory ${directory} is not empty. Give another --data-dir`);
+  throw new OperatingError('DATA_DIRECTORY', `the data directory ${directory} is not empty. Use another --data-dir`);
 }

@@ -26,7 +26,7 @@ export function createShutdown(logger: Logger): Shutdown {
     try {
       await stopOnce();
     } catch (stopError) {
-      logger.error('the member did not stop in good order', { err: stopError });
+      logger.error('the member did not shut down cleanly', { err: stopError });
     }
     settle.reject(error);
   };

@@ -31,13 +31,12 @@ export function snapshotContent(file: string, contentBytes: number): AsyncIterab
 export async function checkSnapshotFile(file: string): Promise<number> {
   const size = await sizeOf(file);
   const contentBytes = size - hashBytes;
-  if (contentBytes <= 0 || contentBytes % sectorBytes !== 0)
-    throw damaged(file, 'its length is not that of a snapshot');
+  if (contentBytes <= 0 || contentBytes % sectorBytes !== 0) throw damaged(file, 'its size is invalid for a snapshot');
   const hash = createHash('sha256');
   for await (const chunk of snapshotContent(file, contentBytes)) hash.update(chunk);
   const expected: Buffer[] = [];
   for await (const chunk of createReadStream(file, { start: contentBytes })) expected.push(chunk as Buffer);
-  if (!hash.digest().equals(Buffer.concat(expected))) throw damaged(file, 'it does not match its checksum');
+  if (!hash.digest().equals(Buffer.concat(expected))) throw damaged(file, 'checksum mismatch');
   return contentBytes;
 }
 
@@ -50,5 +49,5 @@ async function sizeOf(file: string): Promise<number> {
 }
 
 function damaged(file: string, reason: string): OperatingError {
-  return new OperatingError('SNAPSHOT_DAMAGED', `${file} is refused: ${reason}. Save the snapshot again`);
+  return new OperatingError('SNAPSHOT_DAMAGED', `${file} was rejected: ${reason}. Save the snapshot again`);
 }

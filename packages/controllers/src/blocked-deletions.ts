@@ -97,7 +97,7 @@ async function writeCondition<T extends KubeObject>(
   } catch (error) {
     if (isNotFound(error)) return dying;
     if (isConflict(error) || isLeaderFenced(error) || !(error instanceof ApiError)) throw error;
-    logger.warn('the condition of a blocked deletion was refused', { key: keyOf(dying), err: error });
+    logger.warn('failed to set the condition of a blocked deletion', { key: keyOf(dying), err: error });
     return dying;
   }
 }

@@ -11,11 +11,11 @@ export const defaults = {
 
 /** Returns a check that refuses any value other than these words. */
 function oneOf(names: readonly string[]): (value: string) => string | undefined {
-  return (value) => (names.includes(value) ? undefined : `"${value}" is none of ${names.join(', ')}`);
+  return (value) => (names.includes(value) ? undefined : `"${value}" is not one of ${names.join(', ')}`);
 }
 
 export const controllersOptions = {
-  kubeconfig: { kind: 'string', help: 'names the API server and holds the credential', placeholder: 'FILE' },
+  kubeconfig: { kind: 'string', help: 'path to the kubeconfig file', placeholder: 'FILE' },
   transport: {
     kind: 'string',
     help: 'grpc, or rest for API servers without flotilla.v1',
@@ -24,91 +24,92 @@ export const controllersOptions = {
   },
   identity: {
     kind: 'string',
-    help: 'name in the leader election (default: host and process id)',
+    help: 'identity in leader election (default: host name and process id)',
     placeholder: 'NAME',
   },
   controllers: {
     kind: 'list',
-    help: 'which controllers run: * for all, NAME to add one, -NAME to leave one out',
+    help: 'controllers to run: * for all, NAME to enable one, -NAME to disable one',
     default: ['*'],
     placeholder: 'NAME,…',
   },
   'leader-elect-ttl-seconds': {
     kind: 'integer',
-    help: 'how long after the death of the leader another may lead',
+    help: 'how long after the leader dies another candidate may take over',
     default: defaults.leaseTtlSeconds,
     min: 1,
   },
   'node-monitor-grace-seconds': {
     kind: 'integer',
-    help: 'how long a node may miss its heartbeats',
+    help: 'how long a node may miss heartbeats before it is marked unhealthy',
     default: defaults.nodeMonitorGraceSeconds,
     min: 1,
   },
   'pod-eviction-seconds': {
     kind: 'integer',
-    help: 'how long pods stay on a node that is unreachable or not ready',
+    help: 'how long pods stay on an unreachable or not-ready node before eviction',
     default: defaults.podEvictionSeconds,
     min: 0,
   },
   'terminated-pod-gc-threshold': {
     kind: 'integer',
-    help: 'how many finished pods are kept',
+    help: 'number of terminated pods to keep before garbage collection',
     default: defaults.terminatedPodThreshold,
     min: 0,
   },
   'load-balancer-range': {
     kind: 'string',
-    help: 'runs the cloud provider local, with these addresses of this machine for load balancers, such as 127.12.0.0/16',
+    help: 'enables the local cloud provider, which allocates load balancer IPs from this local CIDR, such as 127.12.0.0/16',
     placeholder: 'CIDR',
-    check: (value: string) => (parseIpv4Range(value) ? undefined : `"${value}" is no IPv4 range such as 127.12.0.0/16`),
+    check: (value: string) =>
+      parseIpv4Range(value) ? undefined : `"${value}" is not an IPv4 CIDR such as 127.12.0.0/16`,
   },
   'cluster-cidr': {
     kind: 'list',
-    help: "the addresses of pods, one range a family: each node gets a part of each; none: nodes' ranges are somebody else's",
+    help: 'pod CIDRs, one per IP family, from which each node is allocated a subnet; if unset, node CIDRs are not allocated',
     default: [],
     placeholder: 'CIDR,…',
   },
   'node-cidr-mask-size-ipv4': {
     kind: 'integer',
-    help: "prefix length of a node's IPv4 range",
+    help: "mask size of a node's IPv4 CIDR",
     default: 24,
     min: 1,
   },
   'node-cidr-mask-size-ipv6': {
     kind: 'integer',
-    help: "prefix length of a node's IPv6 range",
+    help: "mask size of a node's IPv6 CIDR",
     default: 64,
     min: 1,
   },
   'local-volume-directory': {
     kind: 'string',
-    help: 'where claims on local volumes get their directories, if all nodes are on this machine; none: there are no such volumes',
+    help: 'directory in which local volumes are provisioned, if all nodes are on this machine; if unset, none are provisioned',
     placeholder: 'DIR',
   },
   'root-ca-file': {
     kind: 'string',
-    help: 'the authority by which pods verify the API server; every namespace is told',
+    help: 'root CA with which pods verify the API server; published to every namespace',
     placeholder: 'FILE',
   },
   'service-account-private-key-file': {
     kind: 'string',
-    help: 'the key that signs the tokens of service accounts which lie in Secrets',
+    help: 'private key that signs ServiceAccount tokens stored in Secrets',
     placeholder: 'FILE',
   },
   'cluster-signing-cert-file': {
     kind: 'string',
-    help: "the authority that signs approved requests for certificates of Kubernetes' own signers",
+    help: 'CA certificate that signs approved CertificateSigningRequests for the built-in signers',
     placeholder: 'FILE',
   },
   'cluster-signing-key-file': {
     kind: 'string',
-    help: 'the key of that authority',
+    help: 'private key of that CA',
     placeholder: 'FILE',
   },
   'cluster-signing-duration': {
     kind: 'string',
-    help: 'how long such a certificate is good, at most',
+    help: 'maximum duration of signed certificates',
     default: '8760h',
     placeholder: 'DURATION',
     check: durationProblem,

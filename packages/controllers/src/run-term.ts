@@ -45,7 +45,7 @@ export async function runTerm(
   };
   await catchUp(caches);
   if (signal.aborted) return;
-  logger.info('the caches have caught up', { electedRevision: term.electedRevision });
+  logger.info('caches are synced', { electedRevision: term.electedRevision });
   // Few controllers read everything. The others wait neither for those caches nor for a custom resource that is broken.
   let everything: Promise<void> | undefined;
   const takeTurn = createTurns(context.clock);

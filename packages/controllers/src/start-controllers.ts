@@ -62,10 +62,10 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   const group = createTaskGroup();
   const names = options.controllers ?? ['*'];
   const [unknown] = unknownControllers(names);
-  if (unknown !== undefined) throw new OperatingError('INVALID_OPTIONS', `"${unknown}" is no controller`);
+  if (unknown !== undefined) throw new OperatingError('INVALID_OPTIONS', `"${unknown}" is not a known controller`);
   const controllers = chosenControllers(names);
   if (controllers.length === 0)
-    throw new OperatingError('INVALID_OPTIONS', 'no controller is chosen: name one, or "*" for all');
+    throw new OperatingError('INVALID_OPTIONS', 'no controller is enabled: name one, or "*" for all');
   const types = new Map(controllers.flatMap(({ reads }) => reads).map((type) => [wordOf(type), type]));
   const cacheOptions = { clock, randomness, logger };
   const caches = createCaches(client, types.values(), cacheOptions);

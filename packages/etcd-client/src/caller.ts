@@ -98,7 +98,7 @@ export function createCaller(options: CallerOptions): Caller {
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted === true) throw new OperatingError('ETCD_CANCELLED', 'the call was cancelled before it was sent');
+  if (signal?.aborted === true) throw new OperatingError('ETCD_CANCELLED', 'the call was canceled before it was sent');
 }
 
 function verdict(error: unknown, repeatable: boolean): OperatingError {

@@ -100,7 +100,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     current: () => at(inUse),
     named(name) {
       const index = endpoints.findIndex((endpoint) => endpoint.name === name);
-      if (index < 0) throw new OperatingError('ETCD_ENDPOINTS', `"${name}" is none of the client's endpoints`);
+      if (index < 0) throw new OperatingError('ETCD_ENDPOINTS', `"${name}" is not one of the client's endpoints`);
       return at(index);
     },
     failed(endpoint, reason) {
@@ -111,7 +111,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     moveTo(endpoint, reason) {
       if (closing.signal.aborted || endpoints[inUse] === endpoint) return;
       use(endpoints.indexOf(endpoint));
-      logger.info('moved to another etcd endpoint', { endpoint: endpoint.name, reason });
+      logger.info('switched to another etcd endpoint', { endpoint: endpoint.name, reason });
     },
     get moved() {
       return moving.signal;
@@ -139,7 +139,7 @@ function connectEndpoint(name: string, channel: Channel): Endpoint {
       const limits = { timeoutMs: Math.min(timeoutMs, connectTimeoutMs), signal };
       const isReached = await hasAnswered(channel, limits);
       if (!isReached && signal?.aborted !== true) {
-        throw new RpcError(StatusCode.UNAVAILABLE, 'no connection in time', { wasNeverSent: true });
+        throw new RpcError(StatusCode.UNAVAILABLE, 'connection timed out', { wasNeverSent: true });
       }
     },
     disconnect: (reason) => channel.calls.disconnect(reason),
@@ -159,7 +159,7 @@ function parseEndpoints(names: readonly string[], tls: ChannelTls | undefined): 
     const match = /^(?:(https?):\/\/)?([^/\s]+:\d+)\/?$/.exec(name);
     const [, scheme, target] = match ?? [];
     if (target === undefined) problems.push(`"${name}" is not host:port, http://host:port or https://host:port`);
-    if (scheme === 'https' && !tls) problems.push(`"${name}" needs TLS: give the CA certificate to trust`);
+    if (scheme === 'https' && !tls) problems.push(`"${name}" needs TLS: provide a trusted CA certificate`);
     return { name, target: target ?? '', tls: scheme === 'http' ? undefined : tls };
   });
   if (names.length === 0) problems.push('no endpoint was given');

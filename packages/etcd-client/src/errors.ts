@@ -16,7 +16,7 @@ export class CompactedError extends OperatingError {
   constructor(compactRevision: number, options?: { cause?: unknown }) {
     super(
       'ETCD_COMPACTED',
-      'the revision has been compacted away; list the keys again and go on from that revision',
+      'the revision has been compacted; list the keys again and resume from that revision',
       options,
     );
     this.compactRevision = compactRevision;

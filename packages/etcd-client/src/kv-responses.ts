@@ -40,5 +40,5 @@ function operationResponseOf(response: etcdserverpb.ResponseOp.$Properties): Ope
     return { type: 'deleteRange', ...deleteRangeResponseOf(response.response_delete_range) };
   }
   if (response.response_txn) return { type: 'txn', ...txnResponseOf(response.response_txn) };
-  throw new OperatingError('ETCD_PROTOCOL', 'the server answered a transaction with an operation of no known type');
+  throw new OperatingError('ETCD_PROTOCOL', 'the transaction response has an operation of unknown type');
 }

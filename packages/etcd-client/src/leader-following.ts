@@ -101,7 +101,7 @@ export class LeaderFollowing {
     const knownTerm = roles.find(({ endpoint }) => endpoint === silent)?.term ?? silence?.term ?? 0;
     if (this.#silences.get(silent) !== silence || !leader || knownTerm === 0 || leader.term <= knownTerm) return;
     this.#endpoints.moveTo(leader.endpoint, 'it was elected');
-    silent.disconnect('the member is silent, and another one was elected');
+    silent.disconnect('the member is unresponsive, and another one was elected');
   }
 
   /** The roles of the members that answer in time. */

@@ -75,7 +75,7 @@ async function renew(endpoint: Endpoint, id: bigint, options: CallOptions): Prom
     renewal ??= { header: headerOf(response.header), ttlSeconds: toSafeInteger(response.TTL) };
   }
   if (renewal) return renewal;
-  throw new OperatingError('ETCD_PROTOCOL', 'the server ended a keep-alive stream without an answer');
+  throw new OperatingError('ETCD_PROTOCOL', 'the server closed a keep-alive stream without a response');
 }
 
 // oxlint-disable-next-line typescript/require-await -- an async iterable of one

@@ -4,8 +4,13 @@ import type { OptionTable } from '@flotilla/base';
 const port = { kind: 'integer', min: 0, max: 65_535 } as const;
 
 export const ingressOptions = {
-  kubeconfig: { kind: 'string', help: 'File with the API server and the credential', placeholder: 'FILE' },
-  address: { kind: 'string', default: '127.0.0.1', placeholder: 'IP', help: 'Address to listen at; Ingresses show it' },
-  'http-port': { ...port, default: 80, help: 'Port of HTTP; served 8000 higher where this user may not have it' },
-  'https-port': { ...port, default: 443, help: 'Port of HTTPS; the same holds for it' },
+  kubeconfig: { kind: 'string', help: 'Path to the kubeconfig file', placeholder: 'FILE' },
+  address: {
+    kind: 'string',
+    default: '127.0.0.1',
+    placeholder: 'IP',
+    help: 'Address to listen on; published in the status of Ingresses',
+  },
+  'http-port': { ...port, default: 80, help: "HTTP port; 8000 is added if this user can't bind it" },
+  'https-port': { ...port, default: 443, help: "HTTPS port; 8000 is added if this user can't bind it" },
 } as const satisfies OptionTable;

@@ -163,7 +163,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
       scheduled = false;
       await settle().catch((error: unknown) => {
         if (group.signal.aborted) return;
-        logger.warn('the Ingresses are not served', { reason: messageOf(error) });
+        logger.warn('failed to sync Ingresses', { reason: messageOf(error) });
         clock.after(retryMs, schedule, { unref: true });
       });
     });

@@ -70,7 +70,7 @@ export function createHealthServers(
         if (servers.get(check.port) === entry && !server.listening) server.listen(check.port, addresses[i]);
       };
       server.once('error', (error) =>
-        logger.warn('health checks are not answered', { port: check.port, reason: messageOf(error) }),
+        logger.warn('failed to serve health checks', { port: check.port, reason: messageOf(error) }),
       );
       server.on('error', () => clock.after(retryMs, listen, { unref: true }));
       listen();

@@ -5,20 +5,20 @@ export const proxyModes = ['auto', 'nftables', 'userspace'] as const;
 export type ProxyMode = (typeof proxyModes)[number];
 
 export const proxyOptions = {
-  'hostname-override': { kind: 'string', help: 'Name of the node; the host name unless given', placeholder: 'NAME' },
-  kubeconfig: { kind: 'string', help: 'File with the API server and the credential', placeholder: 'FILE' },
+  'hostname-override': { kind: 'string', help: 'Node name (default: the host name)', placeholder: 'NAME' },
+  kubeconfig: { kind: 'string', help: 'Path to the kubeconfig file', placeholder: 'FILE' },
   'nodeport-addresses': { kind: 'list', default: ['127.0.0.1'], help: 'Addresses that node ports are served on' },
   'cluster-cidr': {
     kind: 'list',
     default: [],
-    help: 'Ranges of pods: their connections come from inside of the cluster',
+    help: 'Pod CIDRs; traffic from them counts as cluster-internal',
   },
   'proxy-mode': {
     kind: 'string',
     default: 'auto',
     placeholder: 'MODE',
-    help: `what serves the services: ${proxyModes.join(', ')}; auto takes nftables where it can`,
-    check: (value: string) => (proxyModeOf(value) ? undefined : `"${value}" is none of ${proxyModes.join(', ')}`),
+    help: `Dataplane for Services: ${proxyModes.join(', ')}; auto uses nftables if available`,
+    check: (value: string) => (proxyModeOf(value) ? undefined : `"${value}" is not one of ${proxyModes.join(', ')}`),
   },
 } as const satisfies OptionTable;
 

@@ -64,18 +64,18 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const { clock = systemClock, clusterRanges = [] } = options;
   const problem = mode === 'userspace' ? 'its proxy runs in userspace' : await nftablesProblem();
   if (mode === 'nftables' && problem !== undefined) {
-    throw new OperatingError('NFTABLES_UNAVAILABLE', `--proxy-mode=nftables: ${problem}; install the package nftables`);
+    throw new OperatingError('NFTABLES_UNAVAILABLE', `--proxy-mode=nftables: ${problem}; install the nftables package`);
   }
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'proxy', host: nodeName, clock, logger });
   const notices: RouteNotices = {
     moved({ owner, protocol, host, port }, substitute) {
       const place = placeText({ host, port: substitute });
-      const message = `port ${port} of ${host} is not for this user: use ${protocol} ${place}`;
+      const message = `this user can't bind port ${port} on ${host}: use ${protocol} ${place}`;
       events.record(subjectOf(owner), { type: 'Normal', reason: 'ServedAtOtherPort', message });
     },
     denied({ owner, host, port }, { reason, message }) {
-      logger.warn('a service port cannot be served', { owner: owner.metadata.name, host, port, reason: message });
+      logger.warn('failed to open a Service port', { owner: owner.metadata.name, host, port, reason: message });
       events.record(subjectOf(owner), { type: 'Warning', reason, message: `${placeText({ host, port })}: ${message}` });
     },
   };
@@ -116,7 +116,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     try {
       await dataplane.apply(table);
     } catch (error) {
-      logger.warn('the services are not served as they should be', { reason: messageOf(error) });
+      logger.warn('failed to sync Services', { reason: messageOf(error) });
       clock.after(retryMs, schedule, { unref: true });
     }
   };

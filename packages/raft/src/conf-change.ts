@@ -84,22 +84,19 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {
-    throw new ConfChangeFormatError(
-      `a conf change of format ${view.getUint8(0)} is not known to this version: start a newer one`,
-    );
+    throw new ConfChangeFormatError(`unsupported conf change format ${view.getUint8(0)}: upgrade this member`);
   }
-  if (bytes.length < headerBytes)
-    throw new ConfChangeFormatError(`a conf change of ${bytes.length} bytes is cut short`);
+  if (bytes.length < headerBytes) throw new ConfChangeFormatError(`truncated conf change of ${bytes.length} bytes`);
   const count = view.getUint16(2, true);
   const contextAt = headerBytes + memberBytes * count;
   if (bytes.length !== contextAt + view.getUint32(4, true)) {
-    throw new ConfChangeFormatError('the lengths in a conf change do not add up');
+    throw new ConfChangeFormatError('inconsistent lengths in a conf change');
   }
   const kind = kinds[view.getUint8(1)];
   const members = count > maxChangedMembers ? undefined : readMembers(view, count);
-  if (kind === undefined || members === undefined)
-    throw new ConfChangeFormatError('a conf change names what is unknown');
-  if (kind === 'leave' && count > 0) throw new ConfChangeFormatError('a leave names no members');
+  if (kind === undefined || members === undefined) throw new ConfChangeFormatError('unknown type in a conf change');
+  if (kind === 'leave' && count > 0)
+    throw new ConfChangeFormatError('leaving a joint configuration must not name members');
   const context = bytes.slice(contextAt);
   const change: ConfChange =
     kind === 'leave' ? { kind, context } : { kind: 'change', transition: kind, members, context };
@@ -119,17 +116,17 @@ function readMembers(view: DataView, count: number): MemberChange[] | undefined 
 
 function check(change: ConfChange): void {
   if (change.context.length > maxContextBytes) {
-    throw new ConfChangeFormatError(`the context of a conf change is above ${maxContextBytes} bytes`);
+    throw new ConfChangeFormatError(`conf change context exceeds ${maxContextBytes} bytes`);
   }
   if (change.kind === 'leave') return;
   const ids = new Set(change.members.map(({ id }) => id));
   if (change.members.length === 0 || change.members.length > maxChangedMembers) {
     throw new ConfChangeFormatError(
-      `a conf change names 1 to ${maxChangedMembers} members, not ${change.members.length}`,
+      `a conf change must name 1 to ${maxChangedMembers} members, not ${change.members.length}`,
     );
   }
   if (ids.size < change.members.length) throw new ConfChangeFormatError('a conf change names a member twice');
   for (const id of ids) {
-    if (id <= noNode || id > maxId) throw new ConfChangeFormatError(`${id} is not the id of a member`);
+    if (id <= noNode || id > maxId) throw new ConfChangeFormatError(`${id} is not a valid member id`);
   }
 }

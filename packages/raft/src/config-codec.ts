@@ -26,7 +26,7 @@ export function encodeConfig(config: Config): Uint8Array {
   view.setUint8(1, autoLeave ? 1 : 0);
   let at = listsAt;
   for (const list of lists) {
-    if (list.length > maxMembers) throw new ConfigFormatError(`a list of members is above ${maxMembers}`);
+    if (list.length > maxMembers) throw new ConfigFormatError(`member list exceeds ${maxMembers} entries`);
     view.setUint16(at, list.length, true);
     at += 2;
     for (const id of list) {
@@ -41,9 +41,7 @@ export function encodeConfig(config: Config): Uint8Array {
 export function decodeConfig(bytes: Uint8Array): Config {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {
-    throw new ConfigFormatError(
-      `a configuration of format ${view.getUint8(0)} is not known to this version: start a newer one`,
-    );
+    throw new ConfigFormatError(`unsupported configuration format ${view.getUint8(0)}: upgrade this member`);
   }
   const flags = bytes[1] ?? 2;
   const lists: NodeId[][] = [];
@@ -53,7 +51,7 @@ export function decodeConfig(bytes: Uint8Array): Config {
     lists.push(list);
     at += 2 + 8 * list.length;
   }
-  if (flags > 1 || at !== bytes.length) throw new ConfigFormatError('a configuration does not end where it should');
+  if (flags > 1 || at !== bytes.length) throw new ConfigFormatError('trailing bytes after a configuration');
   const [voters = [], votersOutgoing = [], learners = [], learnersNext = []] = lists;
   const config: Config = {
     voters,
@@ -63,14 +61,14 @@ export function decodeConfig(bytes: Uint8Array): Config {
     ...(flags === 1 ? { autoLeave: true } : {}),
   };
   const problem = configProblem(config);
-  if (problem !== undefined) throw new ConfigFormatError(`a configuration makes no sense: ${problem}`);
+  if (problem !== undefined) throw new ConfigFormatError(`invalid configuration: ${problem}`);
   return config;
 }
 
 function readList(view: DataView, at: number): NodeId[] {
   const count = at + 2 <= view.byteLength ? view.getUint16(at, true) : maxMembers + 1;
   if (count > maxMembers || at + 2 + 8 * count > view.byteLength) {
-    throw new ConfigFormatError('a configuration is cut short');
+    throw new ConfigFormatError('truncated configuration');
   }
   return Array.from({ length: count }, (_, i) => view.getBigUint64(at + 2 + 8 * i, true));
 }

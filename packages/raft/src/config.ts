@@ -55,11 +55,11 @@ export function configProblem(config: Config): string | undefined {
     if (new Set(list).size < list.length) return 'a member is listed twice';
     if (list.includes(noNode)) return 'a member needs an id other than 0';
   }
-  if (learners.some((id) => voters.includes(id) || votersOutgoing.includes(id))) return 'a learner has a vote';
-  if (!learnersNext.every((id) => votersOutgoing.includes(id))) return 'a learner to be is no outgoing voter';
-  if (learnersNext.some((id) => voters.includes(id))) return 'a learner to be stays a voter';
+  if (learners.some((id) => voters.includes(id) || votersOutgoing.includes(id))) return 'a learner is also a voter';
+  if (!learnersNext.every((id) => votersOutgoing.includes(id))) return 'a pending learner is not an outgoing voter';
+  if (learnersNext.some((id) => voters.includes(id))) return 'a pending learner is still an incoming voter';
   if (!isJoint(config) && config.autoLeave === true) return 'there is no joint configuration to leave';
-  if (voters.length === 0 && votersOutgoing.length + learners.length > 0) return 'nobody has a vote';
+  if (voters.length === 0 && votersOutgoing.length + learners.length > 0) return 'there are no voters';
   return undefined;
 }
 
@@ -103,8 +103,9 @@ function draftOf(config: Config, votersOutgoing: readonly NodeId[]): Draft {
 }
 
 function finished(draft: Draft, { autoLeave }: { autoLeave: boolean }): NextConfig {
-  if (draft.voters.size === 0) return { rejected: 'the last voter stays' };
-  if (draft.voters.size + draft.learners.size > maxMembers) return { rejected: `there may be ${maxMembers} members` };
+  if (draft.voters.size === 0) return { rejected: 'cannot remove the last voter' };
+  if (draft.voters.size + draft.learners.size > maxMembers)
+    return { rejected: `at most ${maxMembers} members are allowed` };
   const config: Config = {
     voters: rising(draft.voters),
     votersOutgoing: rising(draft.votersOutgoing),

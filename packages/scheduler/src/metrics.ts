@@ -73,7 +73,7 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
   let sizes = (): QueueSizes => noSizes;
   new Gauge({
     name: 'scheduler_pending_pods',
-    help: 'Pods that wait for a node, by the part of the queue that they are in.',
+    help: 'Number of pending pods, by queue.',
     labelNames: ['queue'],
     registers,
     collect() {
@@ -86,57 +86,57 @@ export function schedulerMetrics(registry: Registry): SchedulerMetrics {
   });
   const incoming = new Counter({
     name: 'scheduler_queue_incoming_pods_total',
-    help: 'Pods that came to a part of the queue, by the event that brought them.',
+    help: 'Number of pods added to scheduling queues, by event and queue.',
     labelNames: ['queue', 'event'],
     registers,
   });
   const attempts = new Counter({
     name: 'scheduler_schedule_attempts_total',
-    help: 'Tries to find a node for a pod, by result.',
+    help: 'Number of attempts to schedule pods, by result.',
     labelNames: ['result', 'profile'],
     registers,
   });
   const attemptSeconds = new Histogram({
     name: 'scheduler_scheduling_attempt_duration_seconds',
-    help: 'The time of one try, until the pod is bound or back in the queue.',
+    help: 'Scheduling attempt latency in seconds, until the pod is bound or requeued.',
     labelNames: ['result', 'profile'],
     buckets: attemptBuckets,
     registers,
   });
   const decisionSeconds = new Histogram({
     name: 'scheduler_scheduling_algorithm_duration_seconds',
-    help: 'The time of one decision alone.',
+    help: 'Scheduling algorithm latency in seconds.',
     buckets: decisionBuckets,
     registers,
   });
   const pointSeconds = new Histogram({
     name: 'scheduler_framework_extension_point_duration_seconds',
-    help: 'The time of all plugins of an extension point, in a sample of the tries.',
+    help: 'Latency of all plugins of an extension point in seconds, sampled.',
     labelNames: ['extension_point', 'status', 'profile'],
     buckets: pointBuckets,
     registers,
   });
   const triesNeeded = new Histogram({
     name: 'scheduler_pod_scheduling_attempts',
-    help: 'Tries until a pod was bound.',
+    help: 'Number of attempts to successfully schedule a pod.',
     buckets: [1, 2, 4, 8, 16],
     registers,
   });
   const waits = new Histogram({
     name: 'scheduler_pod_scheduling_sli_duration_seconds',
-    help: "The time from a pod's arrival in the queue to its binding.",
+    help: 'Latency in seconds from when a pod enters the queue until it is bound.',
     labelNames: ['attempts'],
     buckets: waitBuckets,
     registers,
   });
   const preemptions = new Counter({
     name: 'scheduler_preemption_attempts_total',
-    help: 'Pods for which others were ended.',
+    help: 'Total preemption attempts.',
     registers,
   });
   const victims = new Histogram({
     name: 'scheduler_preemption_victims',
-    help: 'How many pods were ended for one.',
+    help: 'Number of selected preemption victims.',
     buckets: [1, 2, 4, 8, 16, 32, 64],
     registers,
   });
@@ -185,7 +185,7 @@ export function podResourceMetrics(pods: readonly Pod[]): Registry {
     ['kube_pod_resource_request', 'requests'],
     ['kube_pod_resource_limit', 'limits'],
   ] as const) {
-    const help = `The ${side} of each pod that has not ended.`;
+    const help = `Resource ${side} of each non-terminal pod.`;
     const gauge = new Gauge({ name, help, labelNames: podLabels, registers: [registry] });
     for (const { metadata, spec } of pods.filter((pod) => !isFinished(pod))) {
       const { nodeName: node = '', schedulerName: scheduler = '', priority = '' } = spec;

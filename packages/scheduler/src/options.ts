@@ -5,23 +5,23 @@ export const schedulerOptionTable = {
   kubeconfig: {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'the API server to work for and the credential to show it (default: that of --config)',
+    help: 'path to the kubeconfig file (default: the one in --config)',
   },
   config: {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'a KubeSchedulerConfiguration: profiles, their plugins and arguments',
+    help: 'path to a KubeSchedulerConfiguration: profiles, plugins and their arguments',
   },
   identity: {
     kind: 'string',
     placeholder: 'NAME',
-    help: "name in elections (default: the host's name and the process id)",
+    help: 'identity in leader election (default: host name and process id)',
   },
   'health-address': healthAddressOption,
   'leader-elect-lease-duration': {
     kind: 'integer',
     placeholder: 'SECONDS',
     min: 2,
-    help: 'how long after the death of a leader another may lead; 15, unless --config says otherwise',
+    help: 'how long after the leader dies another candidate may take over (default: 15, or the value in --config)',
   },
 } as const satisfies OptionTable;

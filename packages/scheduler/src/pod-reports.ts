@@ -122,7 +122,7 @@ function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: 
     } catch (error) {
       if (isLeaderFenced(error)) throw error;
       if (signal.aborted || isNotFound(error) || isConflict(error)) return;
-      logger.warn('could not write the PodScheduled condition', { pod: keyOf(pod), err: error });
+      logger.warn('failed to update the PodScheduled condition', { pod: keyOf(pod), err: error });
     }
   };
 }

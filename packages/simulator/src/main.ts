@@ -58,8 +58,8 @@ print('');
 print(
   `${seeds} seeds from ${from}: ${totals.failed} failed, ${totals.counted} counted, ${totals.undecided} undecided; ` +
     `${totals.acknowledged} operations, ${totals.leaderChanges} leader changes, ${(totals.virtualMs / 3.6e6).toFixed(2)} hours, ` +
-    `${((user + system) / 1000 / seeds).toFixed(0)} ms of CPU a seed`,
+    `${((user + system) / 1000 / seeds).toFixed(0)} ms of CPU per seed`,
 );
 const missed = totals.counted >= seedsForAllMarks ? marks.missed : [];
-if (missed.length > 0) print(`FAILED: not once in ${totals.counted} seeds: ${missed.join('; ')}`);
+if (missed.length > 0) print(`FAILED: never hit in ${totals.counted} seeds: ${missed.join('; ')}`);
 process.exitCode = totals.failed > 0 || missed.length > 0 ? 1 : 0;

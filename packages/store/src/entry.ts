@@ -161,8 +161,7 @@ export function decodeEntry(bytes: Uint8Array): Omit<Entry, 'source'> {
   if (version !== formatVersion || type === undefined || bodyAt > bytes.length) {
     throw new OperatingError(
       'UNKNOWN_ENTRY',
-      `log entry of format ${version} and type ${bytes[1]} is not known to this version: ` +
-        'run the version that the other members run',
+      `unsupported log entry (format ${version}, type ${bytes[1]}): ` + 'run the version that the other members run',
     );
   }
   const authRevision = readUint64(bytes, authRevisionAt);

@@ -30,11 +30,11 @@ export function loadJwtKeys({ signMethod, privateKeyFile, publicKeyFile }: JwtSe
   const sign = privateKey && parse(`priv-key ${privateKeyFile}`, () => createPrivateKey(privateKey));
   const verify = publicKey && parse(`pub-key ${publicKeyFile}`, () => createPublicKey(publicKey));
   if (!sign) {
-    if (!verify) throw invalid(`${signMethod} needs priv-key, or pub-key where tokens are only verified`);
+    if (!verify) throw invalid(`${signMethod} needs priv-key, or pub-key to only verify tokens`);
     return { sign: undefined, verify };
   }
   const derived = createPublicKey(sign);
-  if (verify && !verify.equals(derived)) throw invalid('pub-key and priv-key do not belong together');
+  if (verify && !verify.equals(derived)) throw invalid('pub-key and priv-key do not match');
   return { sign, verify: derived };
 }
 
@@ -78,7 +78,7 @@ function parse(what: string, create: () => KeyObject): KeyObject {
   try {
     return create();
   } catch (error) {
-    throw invalid(`${what} is no key in PEM (${messageOf(error)})`, error);
+    throw invalid(`${what} is not a PEM-encoded key (${messageOf(error)})`, error);
   }
 }
 

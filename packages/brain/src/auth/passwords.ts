@@ -64,7 +64,7 @@ export class Passwords {
     worker.on('message', (reply: PasswordReply) => this.#waiting.shift()?.resolve(reply));
     worker.on('error', (error) => {
       this.#worker = undefined;
-      this.#failAll(error instanceof Error ? error : new Error('the thread for passwords failed'));
+      this.#failAll(error instanceof Error ? error : new Error('the password hashing thread failed'));
     });
     return worker;
   }

@@ -26,13 +26,13 @@ export function parseTokenOptions(
   for (const option of rest) {
     const [name = '', value, ...more] = option.split('=');
     if (value === undefined || more.length > 0) return `"${option}" is not NAME=VALUE`;
-    if (!jwtOptions.includes(name)) return `"${name}" is none of ${jwtOptions.join(', ')}`;
+    if (!jwtOptions.includes(name)) return `"${name}" is not one of ${jwtOptions.join(', ')}`;
     if (given.has(name)) return `${name} is given twice`;
     given.set(name, value);
   }
   const signMethod = given.get('sign-method') ?? '';
   if (signMethod !== 'EdDSA' && !signMethods.includes(signMethod)) {
-    return `sign-method "${signMethod}" is none of EdDSA, ${signMethods.join(', ')}`;
+    return `sign-method "${signMethod}" is not one of EdDSA, ${signMethods.join(', ')}`;
   }
   const ttl = given.get('ttl');
   const ttlMs = ttl === undefined ? defaultTtlMs : durationMs(ttl);

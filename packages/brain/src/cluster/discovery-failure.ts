@@ -2,6 +2,6 @@
 import { OperatingError } from '@flotilla/base';
 
 export function discoveryFailed(why: string, cause?: unknown): OperatingError {
-  const text = `the members of the cluster were not found: ${why}`;
+  const text = `cluster discovery failed: ${why}`;
   return new OperatingError('DISCOVERY_FAILED', text, cause === undefined ? {} : { cause });
 }

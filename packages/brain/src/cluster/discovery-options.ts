@@ -11,34 +11,37 @@ export const discoveryOptionTable = {
     kind: 'list',
     default: [],
     placeholder: 'HOST:PORT,…',
-    help: 'Discovery service: another etcd cluster, through which the members of a new one find each other',
+    help: 'Endpoints of the discovery service: an etcd cluster through which the members of a new cluster find each other',
   },
-  'discovery-token': { kind: 'string', help: 'Names the new cluster there, where its size must stand already' },
-  'discovery-dial-timeout': { ...duration, default: '2s', help: `Time for a connection to an endpoint ${service}` },
-  'discovery-request-timeout': { ...duration, default: '5s', help: `Time for a request ${service}` },
-  'discovery-keepalive-time': { ...duration, default: '2s', help: `Time between pings ${service}` },
-  'discovery-keepalive-timeout': { ...duration, default: '6s', help: `Time for the answer to a ping ${service}` },
+  'discovery-token': {
+    kind: 'string',
+    help: 'Token of the new cluster in the discovery service; its size must already be registered',
+  },
+  'discovery-dial-timeout': { ...duration, default: '2s', help: `Dial timeout ${service}` },
+  'discovery-request-timeout': { ...duration, default: '5s', help: `Request timeout ${service}` },
+  'discovery-keepalive-time': { ...duration, default: '2s', help: `Keepalive interval ${service}` },
+  'discovery-keepalive-timeout': { ...duration, default: '6s', help: `Keepalive timeout ${service}` },
   'discovery-insecure-transport': {
     kind: 'boolean',
     default: true,
-    help: `Clear text to those endpoints ${service} that do not begin with https://`,
+    help: `Use plaintext for endpoints ${service} that do not begin with https://`,
   },
   'discovery-insecure-skip-tls-verify': {
     kind: 'boolean',
     default: false,
-    help: `Believe any certificate ${service}: for tests`,
+    help: `Skip verifying the certificate ${service}; for tests only`,
   },
-  'discovery-cert': { ...path, help: 'Certificate to show to the discovery service, PEM' },
-  'discovery-key': { ...path, help: 'Its key, PEM' },
-  'discovery-cacert': { ...path, help: `CA of the certificates ${service}, PEM` },
+  'discovery-cert': { ...path, help: 'Client certificate for the discovery service, PEM' },
+  'discovery-key': { ...path, help: 'Private key for that certificate, PEM' },
+  'discovery-cacert': { ...path, help: `Trusted CA ${service}, PEM` },
   'discovery-user': { kind: 'string', placeholder: 'NAME[:PASSWORD]', help: `User ${service}` },
   'discovery-password': { kind: 'string', help: 'Password of that user' },
   'discovery-srv': {
     kind: 'string',
     placeholder: 'DOMAIN',
-    help: 'DNS domain whose SRV records name the members of a new cluster',
+    help: 'DNS domain whose SRV records list the members of a new cluster',
   },
-  'discovery-srv-name': { kind: 'string', help: 'The suffix of the names of those records' },
+  'discovery-srv-name': { kind: 'string', help: 'Suffix of the SRV record names' },
 } as const satisfies OptionTable;
 
 /** An etcd cluster through which the members find each other. */
@@ -79,10 +82,10 @@ export function discoveryOf(
   const { 'discovery-endpoints': endpoints, 'discovery-token': token = '', 'discovery-srv': domain = '' } = values;
   const chosen = [values['initial-cluster'] ?? '', domain, endpoints.join()].filter((text) => text !== '');
   if (chosen.length > 1) {
-    problems.push('--initial-cluster, --discovery-srv and --discovery-endpoints exclude each other: give one of them');
+    problems.push('--initial-cluster, --discovery-srv and --discovery-endpoints are mutually exclusive');
   }
   if ((token !== '') !== endpoints.length > 0) {
-    problems.push('--discovery-token and --discovery-endpoints go together: give both, or none of them');
+    problems.push('--discovery-token and --discovery-endpoints must be set together');
   }
   const bad = endpoints.filter((endpoint) => !/^(https?:\/\/)?[^/\s]+:\d+\/?$/.test(endpoint));
   for (const endpoint of bad) problems.push(`--discovery-endpoints: "${endpoint}" is not HOST:PORT`);

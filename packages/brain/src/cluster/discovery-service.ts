@@ -57,7 +57,7 @@ export async function meetThrough(
       logger.info('waiting for the other members', { found: members.length, size });
       await sleep(clock, lookMs);
     }
-    if (!isIn(members)) throw discoveryFailed(`the cluster "${service.token}" has its ${size} members already`);
+    if (!isIn(members)) throw discoveryFailed(`the cluster "${service.token}" already has its ${size} members`);
     return members.map(({ member }) => member).join(',');
   } finally {
     registry.close();
@@ -65,9 +65,10 @@ export async function meetThrough(
 }
 
 function sizeOf(text: string | undefined): number {
-  if (text === undefined) throw discoveryFailed('its size is not written in the discovery service');
+  if (text === undefined) throw discoveryFailed('the cluster size is not registered in the discovery service');
   const size = Number(text);
-  if (!Number.isSafeInteger(size) || size < 1) throw discoveryFailed(`its size in the discovery service is "${text}"`);
+  if (!Number.isSafeInteger(size) || size < 1)
+    throw discoveryFailed(`the cluster size in the discovery service is "${text}"`);
   return size;
 }
 
@@ -117,7 +118,7 @@ class Registry {
           return await this.#askOne(channel, call);
         } catch (error) {
           const fields = { endpoint: channel.target, reason: messageOf(error) };
-          this.#logger.warn('the discovery service does not answer', fields);
+          this.#logger.warn('the discovery service is not responding', fields);
         }
       }
       await sleep(this.#clock, retryMs);
@@ -126,7 +127,7 @@ class Registry {
 
   async #askOne<T>(channel: Channel, call: (kv: KvClient, options: CallOptions) => Promise<T>): Promise<T> {
     const { user, dialTimeoutMs, requestTimeoutMs: timeoutMs } = this.#service;
-    if (!(await hasAnswered(channel, { timeoutMs: dialTimeoutMs }))) throw new Error('no connection in time');
+    if (!(await hasAnswered(channel, { timeoutMs: dialTimeoutMs }))) throw new Error('connection timed out');
     const kv = connectService(channel, kvService);
     if (!user) return await call(kv, { timeoutMs });
     const { token } = await connectService(channel, authService).Authenticate(user, { timeoutMs });

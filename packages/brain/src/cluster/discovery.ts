@@ -35,10 +35,10 @@ export async function discoverMembers(
     discovery.kind === 'domain'
       ? await membersOfDomain(discovery, self)
       : await meetThrough(discovery, self, { clock, logger });
-  logger.info('found the members of the cluster', { members: found });
+  logger.info('discovered the cluster members', { members: found });
   const problems: string[] = [];
   const initialCluster = parseInitialCluster(found, problems);
-  if (problems.length > 0) throw discoveryFailed(`it names "${found}" as members: ${problems.join('; ')}`);
-  if (!initialCluster.has(name)) throw discoveryFailed(`it names "${found}" as members, and not this one (${name})`);
+  if (problems.length > 0) throw discoveryFailed(`it lists "${found}" as members: ${problems.join('; ')}`);
+  if (!initialCluster.has(name)) throw discoveryFailed(`it lists "${found}" as members, but not this one (${name})`);
   return { ...settings, membership: membershipOf({ name, initialCluster, token: initialClusterToken }) };
 }

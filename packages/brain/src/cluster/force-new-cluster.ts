@@ -38,7 +38,7 @@ import type { BrainSettings } from '../options.ts';
 export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {
   const { dataDir, membership } = settings;
   const owner = await directoryOwner(files, dataDir);
-  if (!owner) throw rejected(`${dataDir} holds no member's data`);
+  if (!owner) throw rejected(`${dataDir} contains no member data`);
   const self = { ...membership.self, id: owner.memberId };
   return { ...settings, membership: { clusterId: owner.clusterId, members: [self], self, isInitial: false } };
 }
@@ -67,7 +67,8 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
   if (first >= 0) applyAll(store, entries.slice(first));
   const { members, removed } = store.membership;
   if (removed.has(self)) throw rejected(`the member ${idText(self)} in ${directory} was removed from its cluster`);
-  if (!members.has(self)) throw rejected(`the member ${idText(self)} in ${directory} has never got the cluster's data`);
+  if (!members.has(self))
+    throw rejected(`the member ${idText(self)} in ${directory} never received the cluster's data`);
   const others = [...members.keys()].filter((id) => id !== self);
   const term = hardState.term + 1;
   const last = log.synced.index;
@@ -75,8 +76,8 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
     return { type: 'confChange', term, index: last + 1 + i, data: encodeConfChange(change) };
   });
   logger.warn(
-    '--force-new-cluster: this member goes on alone, and all others are removed for good: they must never run again. Leave the ' +
-      'flag out from the next start on',
+    '--force-new-cluster: this member continues alone; all others are permanently removed and must never run again. Omit the ' +
+      'flag on later starts',
     { directory, member: idText(self), removed: others.map(idText), lastIndex: last },
   );
   // This write may be torn by a crash, so it must not yet mark the old entries as committed. No batch marks its own
@@ -107,7 +108,7 @@ function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChan
   const changes = [...(isVoter(config, self) ? [] : [promotion()]), ...others.map(removal)];
   const { voters, votersOutgoing, learners } = changes.reduce(following, config);
   const isAlone = voters.length === 1 && voters[0] === self && votersOutgoing.length + learners.length === 0;
-  if (!isAlone) throw rejected('the members in its data are not those of its configuration');
+  if (!isAlone) throw rejected('the members in its data do not match its Raft configuration');
   return changes;
 }
 
@@ -134,14 +135,14 @@ function following(config: Config, change: ConfChange): Config {
 
 /** @throws OperatingError `FORCE_REFUSED` */
 function configOf({ membership }: Store): Config {
-  if (!membership.config) throw rejected('the member has never got the data of its cluster');
+  if (!membership.config) throw rejected("the member never received its cluster's data");
   return decodeConfig(membership.config);
 }
 
 function rejected(why: string): OperatingError {
   return new OperatingError(
     'FORCE_REFUSED',
-    `--force-new-cluster makes a new cluster from the data of a member of a dead one, and ${why}. Give the --data-dir of a ` +
-      'member that has the data, or leave the flag out',
+    `--force-new-cluster creates a new cluster from a surviving member's data, but ${why}. Set --data-dir to that of a ` +
+      'member that has the data, or omit the flag',
   );
 }

@@ -69,7 +69,7 @@ export async function settleMembership(settings: BrainSettings, options: Joining
  */
 async function join(flags: Membership, { ask, timeout }: JoiningOptions): Promise<Membership> {
   const urls = flags.members.filter(({ id }) => id !== flags.self.id).flatMap(({ peerUrls }) => peerUrls);
-  if (urls.length === 0) throw joinFailed('it names no other member');
+  if (urls.length === 0) throw joinFailed('it lists no other member');
   const sinceMs = timeout?.clock.monotonicMs() ?? 0;
   for (;;) {
     const found = await askEach(flags, urls, ask);
@@ -119,16 +119,16 @@ function problemOf(
   if (known.some(({ id, name }) => id === self.id && name !== '')) {
     // The member lost its log, and with it its votes and acknowledgements. Under its old id it could break what the
     // others rely on.
-    return `this member (${self.id.toString(16)}) has already been started, and has lost its data directory: remove it, add it anew`;
+    return `this member (${self.id.toString(16)}) has already been started, and has lost its data directory: remove it, add it again`;
   }
   const voters = new Set(members.filter(({ isLearner }) => !isLearner).map(({ id }) => id));
   const needed = Math.ceil(voters.size / 2);
   const agreeing = votersOf(voters, answers);
   if (agreeing < needed)
-    return `${agreeing} of ${voters.size} voters know the members as the flags name them, and ${needed} must`;
+    return `${agreeing} of ${voters.size} voters agree with the member list in the flags, but ${needed} must`;
   // With fewer voters answering, the pending change may need this member's vote, so the member must not wait for it.
   const canDecide = 2 * votersOf(voters, heard) > voters.size;
-  if (canDecide && answers.some(({ isChanging }) => isChanging)) return 'the members are just changing';
+  if (canDecide && answers.some(({ isChanging }) => isChanging)) return 'a membership change is in progress';
   return undefined;
 }
 
@@ -141,13 +141,13 @@ function joinFailed(why: string): OperatingError {
   return new OperatingError(
     'JOIN_FAILED',
     `the cluster that --initial-cluster describes can't be joined (${why}): add this member first (etcdctl member add), and ` +
-      'give --initial-cluster with all members, as that prints it',
+      'set --initial-cluster to the full member list that it prints',
   );
 }
 
 /** The membership as the others know it, or why it is not the one of the flags. */
 function match(flags: Membership, { clusterId, members }: KnownCluster): Membership | string {
-  if (members.length === 0) return 'it waits to be told who the members are';
+  if (members.length === 0) return 'it has not learned the member list yet';
   if (members.length !== flags.members.length) {
     return `member count is unequal: the flags name ${flags.members.length}, the cluster has ${members.length}`;
   }
@@ -158,7 +158,7 @@ function match(flags: Membership, { clusterId, members }: KnownCluster): Members
     matched.push({ id: found.id, name, peerUrls, isLearner: found.isLearner });
   }
   const self = matched.find(({ name }) => name === flags.self.name);
-  if (!self) return 'the flags do not name this member';
+  if (!self) return 'the flags do not list this member';
   return { clusterId, members: matched.sort((a, b) => byId(a.id, b.id)), self, isInitial: false };
 }
 

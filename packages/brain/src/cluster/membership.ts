@@ -83,7 +83,7 @@ export function membershipOf(options: {
     .sort((a, b) => byId(a.id, b.id));
   const self = members.find((member) => member.name === options.name);
   if (!self) {
-    throw new OperatingError('INVALID_OPTIONS', `--initial-cluster does not name this member ("${options.name}")`);
+    throw new OperatingError('INVALID_OPTIONS', `--initial-cluster does not list this member ("${options.name}")`);
   }
   return { clusterId: clusterIdOf(members.map((member) => member.id)), members, self, isInitial: true };
 }

@@ -25,7 +25,7 @@ export function urlProblem(text: string): string | undefined {
 export function clientUrlProblem(text: string): string | undefined {
   const socket = socketOf(text);
   if (!socket) return urlProblem(text)?.replace('http:// or https://', 'http://, https://, unix:// or unixs://');
-  if (socket.path === '') return `"${text}" names no file`;
+  if (socket.path === '') return `"${text}" has no socket path`;
   return /[?#]/.test(socket.path) ? `"${text}" must not have a query or a fragment` : undefined;
 }
 

@@ -9,14 +9,14 @@ export const corruptionOptionTable = {
     default: '0s',
     check: durationProblem,
     placeholder: 'DURATION',
-    help: 'Time between comparisons of what the members have stored; 0s turns them off',
+    help: 'Interval between cluster corruption checks; 0s disables them',
   },
   'compact-hash-check-time': {
     kind: 'string',
     default: '1m0s',
     check: durationProblem,
     placeholder: 'DURATION',
-    help: 'Time between comparisons of what compactions left, with the gate CompactHashCheck',
+    help: 'Interval between compaction hash checks; needs the CompactHashCheck feature gate',
   },
   'feature-gates': {
     kind: 'string',

@@ -64,7 +64,7 @@ export class CorruptionChecks {
     const peers = own ? await this.#hashesOfOthers(revision, deadlineMs) : [];
     const different = own ? peers.filter(({ hash }) => contradict(hash, own)) : [];
     if (different.length > 0) throw differs(different, revision);
-    logger.info('what is stored here was compared', { revision, members: peers.map(({ id }) => idText(id)) });
+    logger.info('corruption check finished', { revision, members: peers.map(({ id }) => idText(id)) });
   }
 
   /** Begins the periodic checks. */
@@ -84,7 +84,7 @@ export class CorruptionChecks {
         check()
           .catch((error: unknown) => {
             if (!isRpcError(error)) return onFailure(error);
-            logger.warn('the members could not be compared', { reason: error.message });
+            logger.warn('corruption check failed', { reason: error.message });
           })
           .finally(() => (this.#checking = false));
       },
@@ -153,7 +153,7 @@ export class CorruptionChecks {
     try {
       return readHashAnswer(await transport.ask(id, hashQuestion(revision), AbortSignal.any([signal, timeout.signal])));
     } catch (error) {
-      logger.warn('a member was not compared', { member: idText(id), reason: messageOf(error) });
+      logger.warn('corruption check skipped a member', { member: idText(id), reason: messageOf(error) });
       return undefined;
     } finally {
       timer.cancel();
@@ -162,7 +162,7 @@ export class CorruptionChecks {
 
   async #raise(id: NodeId): Promise<void> {
     const { proposals, logger } = this.#options;
-    logger.error('a member has stored something else: the alarm is raised', { member: idText(id) });
+    logger.error('hash mismatch between members: raising the CORRUPT alarm', { member: idText(id) });
     const body = etcdserverpb.AlarmRequest.encode({
       action: etcdserverpb.AlarmRequest.AlarmAction.ACTIVATE,
       memberID: fromUnsignedId(id),
@@ -176,8 +176,8 @@ function differs(peers: readonly PeerHash[], revision: number): OperatingError {
   const names = peers.map(({ id }) => idText(id)).join(', ');
   return new OperatingError(
     'STATE_DIFFERS',
-    `what is stored here up to revision ${revision} differs from what is stored by ${names}. Compare the HashKV of all ` +
-      'members; replace the one that differs from the majority: remove it from the cluster, and add it anew with an empty ' +
+    `this member's data up to revision ${revision} differs from that of ${names}. Compare the HashKV of all ` +
+      'members; replace the one that differs from the majority: remove it from the cluster, and add it again with an empty ' +
       'data directory',
   );
 }

@@ -48,7 +48,7 @@ export function readHashAnswer(answer: Uint8Array): MemberHash | undefined {
   if (Object.keys(fields).length === 0) return undefined;
   const number = (name: keyof MemberHash): number => {
     const value = fields[name];
-    if (!Number.isSafeInteger(value)) throw new Error('an unknown answer');
+    if (!Number.isSafeInteger(value)) throw new Error('unrecognized response');
     return value as number;
   };
   return {

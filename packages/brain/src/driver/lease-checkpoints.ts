@@ -109,7 +109,7 @@ export class LeaseCheckpoints {
     for (const result of await Promise.allSettled(entries)) {
       if (result.status === 'fulfilled') continue;
       if (!(result.reason instanceof RpcError)) throw result.reason;
-      logger.debug('what leases have left is not written down yet', { err: result.reason });
+      logger.debug('failed to checkpoint leases', { err: result.reason });
     }
   }
 

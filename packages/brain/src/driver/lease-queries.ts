@@ -92,7 +92,7 @@ interface PlainQuestion {
 const plain = ({ kind, id }: LeaseQuery): PlainQuestion => ({ kind, id: id.toString() });
 
 function encodeQuestions([first, ...more]: readonly LeaseQuery[]): Uint8Array {
-  if (!first) throw new Error('there is nothing to ask');
+  if (!first) throw new Error('empty lease query');
   return encodeValue(more.length === 0 ? plain(first) : { ...plain(first), more: more.map(plain) });
 }
 
@@ -112,7 +112,7 @@ function questionOf(value: unknown): LeaseQuery {
 }
 
 function unknownQuestion(): RpcError {
-  return new RpcError(StatusCode.INVALID_ARGUMENT, 'a question that is not of this protocol');
+  return new RpcError(StatusCode.INVALID_ARGUMENT, 'malformed peer query');
 }
 
 export function encodeAnswers([first, ...more]: readonly LeaseAnswer[]): Uint8Array {
@@ -123,7 +123,8 @@ function decodeAnswers(bytes: Uint8Array): readonly LeaseAnswer[] {
   const { more = [], ...first } = decodeValue(bytes);
   return [first, ...(more as readonly unknown[])].map((value) => {
     const { ttlSeconds, grantedTtlSeconds } = value as Record<string, unknown>;
-    if (typeof ttlSeconds !== 'number' || typeof grantedTtlSeconds !== 'number') throw new Error('an unknown answer');
+    if (typeof ttlSeconds !== 'number' || typeof grantedTtlSeconds !== 'number')
+      throw new Error('unrecognized response');
     return { ttlSeconds, grantedTtlSeconds };
   });
 }

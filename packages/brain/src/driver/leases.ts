@@ -98,7 +98,7 @@ export class Leases {
         if (leadership.known) return await this.#questions.ask(question);
       } catch (error) {
         if (caller.signal.aborted) throw error;
-        this.#options.logger.debug('the leader did not answer about a lease', { err: error });
+        this.#options.logger.debug('the leader did not respond to a lease query', { err: error });
       }
       const leftMs = deadlineMs - clock.monotonicMs();
       if (caller.signal.aborted || leftMs <= 0) throw toRpcError('timeout');
@@ -153,7 +153,7 @@ export class Leases {
         await Promise.all(due.map((id) => this.#revoke(id)));
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      logger.debug('expired leases are not revoked yet', { err: error });
+      logger.debug('failed to revoke expired leases', { err: error });
     } finally {
       this.#revoking = false;
     }

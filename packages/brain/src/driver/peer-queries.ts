@@ -24,7 +24,7 @@ export async function answerQuery(
   if (kind === 'isRemoved') return departure.answer(from);
   // A leader knows all members, so a caller that it does not know may not ask anything.
   if (peerList.isStranger(from)) {
-    throw new RpcError(StatusCode.FAILED_PRECONDITION, `no member ${from.toString(16)} is known here`);
+    throw new RpcError(StatusCode.FAILED_PRECONDITION, `unknown member ${from.toString(16)}`);
   }
   if (kind === 'confChange') return reconfiguration.answer(question);
   return await (corruption.answer(question) ?? leases.answer(question));
@@ -35,6 +35,6 @@ function kindOf(question: Uint8Array): unknown {
   try {
     return decodeValue(question)['kind'];
   } catch (error) {
-    throw new RpcError(StatusCode.INVALID_ARGUMENT, 'a question that is not of this protocol', { cause: error });
+    throw new RpcError(StatusCode.INVALID_ARGUMENT, 'malformed peer query', { cause: error });
   }
 }

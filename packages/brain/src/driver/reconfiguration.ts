@@ -230,5 +230,5 @@ function changeIn(question: Uint8Array): ConfChange {
   } catch (error) {
     if (!(error instanceof ConfChangeFormatError)) throw error;
   }
-  throw new RpcError(StatusCode.INVALID_ARGUMENT, 'a question that is not of this protocol');
+  throw new RpcError(StatusCode.INVALID_ARGUMENT, 'malformed peer query');
 }

@@ -87,7 +87,7 @@ export class SnapshotSender {
       logger.info('sent a snapshot', fields);
       return true;
     } catch (error) {
-      if (!signal.aborted) logger.warn('a snapshot was not sent', { to, reason: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to send a snapshot', { to, reason: messageOf(error) });
       return false;
     } finally {
       await exported?.close();

@@ -25,7 +25,7 @@ const fileName = 'peer-ports.json';
 export async function openPeerPorts(count: number, directory: string | undefined): Promise<readonly PeerPort[]> {
   const remembered = directory === undefined ? undefined : await readPorts(directory);
   if (remembered && remembered.length !== count) {
-    const text = `${directory} holds a brain of ${remembered.length} members, not of ${count}: give another directory`;
+    const text = `${directory} holds a brain of ${remembered.length} members, not of ${count}: use another directory`;
     throw new OperatingError('DATA_DIRECTORY', text);
   }
   const opened: PeerPort[] = [];
@@ -64,6 +64,6 @@ async function readPorts(directory: string): Promise<readonly number[] | undefin
   if (Array.isArray(ports) && ports.every((port) => Number.isSafeInteger(port))) return ports as readonly number[];
   throw new OperatingError(
     'DATA_DIRECTORY',
-    `${join(directory, fileName)} holds no list of ports: give another directory`,
+    `${join(directory, fileName)} is not a list of ports: use another directory`,
   );
 }

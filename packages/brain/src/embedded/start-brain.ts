@@ -43,7 +43,7 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
   const { members: count = 1, dataDir, flags = {} } = asked;
   const values = flagValues(count, flags);
   if (dataDir === undefined && values['auto-tls'] === true) {
-    throw new OperatingError('INVALID_OPTIONS', 'flags: auto-tls needs a dataDir, for the certificate that it makes');
+    throw new OperatingError('INVALID_OPTIONS', 'flags: auto-tls needs a dataDir in which to store the certificate');
   }
   if (dataDir !== undefined) await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const ports = await openPeerPorts(count, dataDir);
@@ -77,11 +77,11 @@ function nameOf(index: number): string {
 function flagValues(count: number, flags: NonNullable<StartBrainOptions['flags']>): Partial<BrainOptionValues> {
   const problems: string[] = [];
   if (!Number.isSafeInteger(count) || count < 1 || count > maxMembers) {
-    problems.push(`members: ${count} is not a whole number from 1 to ${maxMembers}`);
+    problems.push(`members: ${count} is not an integer from 1 to ${maxMembers}`);
   }
   const argv: string[] = [];
   for (const [name, value] of Object.entries({ ...nearTiming, ...flags })) {
-    if (ownFlags.has(name)) problems.push(`flags: ${name} is chosen by startBrain`);
+    if (ownFlags.has(name)) problems.push(`flags: ${name} is set by startBrain`);
     else argv.push(`--${name}=${Array.isArray(value) ? value.join(',') : String(value)}`);
   }
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));

@@ -46,7 +46,7 @@ export class Access {
     if (this.#hosts.has('*')) return undefined;
     const host = hostOf(headers.host ?? '');
     if (this.#hosts.has(host)) return undefined;
-    const text = `the host ${JSON.stringify(host)} is not served in clear text: use https, or name it in --host-whitelist\n`;
+    const text = `the host ${JSON.stringify(host)} is not served over plaintext: use https, or add it to --host-whitelist\n`;
     return { status: 421, text };
   }
 
@@ -59,7 +59,7 @@ export class Access {
     if (this.#origins.has('*')) return undefined;
     if (origin === undefined) return formTypes.test(type) ? { status: 415, text: formRejection } : undefined;
     if (this.#origins.has(origin)) return undefined;
-    const text = `pages of ${JSON.stringify(origin)} may not call the gateway: name the origin in --cors to let them\n`;
+    const text = `pages from ${JSON.stringify(origin)} may not call the gateway: add the origin to --cors to allow it\n`;
     return { status: 403, text };
   }
 
@@ -89,7 +89,7 @@ export class Access {
  * (fetch), `application/x-www-form-urlencoded` (curl; the braces and quotes of a form would be escaped there).
  */
 const formTypes = /^\s*(text\/plain|multipart\/form-data\b.*)\s*$/i;
-const formRejection = 'a body of this type may come from a form on any web page: send application/json\n';
+const formRejection = 'this content type is rejected to prevent cross-site form posts: send application/json\n';
 
 /** etcd's text. */
 const ignoredCommonName =

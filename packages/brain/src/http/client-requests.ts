@@ -28,7 +28,7 @@ export function clientRequests(options: ClientRequestsOptions): ClientRequests {
 
   const warn = limitedWarnings(logger, systemClock);
   const rejected = (request: IncomingMessage, response: ServerResponse, { status, text }: Rejection): void => {
-    warn('an HTTP request was refused', { host: request.headers.host, path: request.url, status });
+    warn('rejected an HTTP request', { host: request.headers.host, path: request.url, status });
     response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', connection: 'close' }).end(text);
   };
   const onRequest = (request: IncomingMessage, response: ServerResponse & { req: IncomingMessage }): void => {

@@ -5,7 +5,7 @@ import { etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { isLearner } from '../services/learner-rules.ts';
 
-const fullDisk = 'no room on the disk of the data directory: make room, and the member goes on';
+const fullDisk = 'no space left on the disk of the data directory: the member resumes once space is freed';
 
 const { CORRUPT } = etcdserverpb.AlarmType;
 

@@ -23,8 +23,8 @@ export async function listen(server: net.Server, { place, flag, listener }: List
     const name = 'path' in place ? place.path : `${place.host}:${place.port}`;
     const text =
       codeOf(error) === 'EADDRINUSE'
-        ? `${name} is in use by another program: stop it, or give another --${flag}`
-        : `can't listen on ${name}: ${messageOf(error)}. Give another --${flag}`;
+        ? `${name} is in use by another program: stop it, or change --${flag}`
+        : `can't listen on ${name}: ${messageOf(error)}. Change --${flag}`;
     throw new OperatingError('LISTEN_FAILED', text, { cause: error });
   }
 }

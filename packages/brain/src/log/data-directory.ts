@@ -110,7 +110,7 @@ async function makeDirectory(files: Files, directory: string): Promise<void> {
   try {
     await files.makeDirectory(directory);
   } catch (error) {
-    const text = `the data directory ${directory} can't be made: ${messageOf(error)}. Give another --data-dir`;
+    const text = `the data directory ${directory} can't be created: ${messageOf(error)}. Use another --data-dir`;
     throw new OperatingError('DATA_DIRECTORY', text, { cause: error });
   }
 }
@@ -125,7 +125,7 @@ async function openOrCreate(
   if (!witness && populated) throw missing(witnessPath(directory), `${directory} holds a log or state`);
   if (witness?.state.stage === 'complete') return { witness, isNew: false };
   if (witness) {
-    logger.warn('the data directory was only begun; it is made anew', { directory });
+    logger.warn('the data directory was incompletely initialized; recreating it', { directory });
     await witness.close();
   }
   for (const name of [logName, stateName, witnessName])
@@ -164,7 +164,7 @@ async function readable(files: Files, directory: string): Promise<readonly strin
     return await files.list(directory);
   } catch (error) {
     if (codeOf(error) !== 'ENOTDIR') throw error;
-    const text = `the data directory ${directory} is a file. Give another --data-dir`;
+    const text = `the data directory ${directory} is a file. Use another --data-dir`;
     throw new OperatingError('DATA_DIRECTORY', text, { cause: error });
   }
 }

@@ -51,13 +51,13 @@ export class DiskSpaceWait {
     const beganMs = clock.monotonicMs();
     if (this.#waiting++ === 0) {
       const fields = { directory, reason: messageOf(failed) };
-      logger.error(`no room on the disk: ${who} waits, and goes on once there is; make room`, fields);
+      logger.error(`no space left on the disk: ${who} is blocked until space is freed`, fields);
     }
     try {
       const result = await this.#untilSpace(failed, write);
       // Other writers that wait can go on too.
       this.#wakeAll();
-      logger.warn('there is room on the disk again', { directory, waitedMs: clock.monotonicMs() - beganMs });
+      logger.warn('disk space is available again', { directory, waitedMs: clock.monotonicMs() - beganMs });
       return result;
     } finally {
       this.#waiting--;

@@ -426,6 +426,6 @@ class SegmentedLog implements DurableLog {
 }
 
 function writeFailed(directory: string, error: unknown): Error {
-  const message = `writing the log in ${directory} failed: ${messageOf(error)}. Check the disk, then start again`;
+  const message = `writing the log in ${directory} failed: ${messageOf(error)}. Check the disk, then restart`;
   return new OperatingError('LOG_WRITE_FAILED', message, { cause: error });
 }

@@ -144,7 +144,7 @@ export class FileRequests {
   /** Fails all requests, unless the thread was ended on purpose. */
   #fail(thread: RunningThread, why: string): void {
     if (this.#thread !== thread) return;
-    this.#failure ??= new OperatingError('FILE_THREAD', `the thread that writes the files has ended: ${why}`);
+    this.#failure ??= new OperatingError('FILE_THREAD', `the file I/O thread exited: ${why}`);
     for (const { reject } of thread.waiting.splice(0)) reject(this.#failure);
   }
 

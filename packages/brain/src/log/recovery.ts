@@ -145,7 +145,7 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
     .sort((a, b) => a - b);
   const newest = numbers.at(-1);
   if (newest === undefined || newest < witness.segment) {
-    throw missing(join(directory, segmentName(witness.segment)), 'the witness has seen this segment of the log');
+    throw missing(join(directory, segmentName(witness.segment)), 'the witness records this log segment');
   }
   const replay = new Replay();
   const repairs: Repair[] = [];
@@ -153,7 +153,7 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
   for (const number of numbers) {
     const path = join(directory, segmentName(number));
     if (tail && !numbers.includes(number - 1)) {
-      throw missing(join(directory, segmentName(number - 1)), 'the log goes on after it');
+      throw missing(join(directory, segmentName(number - 1)), 'later log segments exist');
     }
     const next = await readSegment(
       options,
@@ -164,7 +164,7 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
   }
   const { last } = replay;
   const path = join(directory, segmentName(newest));
-  if (!tail) throw corrupt(path, 0, 'the header of the log is damaged');
+  if (!tail) throw corrupt(path, 0, 'the log header is damaged');
   const marked = replay.entries[witness.mark.index - replay.base.index - 1];
   if (last.index < witness.mark.index) {
     const what = `the log ends with entry ${last.index}, but entry ${witness.mark.index} had been synced`;
@@ -222,7 +222,7 @@ function newerHardState(log: HardState, witness: WitnessState, path: string): Ha
   if (witness.term > log.term) return { term: witness.term, vote: witness.vote, commit: log.commit };
   if (witness.term < log.term || witness.vote === log.vote || witness.vote === 0n) return log;
   if (log.vote === 0n) return { ...log, vote: witness.vote };
-  throw corrupt(path, 0, `log and witness remember different votes in term ${log.term}`);
+  throw corrupt(path, 0, `the log and the witness record different votes in term ${log.term}`);
 }
 
 /** Repairs an unfinished last write. It runs only after the log has been accepted. */
@@ -259,7 +259,7 @@ async function readSegment(
   const { header, crc: headerCrc } = decoded;
   if (header.number !== number) throw corrupt(path, 32, `this is segment ${header.number}, renamed`);
   if (before && (header.previousCrc !== before.crc || header.previousBatch !== before.batch)) {
-    throw corrupt(path, 56, 'this segment of the log does not continue the one before it');
+    throw corrupt(path, 56, 'this log segment does not continue the previous one');
   }
   const marks = readMarks(bytes, path, headerCrc);
   replay.beginSegment(header);
@@ -282,10 +282,10 @@ function removalOfBegun(
   bytes: Buffer,
 ): Repair {
   if (!last || number <= witness.segment || laterBatchFollows(bytes, recordsOffset, -1)) {
-    throw corrupt(path, 0, 'the header of this segment of the log is damaged');
+    throw corrupt(path, 0, 'the header of this log segment is damaged');
   }
   return async () => {
-    logger.warn('removed a segment of the log that was only begun', { path });
+    logger.warn('removed an incomplete log segment', { path });
     await files.remove(path);
     await files.syncDirectory(directory);
   };
@@ -302,7 +302,7 @@ function readRecords(
     const found = readRecord(bytes, end.offset);
     if (!found || found.previous !== end.crc || found.batch < end.batch) return end;
     if (!replay.apply(found.record)) {
-      throw corrupt(path, end.offset, `a record of the log (${found.record.kind}) does not follow the one before it`);
+      throw corrupt(path, end.offset, `a log record (${found.record.kind}) is out of sequence`);
     }
     end = { offset: found.end, crc: found.crc, batch: found.batch, batchEnded: found.endsBatch };
   }
@@ -316,11 +316,11 @@ function cutOfTail(
 ): Repair {
   const torn = end.batchEnded ? end.batch + 1 : end.batch;
   if (!last || laterBatchFollows(bytes, end.offset, torn)) {
-    throw corrupt(path, end.offset, 'a record of the log is damaged, and synced ones follow it');
+    throw corrupt(path, end.offset, 'a log record is damaged, and synced records follow it');
   }
   return async () => {
     const bytesCut = bytes.length - end.offset;
-    logger.warn('cut bytes off the end of the log that were never synced', {
+    logger.warn('truncated the unsynced tail of the log', {
       path,
       offset: end.offset,
       bytes: bytesCut,

@@ -13,8 +13,8 @@ const fileName = 'removed';
 export function removedError(directory: string, memberId: bigint): OperatingError {
   return new OperatingError(
     'MEMBER_REMOVED',
-    `the member ${idText(memberId)} has been permanently removed from the cluster: its data directory ${directory} is of no ` +
-      'more use. To come back, move it away and add a new member',
+    `the member ${idText(memberId)} has been permanently removed from the cluster: its data directory ${directory} can no longer ` +
+      'be used. To rejoin, move it away and add a new member',
   );
 }
 

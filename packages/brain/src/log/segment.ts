@@ -138,7 +138,7 @@ export interface FoundMarks {
 export function readMarks(bytes: Buffer, path: string, headerCrc: number): FoundMarks {
   const [first, second] = [readMark(bytes, markOffsets[0], headerCrc), readMark(bytes, markOffsets[1], headerCrc)];
   if (first === undefined && second === undefined) {
-    throw corrupt(path, markOffsets[0], 'both marks of this segment of the log are damaged');
+    throw corrupt(path, markOffsets[0], 'both sync marks of this log segment are damaged');
   }
   const newest: MarkSlot = (second ?? -1) > (first ?? -1) ? 1 : 0;
   return { offset: Math.max(first ?? 0, second ?? 0), nextSlot: otherSlot(newest) };

@@ -37,7 +37,7 @@ export function foreign(path: string, found: MemberIdentity, wanted: MemberIdent
   return new OperatingError(
     'DATA_FOREIGN',
     `${path} belongs to ${subject} ${idText(foundId)}, but the flags describe ${subject} ${idText(wantedId)}: ` +
-      'give another --data-dir, or correct --initial-cluster, --initial-cluster-token and --initial-advertise-peer-urls; a ' +
+      'use another --data-dir, or correct --initial-cluster, --initial-cluster-token and --initial-advertise-peer-urls; a ' +
       'member that was added later, or whose peer URLs were changed, starts with --initial-cluster-state=existing',
   );
 }
@@ -46,6 +46,6 @@ export function foreign(path: string, found: MemberIdentity, wanted: MemberIdent
 export function unknownFormat(path: string, version: number): OperatingError {
   return new OperatingError(
     'DATA_FORMAT',
-    `${path} has format version ${version}, which this version does not know: start the version that wrote it`,
+    `${path} has unsupported format version ${version}: start the version that wrote it`,
   );
 }

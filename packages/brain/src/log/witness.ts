@@ -100,7 +100,7 @@ async function readNewest(files: Files, path: string): Promise<ReadSlot | undefi
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   const slots = [0, slotStride].map((offset) => readSlot(bytes, offset, path)).filter((slot) => slot !== undefined);
   const newest = slots.sort((a, b) => b.sequence - a.sequence)[0];
-  if (!newest) throw corrupt(path, 0, 'neither of its two slots is whole');
+  if (!newest) throw corrupt(path, 0, 'both of its slots are damaged');
   return newest;
 }
 

@@ -49,7 +49,7 @@ export async function openData(
       clock,
       logger,
       openState: async ({ directory, isNew, onLocked }) => {
-        if (!isNew && (await files.list(directory)).length === 0) throw missing(directory, 'the log stands beside it');
+        if (!isNew && (await files.list(directory)).length === 0) throw missing(directory, 'the log exists');
         const onWrite = (durationMs: number): void => metrics.stateWriteSeconds.observe(durationMs / 1000);
         opened = await openState({
           directory,
@@ -90,7 +90,7 @@ function clearly(directory: string, error: unknown): unknown {
   if (error instanceof OperatingError || !isDiskFull(error)) return error;
   return new OperatingError(
     'DATA_NO_ROOM',
-    `no room on the disk for ${directory} (${messageOf(error)}): make room, then start again`,
+    `no space left on the disk for ${directory} (${messageOf(error)}): free some space, then restart`,
     { cause: error },
   );
 }

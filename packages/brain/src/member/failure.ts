@@ -17,7 +17,7 @@ export function createFailure(options: {
     fail(error) {
       if (done) return;
       done = true;
-      logger.error('the member stops', { err: error });
+      logger.error('stopping the member after a failure', { err: error });
       onFailure(error instanceof Error ? error : new Error(messageOf(error)));
     },
     silence() {

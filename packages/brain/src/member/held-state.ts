@@ -74,8 +74,8 @@ export class HeldState {
   async #untilSpace(isLow: boolean | Promise<boolean>): Promise<void> {
     const { clock, logger } = this.#options;
     if (!(await isLow)) return;
-    logger.warn('little room on the disk: the applied state is kept in memory and log until there is more; make room');
+    logger.warn('low disk space: the applied state is kept in memory and in the log until space is freed');
     while (await this.#isLow()) await new Promise<void>((resolve) => clock.after(lookMs, resolve));
-    logger.info('there is room for the applied state again');
+    logger.info('resumed writing the applied state');
   }
 }

@@ -122,7 +122,7 @@ function run(core: MemberCore, jwtKeys: JwtKeys | undefined): Running {
     },
     async handOver() {
       const result = await handover.away(electionTimeoutMs);
-      if (result === 'timedOut') environment.logger.warn('leadership was not handed over in time');
+      if (result === 'timedOut') environment.logger.warn('leadership transfer timed out');
     },
     close: () => (closing ??= close()),
   };
@@ -149,7 +149,7 @@ function followLeadership(
 ): void {
   leadership.subscribe(() => {
     const fields = { leader: idText(leadership.leader), term: raft.term };
-    const news = leadership.leads ? 'this member leads' : leadership.known ? 'a leader is known' : 'no leader';
+    const news = leadership.leads ? 'became leader' : leadership.known ? 'following a leader' : 'no leader';
     environment.logger.info(news, fields);
     leases.consider(raft.term);
     campaigning.consider();

@@ -66,9 +66,9 @@ export class CallerTls {
         socket.on('error', () => undefined).destroy();
         reject(error);
       };
-      const abort = (): void => fail(new Error('the connection was given up'));
+      const abort = (): void => fail(new Error('the connection was aborted'));
       const closed = (): void => fail(new Error('the member closed the connection'));
-      const silent = (): void => fail(new Error('the member does not answer the handshake'));
+      const silent = (): void => fail(new Error('the TLS handshake with the member timed out'));
       socket.once('error', fail).once('close', closed).setTimeout(handshakeTimeoutMs, silent);
       signal.addEventListener('abort', abort, { once: true });
       socket.once('secureConnect', () => {

@@ -12,10 +12,10 @@ export function nameProblem(
   { commonNames, hostnames }: AllowedNames,
 ): string | undefined {
   if (commonNames.length > 0 && !commonNames.includes(commonNameOf(certificate))) {
-    return `the certificate's common name is none of ${commonNames.join(', ')}`;
+    return `the certificate's common name is not one of ${commonNames.join(', ')}`;
   }
   if (hostnames.length > 0 && !hostnames.some((name) => isFor(certificate, name))) {
-    return `the certificate is for none of ${hostnames.join(', ')}`;
+    return `the certificate is not valid for any of ${hostnames.join(', ')}`;
   }
   return undefined;
 }

@@ -39,7 +39,7 @@ export function openCredentials({ pair, ca, protocol }: CredentialFiles, logger:
       if (!cert || !key) throw new Error('no files');
       // During a renewal the certificate may be new while the key is still old.
       if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
-        throw new Error(`the key in ${pair.key} is not that of the certificate in ${pair.cert}`);
+        throw new Error(`the key in ${pair.key} does not match the certificate in ${pair.cert}`);
       }
       if (caBytes) checkCertificates(caBytes);
       const material: Material = {
@@ -57,6 +57,6 @@ export function openCredentials({ pair, ca, protocol }: CredentialFiles, logger:
 /** @throws when a file is no list of certificates, PEM: OpenSSL would take what it can read of it. */
 function checkCertificates(pem: Buffer): void {
   const blocks = pem.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g) ?? [];
-  if (blocks.length === 0) throw new Error('no certificate in the file of the CA');
+  if (blocks.length === 0) throw new Error('the CA file contains no certificate');
   for (const block of blocks) new X509Certificate(block);
 }

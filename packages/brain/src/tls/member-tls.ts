@@ -21,13 +21,15 @@ export async function openMemberTls(settings: MemberTlsSettings, logger: Logger)
   const { clientTls, peerTls, idleTlsFlags, idleAutoTls } = settings;
   for (const whose of idleAutoTls) logger.warn(`ignoring ${whose} auto TLS since certs given`);
   if (idleTlsFlags.length > 0) {
-    logger.warn('flags of TLS have no effect: none of the URLs that they are for is https', { flags: idleTlsFlags });
+    logger.warn('ignoring TLS flags: none of the corresponding URLs is https', { flags: idleTlsFlags });
   }
   for (const { pair, selfSigned } of [peerTls, clientTls].filter((tls) => tls !== undefined)) {
     if (selfSigned) await ensureSelfSigned({ pair, selfSigned }, logger);
   }
   if (peerTls?.selfSigned) {
-    logger.warn('--peer-auto-tls: nobody is verified, and whoever reaches the peer URLs is taken for a member');
+    logger.warn(
+      '--peer-auto-tls: peers are not verified, so anyone who can reach the peer URLs is accepted as a member',
+    );
   }
   return {
     clients: clientTls && (await openServerTls(clientTls, logger)),

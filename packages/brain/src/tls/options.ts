@@ -154,8 +154,7 @@ function madePair(
   problems: string[],
 ): Made {
   const validityYears = values['self-signed-cert-validity'];
-  if (validityYears === 0)
-    problems.push('--self-signed-cert-validity must be greater than 0 for certificates to be made');
+  if (validityYears === 0) problems.push('--self-signed-cert-validity must be greater than 0 to generate certificates');
   const directory = join(dataDir, 'fixtures', whose);
   return {
     pair: { cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem') },
@@ -180,8 +179,7 @@ function clientTlsOf(
     ['client-crl-file', crl !== undefined],
     ['client-cert-allowed-hostname', hostnames.length > 0],
   ] as const) {
-    if (isSet && ca === undefined)
-      problems.push(`--${flag} needs --trusted-ca-file: the CA of the certificates of clients`);
+    if (isSet && ca === undefined) problems.push(`--${flag} needs --trusted-ca-fileto verify client certificates`);
   }
   return pair && { pair, selfSigned: made?.selfSigned, ca, crl, allowed: { commonNames: [], hostnames }, protocol };
 }
@@ -196,7 +194,7 @@ function peerTlsOf(
     if (trust.length > 0) {
       const flags = trust.map((flag) => `--${flag}`).join(', ');
       problems.push(
-        `--peer-auto-tls verifies no certificate of a member, and ${flags} would have no effect: leave one out`,
+        `--peer-auto-tls does not verify peer certificates, so ${flags} would have no effect: remove one or the other`,
       );
     }
     const made = madePair(values, { whose: 'peer', hosts: hosts.peers, dataDir }, problems);
@@ -206,13 +204,11 @@ function peerTlsOf(
   const pair = pairOf(values, { cert: 'peer-cert-file', key: 'peer-key-file', urls: 'peer URLs' }, problems);
   const ca = values['peer-trusted-ca-file'];
   if (ca === undefined) {
-    problems.push(
-      '--peer-trusted-ca-file is needed with https peer URLs: only who has a certificate of it is a member',
-    );
+    problems.push('--peer-trusted-ca-file is required with https peer URLs: peers are authenticated against it');
   }
   const [commonNames, hostnames] = [values['peer-cert-allowed-cn'], values['peer-cert-allowed-hostname']];
   if (commonNames.length > 0 && hostnames.length > 0) {
-    problems.push('--peer-cert-allowed-cn and --peer-cert-allowed-hostname exclude each other');
+    problems.push('--peer-cert-allowed-cn and --peer-cert-allowed-hostname are mutually exclusive');
   }
   const callerFlags = { cert: 'peer-client-cert-file', key: 'peer-client-key-file', urls: 'calls to members' } as const;
   const hasCallerPair = values[callerFlags.cert] !== undefined || values[callerFlags.key] !== undefined;
@@ -248,7 +244,7 @@ function protocolOf(values: TlsOptionValues, problems: string[]): TlsProtocol {
     );
   }
   if (minVersion === 'TLSv1.3' && suites.length > 0) {
-    problems.push('--cipher-suites chooses suites of TLS 1.2, and --tls-min-version is TLS1.3');
+    problems.push('--cipher-suites only applies to TLS 1.2, but --tls-min-version is TLS1.3');
   }
   for (const name of suites) {
     const problem = cipherSuiteProblem(name);

@@ -40,9 +40,9 @@ export class RenewedFiles<T> {
     const { files, logger } = this.#options;
     try {
       this.#content = this.#read();
-      logger.info('certificate files were read again', { files });
+      logger.info('reloaded certificate files', { files });
     } catch (error) {
-      logger.warn('changed certificate files are no good: the old ones stay', { files, reason: messageOf(error) });
+      logger.warn('failed to reload certificate files; keeping the previous ones', { files, reason: messageOf(error) });
     }
     return this.#content;
   }

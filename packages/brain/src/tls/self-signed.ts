@@ -52,7 +52,7 @@ export async function ensureSelfSigned({ pair, selfSigned }: SelfSignedPair, log
   try {
     save(pair, { certificate, key }, selfSigned.dataDir);
   } catch (error) {
-    const text = `${pair.cert} can't be made: ${messageOf(error)}. Give another --data-dir, or certificates of your own`;
+    const text = `${pair.cert} can't be created: ${messageOf(error)}. Use another --data-dir, or provide certificates`;
     throw new OperatingError('TLS_FILES', text, { cause: error });
   }
   logger.info('created cert file', { path: pair.cert });
@@ -64,14 +64,14 @@ function checkPair({ cert, key }: PairFiles, logger: Logger): void {
   try {
     certificate = new X509Certificate(readFileSync(cert));
     if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) {
-      throw new Error('the key is not that of the certificate');
+      throw new Error('the key does not match the certificate');
     }
   } catch (error) {
-    const text = `${cert}, ${key}: ${messageOf(error)}. Remove both, and the next start makes new ones`;
+    const text = `${cert}, ${key}: ${messageOf(error)}. Remove both and restart to generate new ones`;
     throw new OperatingError('TLS_FILES', text, { cause: error });
   }
   if (Date.parse(certificate.validTo) > Date.now()) return;
-  logger.warn('a self-signed certificate has run out: remove it and its key, and the next start makes new ones', {
+  logger.warn('a self-signed certificate has expired: remove it and its key, and restart to generate new ones', {
     path: cert,
     notAfter: certificate.validTo,
   });

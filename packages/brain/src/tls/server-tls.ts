@@ -59,12 +59,12 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
     secured.on('error', () => secured.destroy());
     const problem = settings.ca === undefined ? undefined : await problemOf(tls, secured);
     if (problem === undefined) return onSecure(secured);
-    warn('a connection was refused', { peer: peerOf(secured), reason: problem });
+    warn('rejected a connection', { peer: peerOf(secured), reason: problem });
     secured.destroy();
   };
   server.on('secureConnection', (secured) => {
     admit(secured).catch((error: unknown) => {
-      logger.error('a connection could not be checked', { peer: peerOf(secured), err: error });
+      logger.error('failed to verify a connection', { peer: peerOf(secured), err: error });
       secured.destroy();
     });
   });
@@ -72,7 +72,7 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
     const fields = { peer: peerOf(secured), reason: messageOf(error) };
     // Clients that hang up or stay silent often only check whether the port is open.
     const isSilent = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'].includes(codeOf(error) ?? '');
-    if (isSilent) logger.debug('a TLS handshake was not finished', fields);
+    if (isSilent) logger.debug('a TLS handshake was not completed', fields);
     else warn('a TLS handshake failed', fields);
   });
   return (socket) => {
@@ -87,7 +87,7 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
 async function problemOf({ settings, revoked }: ServerTls, secured: TLSSocket): Promise<string | undefined> {
   const { allowed, checksAddress = false } = settings;
   const certificate: X509Certificate | undefined = secured.getPeerX509Certificate();
-  if (!certificate) return 'the client shows no certificate';
+  if (!certificate) return 'the client presented no certificate';
   if (!secured.authorized) return `the client's certificate is not trusted: ${messageOf(secured.authorizationError)}`;
   const problem = revoked?.problem(certificate) ?? nameProblem(certificate, allowed);
   if (problem !== undefined || !checksAddress) return problem;

@@ -226,17 +226,17 @@ class FrameReader {
   #at: number;
 
   constructor(frame: Uint8Array) {
-    if (frame.length < headLengthBytes) throw new Error('a frame without a head');
+    if (frame.length < headLengthBytes) throw new Error('frame has no header');
     const headLength = new DataView(frame.buffer, frame.byteOffset).getUint32(0, true);
     this.#at = headLengthBytes + headLength;
-    if (this.#at > frame.length) throw new Error('a frame whose head is cut off');
+    if (this.#at > frame.length) throw new Error('truncated frame header');
     this.head = unpackr.unpack(frame.subarray(headLengthBytes, this.#at));
     this.#frame = frame;
   }
 
   take(length: number): Uint8Array {
     const { buffer, byteOffset, length: frameLength } = this.#frame;
-    if (this.#at + length > frameLength) throw new Error('a frame whose data is cut off');
+    if (this.#at + length > frameLength) throw new Error('truncated frame data');
     const bytes = new Uint8Array(buffer, byteOffset + this.#at, length);
     this.#at += length;
     return bytes;
@@ -244,7 +244,7 @@ class FrameReader {
 
   /** @throws Error when something is left over. */
   end(): void {
-    if (this.#at !== this.#frame.length) throw new Error('a frame with more data than it names');
+    if (this.#at !== this.#frame.length) throw new Error('frame has trailing data');
   }
 }
 
@@ -280,7 +280,7 @@ class TupleReader {
 
   text(): string {
     const field = this.#take();
-    if (typeof field !== 'string') throw new Error('expected a text');
+    if (typeof field !== 'string') throw new Error('expected a string');
     return field;
   }
 
@@ -300,8 +300,7 @@ function listOf<T>(value: unknown, read: (item: unknown) => T): T[] {
 }
 
 function numberOf(value: unknown): number {
-  if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)
-    throw new Error('expected a whole number');
+  if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0) throw new Error('expected an integer');
   return value;
 }
 

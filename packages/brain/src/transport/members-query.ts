@@ -19,7 +19,7 @@ export async function askMembers(peerUrl: string, tls: CallerTls | undefined): P
   try {
     const answer = await connectService(channel, peerService).Members(new Uint8Array(0), { timeoutMs });
     const { from, clusterId, members, isChanging } = decodeValue(answer);
-    if (!Array.isArray(members)) throw new Error('an answer without members');
+    if (!Array.isArray(members)) throw new Error('the response lists no members');
     return {
       from: idOf(from),
       clusterId: idOf(clusterId),

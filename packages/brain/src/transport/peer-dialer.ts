@@ -60,7 +60,7 @@ export class PeerDialer {
   #checkTls(): void {
     if (this.#peer.tls !== true || this.#tls) return;
     const text =
-      'its URL is https, and this member has no certificate for it: give --peer-cert-file and --peer-key-file';
+      'its URL is https, and this member has no certificate for it: set --peer-cert-file and --peer-key-file';
     throw new OperatingError('PEER_TLS', text);
   }
 }

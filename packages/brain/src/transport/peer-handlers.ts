@@ -63,7 +63,7 @@ function identify({ clusterId, self }: PeerHandlersOptions, context: CallContext
   const hello = readHello(context);
   if (typeof hello === 'string') throw new RpcError(StatusCode.FAILED_PRECONDITION, hello);
   if (hello.clusterId !== clusterId) {
-    const text = `cluster ID mismatch: this member is of cluster ${clusterId.toString(16)}, the peer of ${hello.clusterId.toString(16)}`;
+    const text = `cluster ID mismatch: this member is in cluster ${clusterId.toString(16)}, the peer in ${hello.clusterId.toString(16)}`;
     throw new RpcError(StatusCode.FAILED_PRECONDITION, text);
   }
   if (hello.to !== self || hello.from === self) {
@@ -80,6 +80,6 @@ function decode(
   try {
     return decodeFrame(frame, route);
   } catch (error) {
-    throw new RpcError(StatusCode.INVALID_ARGUMENT, 'a frame that is not of this protocol', { cause: error });
+    throw new RpcError(StatusCode.INVALID_ARGUMENT, 'malformed frame', { cause: error });
   }
 }

@@ -106,7 +106,7 @@ export class PeerLink {
       const answers = connectService(channel, peerService).Snapshot(frames(), { signal, metadata: this.#metadata() });
       let taken = false;
       for await (const _ of answers) taken = true;
-      if (!taken) throw new Error('the snapshot was not taken');
+      if (!taken) throw new Error('the snapshot was rejected');
     } finally {
       channel.close();
     }
@@ -133,7 +133,7 @@ export class PeerLink {
   async #connection(signal: AbortSignal): Promise<void> {
     try {
       await this.#exchange(signal);
-      this.#logOnce('the connection to a member ended', undefined);
+      this.#logOnce('lost the connection to a peer', undefined);
     } catch (error) {
       if (!signal.aborted) this.#failed(error);
     } finally {
@@ -177,7 +177,8 @@ export class PeerLink {
   #check(welcome: Uint8Array): void {
     const { receiver, peer } = this.#options;
     const { lastIndex } = decodeValue(welcome);
-    const reason = typeof lastIndex === 'number' ? receiver.admit(peer.id, lastIndex) : 'an unknown welcome';
+    const reason =
+      typeof lastIndex === 'number' ? receiver.admit(peer.id, lastIndex) : 'unrecognized handshake response';
     if (reason !== undefined) throw new Error(reason);
   }
 
@@ -185,7 +186,7 @@ export class PeerLink {
     const { receiver, self } = this.#options;
     if (isRpcError(error, StatusCode.DATA_LOSS)) receiver.expelled(error.message);
     if (isRpcError(error, StatusCode.PERMISSION_DENIED) && error.message === removedText(self)) receiver.removed();
-    this.#logOnce('no connection to a member', error);
+    this.#logOnce('failed to connect to a peer', error);
   }
 
   /** A member that stays away is mentioned once for each reason. */

@@ -71,9 +71,9 @@ export function readHello(context: CallContext): Hello | string {
   const [clusterId, from, to] = ids;
   const lastIndex = Number(context.metadata('flotilla-last-index'));
   if (clusterId === undefined || from === undefined || to === undefined || !Number.isSafeInteger(lastIndex)) {
-    return 'the peer does not say who it is';
+    return 'the peer sent no identity';
   }
   const peerUrls = (context.metadata('flotilla-peer-urls') ?? '').split(',');
-  if (peerUrls.some((url) => urlProblem(url) !== undefined)) return 'the peer does not say where it can be reached';
+  if (peerUrls.some((url) => urlProblem(url) !== undefined)) return 'the peer sent no peer URLs';
   return { clusterId, from, to, lastIndex, peerUrls };
 }

@@ -122,7 +122,7 @@ async function deleteDependents(placed: Placed, means: Means): Promise<Requeue |
   for (const dependent of blocking) {
     if (!isDying(dependent.object)) await collectIfOwnerless(dependent, means);
   }
-  const message = `Dependents must go first: ${someOf(blocking.map(({ object }) => object))}`;
+  const message = `Waiting for dependents to be deleted: ${someOf(blocking.map(({ object }) => object))}`;
   return await blocked.tell(placed.object, message, signal);
 }
 

@@ -28,8 +28,8 @@ export async function serveControllersHealth({
 
 function problemOf({ name, depth, oldestMs }: ControllerHealth): string {
   const seconds = Math.round(oldestMs / 1000);
-  if (name === cachesName) return `${name} failed: not caught up after ${seconds} s, so no controller runs`;
-  return `${name} failed: ${depth} keys wait, the oldest for ${seconds} s, and nothing ends`;
+  if (name === cachesName) return `${name} failed: not synced after ${seconds} s, so no controller is running`;
+  return `${name} failed: ${depth} keys queued, the oldest for ${seconds} s, and no reconcile has finished`;
 }
 
 function metricsOf(
@@ -52,19 +52,15 @@ function metricsOf(
       },
     });
   };
-  gauge('workqueue_depth', 'Keys that wait for a worker.', ({ depth }) => depth);
-  gauge('workqueue_working', 'Keys that are being worked on.', ({ working }) => working);
-  gauge(
-    'workqueue_oldest_seconds',
-    'Age of the oldest key that waits or is worked on.',
-    ({ oldestMs }) => oldestMs / 1000,
-  );
-  gauge('controller_last_success_seconds', 'Time since a reconcile last went well.', ({ sinceSuccessMs }) =>
+  gauge('workqueue_depth', 'Current depth of the work queue.', ({ depth }) => depth);
+  gauge('workqueue_working', 'Number of keys being processed.', ({ working }) => working);
+  gauge('workqueue_oldest_seconds', 'Age of the oldest queued or in-progress key.', ({ oldestMs }) => oldestMs / 1000);
+  gauge('controller_last_success_seconds', 'Time since the last successful reconcile.', ({ sinceSuccessMs }) =>
     sinceSuccessMs === undefined ? undefined : sinceSuccessMs / 1000,
   );
   gauge(
     'controller_failing_seconds',
-    'Time for which every reconcile has failed.',
+    'How long every reconcile has been failing.',
     ({ failingMs }) => failingMs / 1000,
   );
   return registry;

@@ -70,9 +70,11 @@ function isWanted(claim: PersistentVolumeClaim, { provisioner, volumeBindingMode
 
 /** Returns the reason why a directory can't serve the claim. */
 function problemOf({ volumeMode, selector, dataSource, dataSourceRef }: PersistentVolumeClaim['spec']) {
-  if (volumeMode === 'Block') return 'volumes of this class are directories, no block devices';
+  if (volumeMode === 'Block') return 'this StorageClass provisions directories, not block devices';
   if (selector) return 'claim Selector is not supported';
-  return dataSource || dataSourceRef ? 'volumes of this class begin empty: dataSource is not supported' : undefined;
+  return dataSource || dataSourceRef
+    ? 'this StorageClass provisions empty volumes: dataSource is not supported'
+    : undefined;
 }
 
 interface Provisioning {

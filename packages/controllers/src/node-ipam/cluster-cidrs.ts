@@ -17,8 +17,9 @@ export function clusterCidrsOf(cidrs: readonly string[], ofNodes: PrefixLengths)
   return cidrs.map((cidr) => {
     const reject = (why: string): OperatingError => new OperatingError('INVALID_OPTIONS', `--cluster-cidr: ${why}`);
     const range = parseAddressRange(cidr);
-    if (!range) throw reject(`"${cidr}" is no range of addresses such as 10.244.0.0/16`);
-    if (families.has(range.family)) throw reject(`${cidr} is the second range of IPv${range.family}; one is enough`);
+    if (!range) throw reject(`"${cidr}" is not a CIDR such as 10.244.0.0/16`);
+    if (families.has(range.family))
+      throw reject(`${cidr} is a second IPv${range.family} CIDR; only one per family is allowed`);
     families.add(range.family);
     const [nodePrefixLength, flag] =
       range.family === 4 ? [ofNodes.ipv4, 'node-cidr-mask-size-ipv4'] : [ofNodes.ipv6, 'node-cidr-mask-size-ipv6'];

@@ -48,7 +48,7 @@ export function healthOf(object: KubeObject): Health {
 
 function whyItStays(object: KubeObject): string | undefined {
   const { finalizers = [] } = object.metadata;
-  if (finalizers.length > 0) return `It waits for finalizers: ${finalizers.join(', ')}`;
+  if (finalizers.length > 0) return `Waiting for finalizers: ${finalizers.join(', ')}`;
   if (!isKind(object, 'Namespace')) return undefined;
   const obstacles = conditionsOf(object).filter(({ status }) => status === 'True');
   return obstacles.map(({ message }) => message).join('. ') || undefined;
@@ -67,7 +67,7 @@ function podHealth(pod: Pod): Health {
     const { waiting, terminated } = state ?? {};
     // The kubelet's own message names only the pause.
     if (waiting?.reason === 'CrashLoopBackOff' && lastState?.terminated)
-      return failing({ ...waiting, message: `${howItEnded(name, lastState.terminated)}, and waits to start again` });
+      return failing({ ...waiting, message: `${howItEnded(name, lastState.terminated)}; waiting to restart` });
     if (waiting?.reason && !usualWaits.has(waiting.reason)) return failing(waiting);
     if (terminated?.exitCode) return failing({ ...terminated, message: howItEnded(name, terminated) });
   }
@@ -84,7 +84,7 @@ function howItEnded(
   container: string,
   { exitCode, reason }: Condition & { readonly exitCode?: number | undefined },
 ): string {
-  return `Container ${container} ended with code ${exitCode ?? 0}${reason ? ` (${reason})` : ''}`;
+  return `Container ${container} exited with code ${exitCode ?? 0}${reason ? ` (${reason})` : ''}`;
 }
 
 function nodeHealth(node: Node): Health {

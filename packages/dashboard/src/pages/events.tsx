@@ -51,7 +51,7 @@ export function EventsPage(scope: Scope): VNode {
       columns={columns}
       readings={[reading]}
       textOf={textOf}
-      empty="Nothing has happened lately."
+      empty="No recent events."
     />
   );
 }

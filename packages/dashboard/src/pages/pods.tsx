@@ -24,7 +24,7 @@ const columns: readonly Column<Pod>[] = [
 ];
 
 export function PodList({ pods, readings }: Pick<Workloads, 'pods' | 'readings'>): VNode {
-  return <List title="Pods" objects={pods} columns={columns} readings={readings} empty="There is no pod here." />;
+  return <List title="Pods" objects={pods} columns={columns} readings={readings} empty="No pods found." />;
 }
 
 export function PodsPage(scope: Scope): VNode {

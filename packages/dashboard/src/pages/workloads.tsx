@@ -21,7 +21,7 @@ export function WorkloadsPage({ namespace }: Scope): VNode {
       objects={workloads.filter((workload) => !uids.has(controllerOf(workload)))}
       columns={[nameColumn, stateColumn, podsColumn, ageColumn]}
       readings={readings}
-      empty="There is no workload here. kubectl apply -f FILE starts one."
+      empty="No workloads found. Create one with kubectl apply -f FILE."
     />
   );
 }

@@ -1,4 +1,4 @@
-/** Dark or light. The system decides until the user does. */
+/** Toggle dark mode. The system decides until the user does. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 
@@ -13,7 +13,7 @@ export function ThemeSwitch(): VNode {
     setChosen(isDark ? 'light' : 'dark');
   };
   return (
-    <button aria-label="Dark or light" title="Dark or light" onClick={toggle}>
+    <button aria-label="Toggle dark mode" title="Toggle dark mode" onClick={toggle}>
       ◐
     </button>
   );

@@ -61,7 +61,7 @@ export function WriteRate({ store }: { readonly store: StoreMembers }): VNode {
 
   return (
     <figure ref={place}>
-      <figcaption>Writes a second; revision {store.revision.toLocaleString('en')}</figcaption>
+      <figcaption>Writes per second; revision {store.revision.toLocaleString('en')}</figcaption>
     </figure>
   );
 }

@@ -33,5 +33,5 @@ export function openSocket(path: string, protocols: string[] = []): WebSocket {
 
 /** A sentence for the user about a failed request. */
 export function sentenceOf(error: unknown): string {
-  return error instanceof Rejection ? error.message : 'The API server does not answer.';
+  return error instanceof Rejection ? error.message : 'The API server is not responding.';
 }

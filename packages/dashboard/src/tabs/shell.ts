@@ -32,7 +32,8 @@ export function openShell(
   terminal.onResize(sendSize);
 
   // A browser does not tell a page why a websocket was refused.
-  let exitMessage = 'No shell was opened: the container must run, and you need the right to create pods/exec.';
+  let exitMessage =
+    'Could not open a shell: the container must be running, and you need permission to create pods/exec.';
   socket.onopen = () => {
     exitMessage = 'The connection was lost.';
     sendSize();
@@ -43,7 +44,7 @@ export function openShell(
     const bytes = message.subarray(1);
     if (message[0] !== channels.status) terminal.write(bytes);
     else if (bytes.length > 0)
-      exitMessage = (JSON.parse(new TextDecoder().decode(bytes)) as Status).message ?? 'The shell has ended.';
+      exitMessage = (JSON.parse(new TextDecoder().decode(bytes)) as Status).message ?? 'The shell exited.';
   };
   socket.onclose = () => terminal.write(`\r\n${exitMessage}`);
 

@@ -35,7 +35,7 @@ async function write(
     });
     const text = dryRun ? 'The server would accept this.' : 'Saved.';
     const warnings = headers.get('warning')?.replaceAll('299 - ', '');
-    return warnings ? { tone: 'waiting', text: `${text} It warns: ${warnings}` } : { tone: 'good', text };
+    return warnings ? { tone: 'waiting', text: `${text} Warnings: ${warnings}` } : { tone: 'good', text };
   } catch (error) {
     return { tone: 'bad', text: sentenceOf(error) };
   }
@@ -77,7 +77,7 @@ export function Yaml({ object }: { readonly object: KubeObject }): VNode {
       />
       <div class="bar">
         <p role="status" class={verdict ? `notice ${verdict.tone}` : 'quiet'}>
-          {verdict?.text ?? 'The server checks what you type.'}
+          {verdict?.text ?? 'The server validates your changes as you type.'}
         </p>
         <button disabled={draft === undefined} onClick={() => setEditor({})}>
           Discard

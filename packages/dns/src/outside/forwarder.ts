@@ -38,7 +38,7 @@ export function createForwarder({ servers, serverPort = 53, clock, logger }: For
     for (const host of await servers()) {
       const answer = await askServer(question, { host, port: serverPort, protocol, clock });
       if (answer) return answer;
-      logger.debug('a name server did not answer', { server: host });
+      logger.debug('upstream name server did not respond', { server: host });
     }
     return undefined;
   };

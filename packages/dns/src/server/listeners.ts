@@ -30,7 +30,7 @@ const idleMs = 10_000;
 /** Rejects with Node's own errors, e.g. code `EACCES`. */
 export async function listen({ address, port: wanted, responder, logger }: ListenOptions): Promise<Listeners> {
   /** An unexpected form of a question must not end the server. */
-  const fail = (error: unknown): void => logger.warn('a question could not be answered', { reason: messageOf(error) });
+  const fail = (error: unknown): void => logger.warn('failed to answer a query', { reason: messageOf(error) });
   const answer = (message: Buffer, protocol: Protocol, send: (reply: Buffer | undefined) => void): void => {
     try {
       const reply = responder.respond(message, protocol);
@@ -42,7 +42,7 @@ export async function listen({ address, port: wanted, responder, logger }: Liste
     }
   };
   const { server, datagrams, port } = await takePort(wanted, address);
-  datagrams.on('error', (error) => logger.warn('the UDP socket had an error', { reason: messageOf(error) }));
+  datagrams.on('error', (error) => logger.warn('UDP socket error', { reason: messageOf(error) }));
   let closed = false;
   datagrams.on('message', (message, from) => {
     answer(message, 'udp', (reply) => {

@@ -77,7 +77,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       });
       upstream.once('response', (answer) => resolve({ type: 'answered', answer }));
       upstream.on('error', (error) => {
-        logger.debug('a pod did not answer', { pod: `${target.host}:${target.port}`, reason: messageOf(error) });
+        logger.debug('backend pod did not respond', { pod: `${target.host}:${target.port}`, reason: messageOf(error) });
         const isOutdated = upstream.reusedSocket && mayRepeat(request);
         resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
       });
@@ -89,7 +89,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
   const serve = async (request: Request, response: Response): Promise<void> => {
     const targets = find(destinationOf(request));
     if (!targets) return reject(response, 404, 'default backend - 404');
-    if (targets.length === 0) return reject(response, 503, 'no pod of the service is ready');
+    if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
     const left = new AbortController();
     response.once('close', () => left.abort());
     for (const target of twice(targets)) {
@@ -98,7 +98,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       if (outcome.type === 'answered') return passBack(outcome.answer, response);
       if (outcome.isFinal) break;
     }
-    reject(response, 502, 'the service does not answer');
+    reject(response, 502, 'the Service did not respond');
   };
 
   const passUpgrade = ([target, ...others]: readonly DialTarget[], upgrade: Upgrade): void => {
@@ -133,7 +133,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       request.on('error', () => response.destroy());
       // Node throws for what it cannot write, such as a status or a path of the other version of HTTP.
       serve(request, response).catch((error: unknown) => {
-        logger.debug('a request could not be passed on', { reason: messageOf(error) });
+        logger.debug('failed to proxy a request', { reason: messageOf(error) });
         breakOff(response);
       });
     },
@@ -146,7 +146,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // An old Node reads paths that it refuses to write, such as one with a tab.
-        logger.debug('a request could not be passed on', { reason: messageOf(error) });
+        logger.debug('failed to proxy a request', { reason: messageOf(error) });
         endWith(socket, '400 Bad Request');
       }
       return true;
@@ -225,7 +225,7 @@ function passBack(answer: IncomingMessage, response: Response): void {
 
 /** Without an error, HTTP/2 would tell the client that the answer is whole. */
 function breakOff(response: Response): void {
-  response.destroy(new Error('the answer is not whole'));
+  response.destroy(new Error('incomplete response from the backend'));
 }
 
 function reject(response: Response, status: number, text: string): void {

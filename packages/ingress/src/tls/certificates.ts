@@ -32,7 +32,7 @@ function contextOf(secret: Secret | undefined, logger: Logger): SecureContext | 
   try {
     return createSecureContext({ cert, key });
   } catch (error) {
-    logger.warn('a certificate cannot be used', { secret: secret?.metadata.name, reason: messageOf(error) });
+    logger.warn('invalid TLS certificate', { secret: secret?.metadata.name, reason: messageOf(error) });
     return undefined;
   }
 }

@@ -28,7 +28,7 @@ export interface NftablesOptions {
 export function nftablesDataplane({ families, clusterRanges, notices, logger }: NftablesOptions): Dataplane {
   const tables = families.map((family) => ({ family, table: createNftTable(serviceTableOptions(family)) }));
   const guarding = Promise.all(families.map((family) => createDeadEndpointTable(family).apply([]))).catch(
-    (error: unknown) => logger.warn('connections to a dead endpoint are not tried again', { reason: messageOf(error) }),
+    (error: unknown) => logger.warn('connections to a dead endpoint will not be retried', { reason: messageOf(error) }),
   );
   let served: RouteTable = new Map();
   return {
@@ -41,7 +41,7 @@ export function nftablesDataplane({ families, clusterRanges, notices, logger }: 
         if (served.has(key) || families.includes(ipFamilyOf(route.host))) continue;
         notices.denied(route, {
           reason: 'FamilyNotServed',
-          message: 'the kernel of this node has no IPv6 with nftables',
+          message: "this node's kernel does not support IPv6 in nftables",
         });
       }
       const before = served;
@@ -49,7 +49,8 @@ export function nftablesDataplane({ families, clusterRanges, notices, logger }: 
       for (const route of await forgetStaleFlows({ before, after: routes })) {
         notices.denied(route, {
           reason: 'FlowsNotMoved',
-          message: 'UDP clients that keep their port stay with an endpoint that is gone: install the package conntrack',
+          message:
+            "stale UDP conntrack entries can't be cleared, so clients may stick to a removed endpoint: install the conntrack package",
         });
       }
     },

@@ -39,13 +39,13 @@ export function keepPolicies(
   };
   const begun = liftLeftOvers().catch((error: unknown) => {
     if (group.signal.aborted) return;
-    logger.warn('earlier network policies may still be in force', { reason: messageOf(error) });
+    logger.warn('stale NetworkPolicy rules may still be in effect', { reason: messageOf(error) });
   });
 
   let checkingSources: Promise<unknown> | undefined;
   const checkSources = (): Promise<unknown> =>
     Promise.all(families.map((family) => createSourceTable(family).apply([]))).catch((error: unknown) => {
-      logger.warn('pods can pass network policies with forged addresses', { reason: messageOf(error) });
+      logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
     });
 
   const settle = async (): Promise<void> => {
@@ -65,7 +65,7 @@ export function keepPolicies(
     settle().catch((error: unknown) => {
       isScheduled = false;
       if (group.signal.aborted) return;
-      logger.warn('the network policies are not in force', { reason: messageOf(error) });
+      logger.warn('NetworkPolicies are not being enforced', { reason: messageOf(error) });
       clock.after(retryMs, schedule, { unref: true });
     });
   };
@@ -83,7 +83,7 @@ export function keepPolicies(
       ? { added: follow, updated: follow, deleted: follow }
       : {
           added(policy) {
-            const message = `node ${nodeName} keeps no network policies: ${problem}`;
+            const message = `node ${nodeName} does not enforce NetworkPolicies: ${problem}`;
             events.record(policy, { type: 'Warning', reason: 'NetworkPolicyNotEnforced', message });
           },
         },

@@ -33,7 +33,7 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
     forwarders.delete(key);
     const closing = forwarder
       .close()
-      .catch((error: unknown) => logger.warn('a listener did not close', { route: key, reason: messageOf(error) }))
+      .catch((error: unknown) => logger.warn('failed to close a listener', { route: key, reason: messageOf(error) }))
       .finally(() => closings.delete(closing));
     closings.add(closing);
   };
@@ -41,7 +41,7 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
     if (route.protocol === 'SCTP') {
       if (refused.has(key)) return;
       refused.add(key);
-      const message = 'SCTP is served only by nftables: install the package nftables';
+      const message = 'SCTP requires the nftables dataplane: install the nftables package';
       return notices.denied(route, { reason: 'ProtocolNotServed', message });
     }
     const create = route.protocol === 'UDP' ? createUdpForwarder : createTcpForwarder;

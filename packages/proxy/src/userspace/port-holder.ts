@@ -94,7 +94,7 @@ function denialOf(error: unknown): Denial {
       return {
         reason: 'AddressNotAvailable',
         message:
-          'the cluster IP is no address of this machine; without root services need a range in 127.0.0.0/8, ' +
+          'the cluster IP is not a local address; without root, Services need a CIDR in 127.0.0.0/8, ' +
           'and macOS needs "sudo ifconfig lo0 alias ADDRESS" for each',
       };
     default:

@@ -44,7 +44,7 @@ export function createTcpForwarder(initial: Route, context: ForwarderContext): F
   server.on('error', (error) => {
     // Before the server listens, the port holder handles its errors. An accept that failed (no file descriptors left)
     // concerns that connection; the next one may succeed.
-    if (server.listening) logger.warn('a listener had an error', { port: route.port, err: error });
+    if (server.listening) logger.warn('TCP listener error', { port: route.port, err: error });
   });
 
   const serve = async (client: Socket): Promise<void> => {

@@ -88,7 +88,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
       });
       socket.bind({ address: route.host, port, exclusive: true }, () => {
         socket.removeAllListeners('error');
-        socket.on('error', (error) => logger.warn('a UDP listener had an error', { port: route.port, err: error }));
+        socket.on('error', (error) => logger.warn('UDP listener error', { port: route.port, err: error }));
         socket.on('message', forward);
         listener = socket;
         resolve();

@@ -18,7 +18,7 @@ const requirements = (key: Schema<string>) =>
   );
 
 const term = record({
-  matchExpressions: requirements(text(/./, 'the name of a label')),
+  matchExpressions: requirements(text(/./, 'a label key')),
   matchFields: requirements(oneOf(['metadata.name'])),
 });
 

@@ -54,7 +54,7 @@ export async function planProfile(profile: ProfileConfiguration, directory: stri
     const without = extensionPoints.filter(isOff);
     for (const [first, then] of Object.entries(preparedBy)) {
       if (!without.includes(first as ExtensionPoint) || without.includes(then)) continue;
-      problems.push({ path: ['plugins', first], message: `can't go without ${then} of ${name}: disable both` });
+      problems.push({ path: ['plugins', first], message: `requires ${then} of ${name}: disable both` });
     }
     const weight = [...sets.score.enabled, ...everywhere].find((one) => one.name === name)?.weight ?? 1;
     const args = pluginConfig.find((one) => one.name === name)?.args;
@@ -64,7 +64,7 @@ export async function planProfile(profile: ProfileConfiguration, directory: stri
   for (const [i, { name }] of pluginConfig.entries()) {
     if (!names.has(name)) problems.push({ path: ['pluginConfig', i], message: `is for ${name}, which is not enabled` });
     if (pluginConfig.findIndex((one) => one.name === name) < i) {
-      problems.push({ path: ['pluginConfig', i], message: `is the second entry for ${name}` });
+      problems.push({ path: ['pluginConfig', i], message: `is a duplicate entry for ${name}` });
     }
   }
   if (problems.length > 0) {
@@ -107,7 +107,7 @@ async function makerOf(
   if (!/\.[cm]?js$/u.test(name)) {
     problems.push({
       path: ['plugins'],
-      message: `has no plugin ${name}; one of your own is named by its file, ./x.js`,
+      message: `has no plugin ${name}; refer to a custom plugin by its path, such as ./x.js`,
     });
     return undefined;
   }

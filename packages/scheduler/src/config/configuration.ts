@@ -99,7 +99,7 @@ export const defaultProfileConfiguration: ProfileConfiguration = {
 
 const everyNode: Schema<unknown> = (value, path, report) => {
   if (value === undefined || value === null || value === 0 || value === 100) return undefined;
-  report(path, 'must be left out: every node is scored, in less time than choosing some of them would take');
+  report(path, 'must not be set: every node is scored, which is faster than sampling');
   return undefined;
 };
 const noExtenders: Schema<unknown> = (value, path, report) => {
@@ -179,7 +179,7 @@ export async function readConfiguration(path: string): Promise<SchedulerConfigur
   }
   const read = schema(document, [], (at, message) => problems.push({ path: at, message }));
   if (new Set(read.profiles.map(({ schedulerName }) => schedulerName)).size < read.profiles.length) {
-    problems.push({ path: ['profiles'], message: 'must have a schedulerName each' });
+    problems.push({ path: ['profiles'], message: 'must each have a schedulerName' });
   }
   if (read.podMaxBackoffSeconds < read.podInitialBackoffSeconds) {
     problems.push({ path: ['podMaxBackoffSeconds'], message: 'must not be less than podInitialBackoffSeconds' });

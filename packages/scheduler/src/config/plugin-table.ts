@@ -69,7 +69,7 @@ const plain = (create: (context: PluginContext) => AnyPlugin): PluginFactory => 
 
 const percentage = integer({ min: 0, max: 100 });
 const weightedResources: Schema<readonly WeightedResource[]> = optional(
-  list(record({ name: text(/./, 'the name of a resource'), weight: optional(integer({ min: 1, max: 100 }), 1) }), {
+  list(record({ name: text(/./, 'a resource name'), weight: optional(integer({ min: 1, max: 100 }), 1) }), {
     min: 1,
     max: 64,
   }),
@@ -102,7 +102,7 @@ const scoringStrategy: Schema<ScoringStrategy> = (value, path, report) => {
   const shape = requestedToCapacityRatio?.shape ?? [];
   if (shape.length === 0) report([...path, 'requestedToCapacityRatio'], 'must have a shape for this type');
   if (shape.some(({ utilization }, i) => utilization <= (shape[i - 1]?.utilization ?? -1))) {
-    report([...path, 'requestedToCapacityRatio', 'shape'], 'must have rising utilizations');
+    report([...path, 'requestedToCapacityRatio', 'shape'], 'must have increasing utilization values');
   }
   return { type, resources, shape };
 };
@@ -110,7 +110,7 @@ const scoringStrategy: Schema<ScoringStrategy> = (value, path, report) => {
 const spreadDefaults = optional(
   list(
     record({
-      topologyKey: text(/./, 'the name of a label'),
+      topologyKey: text(/./, 'a label key'),
       maxSkew: integer({ min: 1, max: 1_000_000 }),
       whenUnsatisfiable: oneOf(['DoNotSchedule', 'ScheduleAnyway']),
     }),

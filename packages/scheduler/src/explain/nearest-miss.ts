@@ -78,7 +78,7 @@ function leastShort({ nodes, rejections }: Rejected): string | undefined {
   }
   if (!best) return undefined;
   const missing = best.shortfalls.map(amountText).join(' and ');
-  return closest(nodes, best.row, `it has ${missing} too little`);
+  return closest(nodes, best.row, `it is short by ${missing}`);
 }
 
 function fullOfPods({ nodes, rejections }: Rejected): string | undefined {
@@ -86,7 +86,7 @@ function fullOfPods({ nodes, rejections }: Rejected): string | undefined {
     (at) => rejections[at]?.rejection.shortfalls?.length === 0,
   );
   if (row === undefined) return undefined;
-  return closest(nodes, row, `it has the resources, but has reached its limit of ${nodes.podCapacity(row)} pods`);
+  return closest(nodes, row, `it has enough resources, but has reached its limit of ${nodes.podCapacity(row)} pods`);
 }
 
 function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
@@ -99,8 +99,8 @@ function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
     const holder =
       place.pod.metadata.namespace === pod.metadata.namespace
         ? `pod ${place.pod.metadata.name}`
-        : 'a pod of another namespace';
-    return closest(nodes, row, `${holder} has its port ${port}`);
+        : 'a pod in another namespace';
+    return closest(nodes, row, `${holder} uses host port ${port}`);
   }
   return undefined;
 }
@@ -113,7 +113,9 @@ function firstSelected({ pod, nodes, rejections }: Rejected, plugin: string): nu
 
 function cordoned(rejected: Rejected): string | undefined {
   const row = firstSelected(rejected, 'NodeUnschedulable');
-  return row === undefined ? undefined : `"kubectl uncordon ${rejected.nodes.nameOf(row)}" would open a node.`;
+  return row === undefined
+    ? undefined
+    : `"kubectl uncordon ${rejected.nodes.nameOf(row)}" would make a node available.`;
 }
 
 function tainted(rejected: Rejected): string | undefined {
@@ -125,7 +127,7 @@ function tainted(rejected: Rejected): string | undefined {
     .taints(row)
     .filter((taint) => taint.effect !== 'PreferNoSchedule' && !tolerates(tolerations, taint))
     .map(taintText);
-  return `Node ${nodes.nameOf(row)} would be open to a pod that tolerates ${missing.join(' and ')}.`;
+  return `Node ${nodes.nameOf(row)} would accept a pod that tolerates ${missing.join(' and ')}.`;
 }
 
 /** The node that misses the fewest of the pod's requirements of labels. */

@@ -72,7 +72,7 @@ export function nominationsOf({ caches }: ClusterSnapshot): Nominations {
 
 const client = new Proxy({} as ApiClient, {
   get: () => {
-    throw new Error('a question about a snapshot writes nothing');
+    throw new Error('a cluster snapshot is read-only');
   },
 });
 

@@ -24,7 +24,7 @@ export function createProfile(schedulerName: string, plugins: readonly WeightedP
   }
   const sorters = plugins.filter(({ plugin }) => plugin.queueSort).length;
   if (sorters !== 1) problems.push(`exactly one plugin must sort the queue, not ${sorters}`);
-  if (!plugins.some(({ plugin }) => plugin.bind)) problems.push('no plugin binds');
+  if (!plugins.some(({ plugin }) => plugin.bind)) problems.push('at least one bind plugin is required');
   if (problems.length > 0) {
     throw new OperatingError('INVALID_PROFILE', `profile ${schedulerName}: ${problems.join('; ')}`);
   }

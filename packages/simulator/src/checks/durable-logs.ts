@@ -86,12 +86,12 @@ export class DurableLogs {
       const { who } = log;
       if (message.type === 'appendResponse' && !message.rejected && message.index > lastOf(log)) {
         this.#verdict.violate(
-          `${who} confirms entry ${message.index}, but its disk surely holds only those up to ${lastOf(log)}`,
+          `${who} acknowledges entry ${message.index}, but its log is durable only up to ${lastOf(log)}`,
         );
       }
       const isGrant = message.type === 'voteResponse' && message.granted;
       if ((isGrant || message.type === 'vote') && !this.#remembersVote(log, message)) {
-        this.#verdict.violate(`${who} votes in term ${message.term}, and could forget it`);
+        this.#verdict.violate(`${who} votes in term ${message.term}, before the vote is durable`);
       }
     }
   }
@@ -101,7 +101,7 @@ export class DurableLogs {
     const missing = configs.map((config) => this.#missing(config, entry));
     if (missing.includes(undefined)) return;
     this.#verdict.violate(
-      `${who} calls entry ${entry.index} of term ${entry.term} committed, which ${missing.at(-1)} disks surely hold`,
+      `${who} calls entry ${entry.index} of term ${entry.term} committed, but it is durable on only ${missing.at(-1)} disks`,
     );
   }
 
@@ -144,9 +144,11 @@ export class DurableLogs {
     const { who } = found;
     const last = Math.min(lastOf(known), known.replacedFrom - 1);
     if (lastOf(found) < last) {
-      this.#verdict.violate(`${who} starts with a log that ends with ${lastOf(found)}, but it had confirmed ${last}`);
+      this.#verdict.violate(
+        `${who} starts with a log that ends with ${lastOf(found)}, but it had acknowledged ${last}`,
+      );
     } else if (last > found.base && last >= known.base && termAt(found, last) !== termAt(known, last)) {
-      this.#verdict.violate(`${who} starts with another entry ${last} than it had confirmed`);
+      this.#verdict.violate(`${who} starts with a different entry ${last} than it had acknowledged`);
     }
     const isOlder =
       found.term < known.term || (found.term === known.term && known.vote > 0n && found.vote !== known.vote);

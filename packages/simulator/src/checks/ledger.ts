@@ -149,7 +149,9 @@ export class Ledger {
         this.#append(who, entry, { crc, inTerm });
         news.push(entry);
       } else if (known.term !== entry.term || known.crc !== crc) {
-        this.#verdict.violate(`${who} applies another entry ${entry.index} (term ${entry.term}, not ${known.term})`);
+        this.#verdict.violate(
+          `${who} applies a different entry ${entry.index} (term ${entry.term}, not ${known.term})`,
+        );
       }
     }
     return news;

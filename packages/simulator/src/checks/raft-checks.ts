@@ -59,7 +59,7 @@ export class RaftChecks {
         this.#entries.set(name, { crc, previousTerm });
         this.#pace.appended(name);
       } else if (known.crc !== crc || known.previousTerm !== previousTerm) {
-        this.#verdict.violate(`${who} holds another entry ${index} of term ${term} than others do`);
+        this.#verdict.violate(`${who} holds a different entry ${index} of term ${term} than others do`);
       }
       previousTerm = term;
     }

@@ -63,7 +63,7 @@ export class WatchClient {
     const { ledger, verdict } = this.#shared;
     const missing = this.#firstMatchFrom(this.#next, ledger.revision);
     if (missing !== undefined) {
-      verdict.violate(`${this.#name} was never told of revision ${missing} in [${this.#key}, ${this.#end})`);
+      verdict.violate(`${this.#name} never received revision ${missing} in [${this.#key}, ${this.#end})`);
     }
   }
 
@@ -180,7 +180,7 @@ export class WatchClient {
       const first = at;
       while (at < events.length && clampInteger(events[at]?.kv?.mod_revision) === revision) at++;
       if (revision < this.#next)
-        return verdict.violate(`${this.#name} at ${this.#next} is told of revision ${revision} again`);
+        return verdict.violate(`${this.#name} at ${this.#next} received revision ${revision} again`);
       if (revision > headerRevision)
         verdict.violate(`${this.#name}: revision ${revision} in a response of ${headerRevision}`);
       this.#expectNothing(this.#next, revision - 1, `a change of revision ${revision}`);

@@ -42,7 +42,7 @@ function startThread(): { run(seed: number): Promise<RunReport>; close(): Promis
   // A thread keeps no stacks, so it needs no source maps either.
   const worker = new Worker(new URL('worker.js', import.meta.url), { resourceLimits, execArgv: [] });
   const ended = new AbortController();
-  worker.on('exit', (code) => ended.abort(`a thread of the farm ended by itself with ${code}`));
+  worker.on('exit', (code) => ended.abort(`a worker thread exited unexpectedly with ${code}`));
   return {
     async run(seed) {
       worker.postMessage(seed, []);

@@ -3,7 +3,7 @@ import { parentPort } from 'node:worker_threads';
 import { runSeed } from '../run/run-seed.ts';
 
 const port = parentPort;
-if (!port) throw new Error('this is a thread of the farm, not a program');
+if (!port) throw new Error('this module is the entry point of a worker thread');
 
 // Most errors of a run are ordinary answers, and their stack traces are slow to collect. To see the stack of a failed
 // seed, replay it outside the farm (`make sim SEEDS=1`).

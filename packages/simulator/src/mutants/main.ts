@@ -25,7 +25,7 @@ async function look(hunter: Hunter, mutant: Mutant): Promise<void> {
   const { name } = mutant;
   if (!fits(mutant)) {
     missed++;
-    return print(`DOES NOT FIT the code any more  ${name}`);
+    return print(`STALE PATCH  ${name}`);
   }
   const known = found.get(name);
   const seeds = seedsFor(mutant, from, count);

@@ -179,9 +179,7 @@ class Run {
   }
 
   rejected(error: unknown): void {
-    this.#verdict.violate(
-      `a promise was rejected and nobody looked: ${error instanceof Error ? error.stack : String(error)}`,
-    );
+    this.#verdict.violate(`unhandled promise rejection: ${error instanceof Error ? error.stack : String(error)}`);
   }
 
   async go(): Promise<RunReport> {

@@ -56,7 +56,8 @@ export function compareState(who: string, store: Store, { verdict, stateHashes }
   const hash = hashState(store);
   const known = stateHashes.get(appliedIndex) ?? hash;
   stateHashes.set(appliedIndex, known);
-  if (known !== hash) verdict.violate(`${who} has another state after entry ${appliedIndex} than another member had`);
+  if (known !== hash)
+    verdict.violate(`${who} has a different state after entry ${appliedIndex} than another member had`);
 }
 
 function isSameRow(a: KeyRow, b: KeyRow | undefined): boolean {

@@ -17,14 +17,20 @@ export function isDiskFullMessage(message: string): boolean {
 
 /** The error for a write that changed nothing. It can be retried on the same database. */
 export function diskFull(where: string, cause: unknown): OperatingError {
-  return new OperatingError('STATE_DISK_FULL', `no room on the disk for ${where}: make room, then start again`, {
-    cause,
-  });
+  return new OperatingError(
+    'STATE_DISK_FULL',
+    `no space left on the disk for ${where}: free some space, then restart`,
+    {
+      cause,
+    },
+  );
 }
 
 /** The error for a database that accepts no more batches until it is opened again. Reads still work. */
 export function spent(where: string, cause: unknown): OperatingError {
-  return new OperatingError('STATE_SPENT', `no room on the disk for ${where}: make room, then start again`, { cause });
+  return new OperatingError('STATE_SPENT', `no space left on the disk for ${where}: free some space, then restart`, {
+    cause,
+  });
 }
 
 /** Whether a write of the state failed because the disk is full. */

@@ -25,7 +25,7 @@ export async function findGeneration(directory: StateDirectory): Promise<number 
   const names = await directory.generations();
   if (!record) {
     if (names.length === 0) return undefined;
-    throw stateDamaged(`${directory.path}/current is missing beside ${names.join(', ')}`);
+    throw stateDamaged(`${directory.path}/current is missing next to ${names.join(', ')}`);
   }
   const current = decodeRecord(directory, Buffer.from(record).toString('latin1'));
   const kept = generationName(current);
@@ -41,7 +41,7 @@ export async function recordGeneration(directory: StateDirectory, number: number
 
 function decodeRecord(directory: StateDirectory, record: string): number {
   if (/^flotilla-state (?!1\n)\d+\n/.test(record)) {
-    const reason = `${directory.path}/current has a format that this version does not know`;
+    const reason = `${directory.path}/current has an unsupported format`;
     throw new OperatingError('STATE_FORMAT', `${reason}: start the version that wrote it`);
   }
   const match = recordPattern.exec(record);

@@ -45,7 +45,7 @@ export async function loadState(
 ): Promise<LoadedState> {
   const formatValue = database.get(formatKey);
   const headValue = database.get(headKey);
-  if (!formatValue || !headValue) throw stateDamaged('the database is empty or lost its head');
+  if (!formatValue || !headValue) throw stateDamaged('the database is empty or its head row is missing');
   const format = checkFormat(openRow(formatKey, formatValue).content, identity);
   const head = decodeHead(openRow(headKey, headValue).content);
 
@@ -67,7 +67,7 @@ export async function loadState(
     else if (name.type === 'user') machine.auth.putUser(decodeUser(content));
     else if (name.type === 'role') machine.auth.putRole(decodeRole(content));
     else if (name.type === 'auth') machine.auth.restoreSettings(decodeAuthSettings(content));
-    else throw stateDamaged(`row ${Buffer.from(key).toString('hex')} has no known name`);
+    else throw stateDamaged(`row ${Buffer.from(key).toString('hex')} has an unknown key`);
   };
 
   const snapshot = database.snapshot();
@@ -78,7 +78,7 @@ export async function loadState(
   }
   if (!ledger.matches(head)) {
     const { rowCount } = ledger.totals;
-    throw stateDamaged(`its ${rowCount} rows are not the ${head.rowCount} that were written: batches were lost`);
+    throw stateDamaged(`found ${rowCount} rows, expected ${head.rowCount}: batches were lost`);
   }
   const missing = restore.finish({ leases: machine.leaseTable, compactRevision: head.compactRevision });
   if (missing !== undefined) throw stateDamaged(`a key is attached to lease ${missing}, which is missing`);

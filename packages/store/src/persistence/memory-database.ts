@@ -45,7 +45,7 @@ export function createMemoryDatabases({ keepsBatches = true } = {}): MemoryDatab
     async open({ directory, createIfMissing }) {
       await Promise.resolve();
       if (openRows.has(directory)) {
-        throw new OperatingError('STATE_LOCKED', `${directory} is in use by another process: stop that one`);
+        throw new OperatingError('STATE_LOCKED', `${directory} is in use by another process: stop it first`);
       }
       let stored = batches.get(directory);
       if (!stored && !createIfMissing) throw stateDamaged(`${directory} cannot be opened (there is no database)`);

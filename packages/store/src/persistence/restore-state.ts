@@ -41,7 +41,7 @@ export interface RestoredState extends EntryPosition {
 export async function restoreState(options: RestoreOptions, chunks: AsyncIterable<Uint8Array>): Promise<RestoredState> {
   const { directory: path, memberId, clusterId } = options;
   const directory = (options.openDirectory ?? openStateDirectory)(path);
-  if ((await findGeneration(directory)) !== undefined) throw snapshotDamaged(`${path} holds a state already`);
+  if ((await findGeneration(directory)) !== undefined) throw snapshotDamaged(`${path} already contains state`);
   const place = { directory: join(path, generationName(1)), createIfMissing: true };
   const database = await (options.openDatabase ?? openDiskDatabase)(place);
   const reader = new SnapshotReader({ isPadded: true });
@@ -69,7 +69,10 @@ function bumped(head: Head, by: number): Head {
   if (by === 0) return head;
   const revision = head.revision + by;
   if (Number.isSafeInteger(revision)) return { ...head, revision, compactRevision: revision };
-  throw new OperatingError('REVISION_TOO_LARGE', `revision ${head.revision} can't be raised by ${by}: give less`);
+  throw new OperatingError(
+    'REVISION_TOO_LARGE',
+    `revision ${head.revision} can't be bumped by ${by}: use a smaller value`,
+  );
 }
 
 function keptRows(rows: readonly RowChange[], ledger: RowLedger): RowChange[] {

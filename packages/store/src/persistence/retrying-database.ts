@@ -203,7 +203,7 @@ export class RetryingDatabase implements StateDatabase {
     const found = database.get(headKey);
     const heads = [this.#now.database.get(headKey), this.#nextHead];
     if (!found || !heads.some((head) => head && Buffer.compare(head, found) === 0)) {
-      const reason = 'the state lost batches on a full disk; the log has what they held: start again';
+      const reason = 'the state lost batches on a full disk; restart to replay them from the log';
       throw new OperatingError('STATE_WRITE_FAILED', reason);
     }
     const head = decodeHead(openRow(headKey, found).content);
@@ -220,7 +220,7 @@ export class RetryingDatabase implements StateDatabase {
       await snapshot.close();
     }
     if (rows.rowCount !== head.rowCount || rows.rowBytes !== head.rowBytes || rows.digest !== head.digest) {
-      throw stateDamaged(`its ${rows.rowCount} rows are not the ${head.rowCount} that were written`);
+      throw stateDamaged(`found ${rows.rowCount} rows, expected ${head.rowCount}`);
     }
   }
 
@@ -243,5 +243,5 @@ export class RetryingDatabase implements StateDatabase {
 }
 
 function givenUp(): OperatingError {
-  return new OperatingError('STATE_CLOSED', 'the state is closed before there was room for it');
+  return new OperatingError('STATE_CLOSED', 'the state was closed while waiting for disk space');
 }

@@ -27,7 +27,7 @@ function orderOf(one: Row | undefined, other: Row | undefined): number {
   if (!one) return other ? 1 : 0;
   if (!other) return -1;
   const order = compareBytes(one.key, other.key);
-  if (order === 0) throw stateDamaged(`row ${Buffer.from(one.key).toString('hex')} is there twice`);
+  if (order === 0) throw stateDamaged(`row ${Buffer.from(one.key).toString('hex')} is duplicated`);
   return order;
 }
 

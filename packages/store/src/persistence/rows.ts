@@ -144,7 +144,7 @@ export function openRow(
   const content = value.subarray(0, Math.max(0, value.length - checksumBytes));
   const checksum = crc32(content, crc32(key));
   if (value.length < checksumBytes || readUint32(value, content.length) !== checksum) {
-    throw stateDamaged(`row ${Buffer.from(key).toString('hex')} does not match its checksum`);
+    throw stateDamaged(`row ${Buffer.from(key).toString('hex')} has a checksum mismatch`);
   }
   return { content, checksum };
 }
@@ -152,14 +152,14 @@ export function openRow(
 export function stateDamaged(reason: string, cause?: unknown): OperatingError {
   return new OperatingError(
     'STATE_DAMAGED',
-    `the applied state is damaged: ${reason}. Replace this member: remove it from the cluster and add it anew ` +
+    `the applied state is damaged: ${reason}. Replace this member: remove it from the cluster and add it again ` +
       'with an empty data directory, so that it gets a snapshot from the others',
     { cause },
   );
 }
 
 export function stateLocked(directory: string, cause?: unknown): OperatingError {
-  return new OperatingError('STATE_LOCKED', `${directory} is in use by another process: stop that one`, { cause });
+  return new OperatingError('STATE_LOCKED', `${directory} is in use by another process: stop it first`, { cause });
 }
 
 /** Adds the database's directory to the error that refused it. */
@@ -203,7 +203,7 @@ export function encodeHead(head: Head): Uint8Array {
 }
 
 export function decodeHead(content: Uint8Array): Head {
-  if (content.length !== headBytes) throw stateDamaged('the head has another length');
+  if (content.length !== headBytes) throw stateDamaged('the head row has the wrong length');
   const numbers = headFields.map((_, i) => readUint64(content, i * 8) - 1);
   return Object.fromEntries(headFields.map((field, i) => [field, numbers[i] ?? 0])) as Record<keyof Head, number>;
 }
@@ -226,7 +226,7 @@ export function encodeFormat({ clusterId, memberId }: Identity): Uint8Array {
 export function checkFormat(content: Uint8Array, expected: Identity): number {
   const [version = 0] = content;
   if (version < 1 || version > formatVersion) {
-    const reason = `the applied state has format ${version}, this version knows 1 to ${formatVersion}`;
+    const reason = `the applied state has format ${version}, this version supports 1 to ${formatVersion}`;
     throw new OperatingError('STATE_FORMAT', `${reason}: start the version that wrote it`);
   }
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength);

@@ -89,7 +89,7 @@ export class SnapshotReader {
     while (bytes.length - at >= rowHeaderBytes) {
       const keyLength = readUint32(bytes, at);
       const end = at + rowHeaderBytes + keyLength + readUint32(bytes, at + 4);
-      if (end - at > rowBytesMax) throw snapshotDamaged('a row is longer than any can be');
+      if (end - at > rowBytesMax) throw snapshotDamaged('a row exceeds the maximum size');
       if (end > bytes.length) break;
       const key = bytes.subarray(at + rowHeaderBytes, at + rowHeaderBytes + keyLength);
       rows.push({ key, value: bytes.subarray(at + rowHeaderBytes + keyLength, end) });
@@ -107,7 +107,7 @@ export class SnapshotReader {
   finish(): Head {
     const head = this.#head;
     if (!head || this.#rest.length > 0 || !this.#ledger.matches(head)) {
-      throw snapshotDamaged('it is not complete');
+      throw snapshotDamaged('it is incomplete');
     }
     return head;
   }
@@ -119,8 +119,8 @@ export class SnapshotReader {
 
   #readPrelude(bytes: Uint8Array): Head {
     const prelude = Buffer.from(bytes.subarray(0, preludeBytes));
-    if (!prelude.subarray(0, magic.length).equals(magic)) throw snapshotDamaged('it is no snapshot');
-    if (prelude[magic.length] !== streamVersion) throw snapshotDamaged('this version does not know its format');
+    if (!prelude.subarray(0, magic.length).equals(magic)) throw snapshotDamaged('it is not a snapshot');
+    if (prelude[magic.length] !== streamVersion) throw snapshotDamaged('its format is not supported by this version');
     const clusterId = prelude.readBigUInt64BE(magic.length + 1);
     if (this.#options.clusterId !== undefined && clusterId !== this.#options.clusterId) {
       throw snapshotDamaged('it belongs to another cluster');
@@ -130,7 +130,7 @@ export class SnapshotReader {
 }
 
 export function snapshotDamaged(reason: string, cause?: unknown): OperatingError {
-  return new OperatingError('SNAPSHOT_DAMAGED', `the received snapshot is refused: ${reason}. Send it again`, {
+  return new OperatingError('SNAPSHOT_DAMAGED', `the received snapshot was rejected: ${reason}. Send it again`, {
     cause,
   });
 }

@@ -331,7 +331,7 @@ function unlessDiskFull(error: unknown): void {
 function exportSnapshot(database: StateDatabase, { clusterId }: Identity): ExportedSnapshot {
   const snapshot = database.snapshot();
   const value = snapshot.get(headKey);
-  if (!value) throw stateDamaged('the database lost its head');
+  if (!value) throw stateDamaged('the head row of the database is missing');
   const head = decodeHead(openRow(headKey, value).content);
   return {
     index: head.index,

@@ -303,6 +303,6 @@ function changesRows({ leases, alarms, membership, auth }: AppliedBatch): boolea
 }
 
 function writeFailure(error: unknown): OperatingError {
-  const message = `the applied state could not be written (${messageOf(error)}): make room on its disk, then start again`;
+  const message = `the applied state could not be written (${messageOf(error)}): free some disk space, then restart`;
   return new OperatingError('STATE_WRITE_FAILED', message, { cause: error });
 }

@@ -63,7 +63,7 @@ async function hashSnapshot(
   { machine, upTo, isCompacted = false }: HashOptions,
 ): Promise<StoredHash | undefined> {
   const headRow = snapshot.get(headKey);
-  if (!headRow) throw stateDamaged('the database lost its head');
+  if (!headRow) throw stateDamaged('the head row of the database is missing');
   const { compactRevision } = decodeHead(openRow(headKey, headRow).content);
   if (compactRevision !== machine.compactRevision) return undefined;
   const keptAt = isCompacted ? upTo : compactRevision;

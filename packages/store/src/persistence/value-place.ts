@@ -56,7 +56,7 @@ export interface PlacedRow {
 
 /** @throws OperatingError `STATE_DAMAGED` */
 export function decodePlace(value: Uint8Array): ValuePlace {
-  if (value.length !== encodedBytes) throw stateDamaged('the place of a row has another length');
+  if (value.length !== encodedBytes) throw stateDamaged('a value pointer has the wrong length');
   return { file: readUint64(value, 0), offset: readUint64(value, 8), length: readUint32(value, 16) };
 }
 

@@ -17,17 +17,17 @@ import { incomingTerms, selectionOf } from './incoming-terms.ts';
 const noFriends: Rejection = {
   reasons: ["node(s) didn't match pod affinity rules"],
   resolvable: false,
-  remedy: "it needs a pod nearby that the pod's affinity selects",
+  remedy: "it needs a pod in the same topology domain that matches the pod's affinity",
 };
 const antiAffinityRejection: Rejection = {
   reasons: ["node(s) didn't match pod anti-affinity rules"],
   resolvable: true,
-  remedy: "the pods nearby that the pod's anti-affinity selects would have to leave",
+  remedy: "the pods in its topology domain that match the pod's anti-affinity would have to leave",
 };
 const foeOfOthers: Rejection = {
   reasons: ["node(s) didn't satisfy existing pods anti-affinity rules"],
   resolvable: true,
-  remedy: 'the pods nearby whose anti-affinity selects this pod would have to leave',
+  remedy: 'the pods in its topology domain whose anti-affinity matches this pod would have to leave',
 };
 
 export interface InterPodAffinityArgs {

@@ -19,7 +19,7 @@ import { claimsOf } from '../../volumes/pod-claims.ts';
 const rejection: Rejection = {
   reasons: ['node(s) exceed max volume count'],
   resolvable: true,
-  remedy: 'another pod would have to give up a volume there',
+  remedy: 'another pod would have to release a volume on it',
 };
 
 /** Whether no limit would be passed even if all volumes were different ones of one driver. This needs no look at any claim. */

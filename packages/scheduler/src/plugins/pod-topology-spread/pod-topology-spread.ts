@@ -22,7 +22,7 @@ import { type Skew, skewsOf } from './skew.ts';
 const uneven: Rejection = {
   reasons: ["node(s) didn't match pod topology spread constraints"],
   resolvable: true,
-  remedy: 'the pod needs a larger maxSkew, or room in a domain that has fewer pods of its group',
+  remedy: 'the pod needs a larger maxSkew, or capacity in a domain with fewer matching pods',
 };
 const unlabeled: Rejection = {
   reasons: ["node(s) didn't match pod topology spread constraints (missing required label)"],

@@ -3,7 +3,8 @@ import type { Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 
 function unsupportedNeed({ spec }: Pod): string | undefined {
-  if ((spec.resourceClaims ?? []).length > 0) return 'devices by resource claims are not supported by this scheduler';
+  if ((spec.resourceClaims ?? []).length > 0)
+    return 'dynamic resource allocation (resourceClaims) is not supported by this scheduler';
   if (spec.schedulingGroup !== undefined) return 'scheduling groups are not supported by this scheduler';
   return undefined;
 }

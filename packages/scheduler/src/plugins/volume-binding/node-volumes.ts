@@ -31,19 +31,19 @@ export type VolumeChoice =
 const rejection = (reason: string, remedy: string): Rejection => ({ reasons: [reason], resolvable: false, remedy });
 const elsewhere = rejection(
   "node(s) didn't match PersistentVolume's node affinity",
-  "it needs the labels that the node affinity of the pod's volumes names",
+  "it needs the labels required by the node affinity of the pod's volumes",
 );
 const noVolume = rejection(
   "node(s) didn't find available persistent volumes to bind",
-  'it needs a free volume for each claim of the pod, or a class that makes one there',
+  "it needs an available PersistentVolume for each of the pod's claims, or a StorageClass that can provision one there",
 );
 const noSpace = rejection(
   'node(s) did not have enough free storage',
-  'its storage needs more room, or the pod a smaller claim',
+  'it needs more storage capacity, or the pod a smaller claim',
 );
 const volumeGone = rejection(
   'node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)',
-  'the pod needs a new claim in place of the one whose volume is gone',
+  'the pod needs a new claim to replace the one whose volume is gone',
 );
 
 function reachOf({ spec }: PersistentVolume): NodeMatcher {

@@ -90,7 +90,7 @@ export function volumeBinding(
     if (isBound(current)) {
       const volume = cache(persistentVolumes).get(current.spec.volumeName ?? '');
       if (!volume || reaches(volume, node)) return volume !== undefined;
-      throw new OperatingError('VOLUME_ELSEWHERE', `node ${name} does not reach the volume of claim ${keyOf(claim)}`);
+      throw new OperatingError('VOLUME_ELSEWHERE', `node ${name} cannot access the volume of claim ${keyOf(claim)}`);
     }
     const isOld = current.metadata.resourceVersion === claim.metadata.resourceVersion;
     if (type === 'provision' && !isOld && current.metadata.annotations?.[selectedNodeAnnotation] !== name) {

@@ -12,14 +12,14 @@ import { claimsOf } from '../../volumes/pod-claims.ts';
 const diskTaken: Rejection = {
   reasons: ['node(s) had no available disk'],
   resolvable: true,
-  remedy: 'the pod that has the same disk there would have to end',
+  remedy: 'the pod that uses the same disk there would have to terminate',
 };
 const claimTaken: Rejection = {
   reasons: [
     'node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod',
   ],
   resolvable: true,
-  remedy: 'the pod that has the ReadWriteOncePod claim would have to end',
+  remedy: 'the pod that uses the ReadWriteOncePod claim would have to terminate',
 };
 
 /** Whether two volumes of pods are one disk that they can't share. */

@@ -35,7 +35,7 @@ export function* logRecords(file: LevelFile): Generator<LogRecord, void> {
   let parts: Fragment[] = [];
   for (const fragment of fragmentsOf(file)) {
     const { offset, kind } = fragment;
-    if (!follows(parts, kind)) throw damagedAt(file, offset, 'a part of a record lies there that does not follow');
+    if (!follows(parts, kind)) throw damagedAt(file, offset, 'record fragment out of sequence');
     if (kind === full || kind === first) parts = [];
     parts.push(fragment);
     if (kind !== full && kind !== last) continue;
@@ -65,15 +65,15 @@ function* fragmentsOf(file: LevelFile): Generator<Fragment, void> {
     const next = offset + headerBytes + length;
     if (next > end) {
       if (end < blockEnd) return;
-      throw damagedAt(file, offset, 'the record there does not end in its block');
+      throw damagedAt(file, offset, 'record overruns its block');
     }
     if (kind === none && length === 0) {
       const further = bytes.subarray(end).findIndex((byte) => byte !== 0);
       if (further === -1) return;
-      throw damagedAt(file, offset, `zeros lie there, and records behind them at ${end + further}`);
+      throw damagedAt(file, offset, `zeros followed by more records at ${end + further}`);
     }
     if (!codecs.matches(bytes.subarray(offset + 6, next), bytes.readUInt32LE(offset))) {
-      throw damagedAt(file, offset, 'the record there does not match its checksum');
+      throw damagedAt(file, offset, 'record checksum mismatch');
     }
     yield { offset, kind, content: bytes.subarray(offset + headerBytes, next) };
     offset = next;

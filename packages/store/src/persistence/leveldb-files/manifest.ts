@@ -28,7 +28,7 @@ export function liveTables(manifest: LevelFile): readonly LiveTable[] {
   for (const { offset, content } of logRecords(manifest)) {
     const reader = new FieldReader(content);
     while (!reader.isAtEnd) applyField(reader, live);
-    if (reader.isOdd) throw damagedAt(manifest, offset, 'the record there has a field that LevelDB does not write');
+    if (reader.isOdd) throw damagedAt(manifest, offset, 'unknown field in a manifest record');
   }
   return [...live.values()].sort((a, b) => a.number - b.number);
 }

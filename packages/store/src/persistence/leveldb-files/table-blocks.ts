@@ -40,14 +40,14 @@ export function* checkBlocks(table: LevelFile): Generator<number, void> {
 
 function readFooter(table: LevelFile): { readonly metaindex: Block; readonly index: Block } {
   const offset = table.bytes.length - footerBytes;
-  if (offset < 0) throw damagedAt(table, 0, 'the table is too short to be one');
+  if (offset < 0) throw damagedAt(table, 0, 'table file too short');
   const footer = table.bytes.subarray(offset);
   const magicStart = footerBytes - magic.length;
   if (!magic.equals(footer.subarray(magicStart)))
-    throw damagedAt(table, offset, 'the footer there does not end as one');
+    throw damagedAt(table, offset, 'bad magic number in the table footer');
   const reader = new FieldReader(footer.subarray(0, magicStart));
   const blocks = { metaindex: readBlock(reader), index: readBlock(reader) };
-  if (reader.isOdd) throw damagedAt(table, offset, 'the footer there is none');
+  if (reader.isOdd) throw damagedAt(table, offset, 'malformed table footer');
   return blocks;
 }
 
@@ -59,10 +59,10 @@ function checkBlock(table: LevelFile, { offset, length }: Block): void {
   const { bytes, codecs } = table;
   const end = offset + length;
   if (end + trailerBytes > bytes.length - footerBytes) {
-    throw damagedAt(table, offset, `a block of ${length} bytes does not fit there`);
+    throw damagedAt(table, offset, `block of ${length} bytes is out of bounds`);
   }
   if (!codecs.matches(bytes.subarray(offset, end + 1), bytes.readUInt32LE(end + 1))) {
-    throw damagedAt(table, offset, `the block of ${length} bytes there does not match its checksum`);
+    throw damagedAt(table, offset, `checksum mismatch in a block of ${length} bytes`);
   }
 }
 
@@ -80,7 +80,7 @@ function blocksIn(table: LevelFile, directory: Block): readonly Block[] {
     blocks.push(readBlock(value));
     reader.isOdd ||= value.isOdd;
   }
-  if (reader.isOdd) throw damagedAt(table, directory.offset, 'the block there does not lead to others');
+  if (reader.isOdd) throw damagedAt(table, directory.offset, 'malformed index block');
   return blocks;
 }
 
@@ -95,11 +95,10 @@ function contentOf(table: LevelFile, { offset, length }: Block): Buffer {
   const stored = table.bytes.subarray(offset, end);
   const compression = table.bytes[end];
   if (compression === plain) return stored;
-  if (compression !== snappy)
-    throw damagedAt(table, offset, 'the block there is compressed in a way that is not known');
+  if (compression !== snappy) throw damagedAt(table, offset, 'unknown block compression type');
   try {
     return Buffer.from(table.codecs.uncompress(stored));
   } catch {
-    throw damagedAt(table, offset, 'the block there cannot be uncompressed');
+    throw damagedAt(table, offset, 'block cannot be decompressed');
   }
 }
