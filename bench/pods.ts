@@ -6,8 +6,10 @@
 import { join } from 'node:path';
 import { pods } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
-import { type NodeRuntime, openImageLibrary, openSandboxRuntime, openWorld } from '@flotilla/kubelet';
-import { startContainerd, testImage, withContainerd } from '@flotilla/kubelet/test/support/containerd-bench';
+import type { NodeRuntime } from '@flotilla/cri';
+import { openImageLibrary } from '@flotilla/oci';
+import { openSandboxRuntime, openWorld } from '@flotilla/runtime';
+import { startContainerd, testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { type KubeletBench, main, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';

@@ -2,7 +2,7 @@
  * The cost of a service in the kernel: exchanges through its address and directly with its endpoint, in alternating rounds; new connections among 10,000
  * services and among 10; and how soon 10,000 services are in force. The client is a pod, and its endpoint is on another node.
  */
-import { tryWorld } from '@flotilla/kubelet';
+import { tryWorld } from '@flotilla/runtime';
 import { OperatingError } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';

@@ -137,7 +137,7 @@ const knownProblems: Readonly<Record<string, number>> = {
   controllers: 46,
   dashboard: 3,
   dns: 1,
-  kubelet: 14,
+  kubelet: 8,
   proxy: 4,
   scheduler: 1,
   simulator: 1,

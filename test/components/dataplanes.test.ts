@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import type { ContainerPort, Endpoint, EndpointSlice, Pod, Service, ServicePort, ServiceSpec } from '@flotilla/api';
-import { tryWorld } from '@flotilla/kubelet';
+import { tryWorld } from '@flotilla/runtime';
 import {
   type Actor,
   type ServiceNetwork,

@@ -1,5 +1,5 @@
 /** The rights of a kubelet's callers: the real API server knows the tokens and decides. */
-import { testCertificates } from '@flotilla/kubelet/test/support/certificates';
+import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
 import t from 'tap';
 import { startTestApiServer, tokens } from './api-server.ts';

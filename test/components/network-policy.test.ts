@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { ipNumber } from '@flotilla/base';
-import { tryWorld } from '@flotilla/kubelet';
+import { tryWorld } from '@flotilla/runtime';
 import { type PodRules, podRules } from '@flotilla/proxy';
 import { type Actor, addPod, openServiceNetwork, podRanges } from '../e2e/support/service-network.ts';
 import { missingTools } from '../e2e/support/tools.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type Container, type Node, type Pod, events, nodes } from '@flotilla/api';
 import { type EvictionSettings, evictionSettings } from '@flotilla/kubelet';
 import { type KubeletBench, isReady, main, openKubelet, sh } from '@flotilla/kubelet/test/support/kubelet-bench';
-import { until } from '@flotilla/kubelet/test/support/runtime-bench';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import t from 'tap';
 import { mountSmallDisk, needsMount } from '../chaos/testbed/small-disk.ts';
 

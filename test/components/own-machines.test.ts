@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Pod, clusterRoleBindings, clusterRoles, nodes, pods } from '@flotilla/api';
 import { kubeconfigOf } from '@flotilla/api-client';
-import { enterNetwork, nodeNetwork, openWorld, trySandbox } from '@flotilla/kubelet';
+import { enterNetwork, nodeNetwork, openWorld, trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { flotillaCommand, runCommand } from '../e2e/support/cluster.ts';
 import { selfSigned, startTestApiServer, tokens } from './api-server.ts';

@@ -1,6 +1,6 @@
 /** One unprivileged cluster of the sandbox runtime. Its subjects run concurrently, each in its own namespace. */
 import { sized } from '@flotilla/base/test/support/test-run';
-import { trySandbox } from '@flotilla/kubelet';
+import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
 import { testPodNetwork } from './networking/pod-network.ts';
 import { longTimeouts, startCluster } from './support/cluster.ts';

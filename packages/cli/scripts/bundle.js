@@ -251,7 +251,7 @@ const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
 }
-copyFileSync(`${root}packages/kubelet/dist/runtime/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
+copyFileSync(`${root}packages/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
 writeDoorTypes({ doors, root, directory: `${outdir}.new/types` });
 writeFileSync(
   `${outdir}.new/LICENSES.txt`,

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { createManualClock, silentLogger } from '@flotilla/base';
 import { forwardOutward } from '@flotilla/cli';
-import { enterNetwork, nodeNetwork, openWorld, openWorldNodes } from '@flotilla/kubelet';
+import { enterNetwork, nodeNetwork, openWorld, openWorldNodes } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 
 const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };

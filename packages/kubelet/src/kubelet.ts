@@ -20,15 +20,16 @@ import {
   systemRandomness,
   timeoutSignal,
 } from '@flotilla/base';
+import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
+import { claimDirectory, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
+import { createPodRoutes, type Ipv6Place, type PodRouteSettings } from '@flotilla/network';
 import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
 import { configurationOf, kubeletDefaults } from './configuration.ts';
-import { claimDirectory } from './data-directory.ts';
 import { createEvictions } from './eviction/evictions.ts';
 import type { EvictionSettings } from './eviction/thresholds.ts';
-import { type PodRouteSettings, createPodRoutes } from './network/pod-routes.ts';
 import { allocatableOf, type Reserved } from './node/allocatable.ts';
 import { collectImages, defaultImageGcLimits, removeUnusedImages, type ImageGcLimits } from './node/image-gc.ts';
-import { machineCapacity, machineHostname, nodeArchitecture, nodeOperatingSystem, systemInfo } from './node/machine.ts';
+import { machineCapacity, machineHostname, systemInfo } from './node/machine.ts';
 import { createNodeAgent } from './node/node-agent.ts';
 import { keepNodeLease } from './node/node-lease.ts';
 import { allocatableFor, placementRefusalOf, refusalOf, resizeRefusalOf } from './pod/admission.ts';
@@ -43,9 +44,6 @@ import { portClashes } from './pod/port-clash.ts';
 import { followStaticPods } from './pod/static-pods.ts';
 import { createStatusManager } from './pod/status-manager.ts';
 import type { PodSurroundings } from './pod/surroundings.ts';
-import type { RuntimeService } from './runtime/cri.ts';
-import type { NodeRuntime } from './runtime/node-runtime.ts';
-import type { Ipv6Place } from './runtime/sandbox/sandbox-runtime.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';

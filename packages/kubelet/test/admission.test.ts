@@ -1,7 +1,7 @@
 import t from 'tap';
 import { nodes, type PodSpec } from '@flotilla/api';
 import { main, openKubelet, type KubeletBench } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 async function outcomeOf(bench: KubeletBench, name: string, spec: object) {
   await bench.createPod(name, { restartPolicy: 'Never', containers: [main(['true'])], ...spec } as PodSpec);

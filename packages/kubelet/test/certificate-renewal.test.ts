@@ -5,7 +5,7 @@ import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
 import { signCertificate } from '@flotilla/base/certificate-signing';
 import { clientCertificate, keepRenewed, keptCertificate } from '@flotilla/kubelet';
 import t from 'tap';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const hourMs = 3_600_000;
 

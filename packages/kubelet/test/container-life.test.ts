@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { configMaps, events, pods, secrets, type Pod } from '@flotilla/api';
 import { isReady, main, openKubelet, sh, logOf } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
 

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { Container } from '@flotilla/api';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
-import { openSandboxKubelet, whereAllowed } from './support/sandbox-bench.ts';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { openSandboxKubelet } from './support/sandbox-kubelet.ts';
 
 const isRoot = process.getuid?.() === 0;
 const runtimes = [

@@ -3,13 +3,17 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
-import { type ComplianceOptions, runtimeCompliance } from '@flotilla/kubelet';
-import { createBench } from '../dist/runtime/compliance-bench.js';
-import { startContainerd, testImage, withContainerd, type Containerd } from './support/containerd-bench.ts';
-import { openPrivateRegistry } from './support/image-bench.ts';
+import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
+import {
+  startContainerd,
+  testImage,
+  withContainerd,
+  type Containerd,
+} from '@flotilla/runtime/test/support/containerd-bench';
+import { openPrivateRegistry } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from './support/kubelet-bench.ts';
-import { openInheritableFiles } from './support/leaked-descriptors.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
 
 /** One for all tests: each removes its pods. */
 let containerd: Containerd;

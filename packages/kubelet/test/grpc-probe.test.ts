@@ -4,7 +4,7 @@ import t from 'tap';
 import { events, type PodSpec } from '@flotilla/api';
 import { createRpcServer, grpc, healthService } from '@flotilla/wire';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test('a gRPC probe asks the standard health service for the state of one service', async (t) => {
   const { SERVING, NOT_SERVING } = grpc.health.v1.HealthCheckResponse.ServingStatus;

@@ -2,11 +2,12 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
-import { openSandboxRuntime, openWorld, removeTree } from '@flotilla/kubelet';
-import { openPrivateRegistry, withImageTools } from './support/image-bench.ts';
+import { removeTree } from '@flotilla/linux';
+import { openSandboxRuntime, openWorld } from '@flotilla/runtime';
+import { openPrivateRegistry, withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
-import { whereAllowed } from './support/sandbox-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 
 const withAll = { skip: whereAllowed.skip || withImageTools.skip };
 

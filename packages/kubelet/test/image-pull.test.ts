@@ -1,7 +1,7 @@
 import t from 'tap';
 import { events, type Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { Image, ImageService } from '@flotilla/kubelet';
+import type { Image, ImageService } from '@flotilla/cri';
 import { main, openKubelet, sh, type KubeletBench } from './support/kubelet-bench.ts';
 
 /** A node's images and a registry that has `registry`; the processes themselves need none. */

@@ -4,10 +4,10 @@ import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { events, leases, nodes, pods, services } from '@flotilla/api';
-import { diskUseOf } from '../dist/stats/disk-use.js';
-import { testCertificates } from './support/certificates.ts';
+import { diskUseOf } from '@flotilla/linux';
+import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet, sh, logOf } from './support/kubelet-bench.ts';
-import { processRuns, until } from './support/runtime-bench.ts';
+import { processRuns, until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
 

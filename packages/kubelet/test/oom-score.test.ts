@@ -2,7 +2,8 @@ import t from 'tap';
 import type { Container, Pod, PodSpec } from '@flotilla/api';
 import { oomScoreOf } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
-import { openSandboxKubelet, whereAllowed } from './support/sandbox-bench.ts';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { openSandboxKubelet } from './support/sandbox-kubelet.ts';
 
 const guaranteed = { resources: { limits: { cpu: '500m', memory: '256Mi' } } };
 

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { type Pod, type PodSpec, events, isFinished, modelOf, nodes, pods } from '@flotilla/api';
-import { ignoredFieldsOf, refusedFieldsOf } from '@flotilla/kubelet';
+import { ignoredFieldsOf, refusedFieldsOf } from '@flotilla/runtime';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const page = readFileSync(new URL('../../../docs/pods.md', import.meta.url), 'utf8');
 const runtimes = ['process', 'sandbox', 'containerd'] as const;

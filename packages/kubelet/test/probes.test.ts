@@ -6,10 +6,10 @@ import t, { type Test } from 'tap';
 import { events, type HTTPGetAction, type Probe } from '@flotilla/api';
 import { createManualClock, dialTcp } from '@flotilla/base';
 import { check, createProber } from '@flotilla/kubelet';
-import { testCertificates } from './support/certificates.ts';
+import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet } from './support/kubelet-bench.ts';
 import { openMemoryRuntime } from './support/memory-runtime.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 /** `/to?X` redirects to X, `/hops/N` redirects N times, `/broken` fails, and every other path is well. */
 function answer({ url = '' }: IncomingMessage, response: ServerResponse): void {

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { configMaps, services, type Service } from '@flotilla/api';
-import { openSandboxKubelet, whereAllowed } from './support/sandbox-bench.ts';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { openSandboxKubelet } from './support/sandbox-kubelet.ts';
 import { isReady, main, sh } from './support/kubelet-bench.ts';
 
 await t.test(

@@ -4,7 +4,7 @@ import t from 'tap';
 import { events, nodes, runtimeClasses, type Pod } from '@flotilla/api';
 import { shutdownPeriods } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test('flags say what each priority gets at the end of a node', (t) => {
   const none = {

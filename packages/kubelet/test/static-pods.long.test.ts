@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { pods, type Pod } from '@flotilla/api';
 import { isReady, openKubelet, type KubeletBench } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const manifest = (text: string): string => `
 apiVersion: v1

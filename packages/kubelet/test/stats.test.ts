@@ -2,7 +2,7 @@ import t from 'tap';
 import type { StatsSummary } from '@flotilla/api';
 import { CpuRates } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test('a rate is taken over five seconds at least, and from the start of what is younger', (t) => {
   const rates = new CpuRates(1_000);

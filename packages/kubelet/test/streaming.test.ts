@@ -5,10 +5,10 @@ import { Duplex, PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { createManualClock } from '@flotilla/base';
-import { spdySession, type SpdySession } from '@flotilla/kubelet';
+import { spdySession, type SpdySession } from '@flotilla/cri';
 import { joinProgram } from '../dist/server/streaming/command-channels.js';
 import { forwardOverSpdy } from '../dist/server/streaming/port-forward.js';
-import { testCertificates } from './support/certificates.ts';
+import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet, sh, type KubeletBench } from './support/kubelet-bench.ts';
 
 const certificates = await testCertificates();

@@ -12,7 +12,8 @@ import {
   type PodSpec,
 } from '@flotilla/api';
 import { main, sh, type KubeletBench } from './support/kubelet-bench.ts';
-import { openSandboxKubelet, whereAllowed } from './support/sandbox-bench.ts';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { openSandboxKubelet } from './support/sandbox-kubelet.ts';
 
 const asRoot = { skip: whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root') };
 

@@ -19,7 +19,7 @@ import { configMaps, events, pods, secrets, type Container, type KubeObject, typ
 import { clientOver, createMemoryServer, type ApiClient } from '@flotilla/api-client';
 import { writeFilesAtOnce, type VolumeFiles } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh, type KubeletBench } from './support/kubelet-bench.ts';
-import { until } from './support/runtime-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 async function output(bench: KubeletBench, pod: string): Promise<string> {
   await bench.podUntil(pod, ({ status }) => status?.phase === 'Succeeded');

@@ -2,8 +2,8 @@
 import { fileURLToPath } from 'node:url';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { trySandbox } from '@flotilla/kubelet';
-import { buildImage, busyboxEntries, copyImage, temporaryDirectory } from '@flotilla/kubelet/test/support/image-bench';
+import { trySandbox } from '@flotilla/runtime';
+import { buildImage, busyboxEntries, copyImage, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import { runCommand } from '../support/cluster.ts';
 import type { KillReport } from './kill-often.ts';
 import { ownMachine } from './own-machine.ts';

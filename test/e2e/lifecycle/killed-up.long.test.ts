@@ -5,7 +5,7 @@ import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import { processIdentity } from '@flotilla/cli';
-import { trySandbox } from '@flotilla/kubelet';
+import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
 import { type Cluster, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { childProcesses, isAlive } from '../support/processes.ts';

@@ -1,7 +1,7 @@
 /** A dual-stack cluster of an ordinary user: whatever leads to a pod does so by IPv4 and by IPv6. */
 import t from 'tap';
 import type { EndpointSlice, Node, Service } from '@flotilla/api';
-import { trySandbox } from '@flotilla/kubelet';
+import { trySandbox } from '@flotilla/runtime';
 import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
 import { apply, outputOf, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';

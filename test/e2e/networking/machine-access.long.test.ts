@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
-import { trySandbox } from '@flotilla/kubelet';
+import { trySandbox } from '@flotilla/runtime';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { exampleManifest, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { outputOf, tryFetchText, untilReady } from '../support/objects.ts';

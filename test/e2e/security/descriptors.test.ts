@@ -18,7 +18,7 @@ import t from 'tap';
 import { parse, stringify } from 'yaml';
 import { codeOf } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
-import { trySandbox } from '@flotilla/kubelet';
+import { trySandbox } from '@flotilla/runtime';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';

@@ -1,8 +1,8 @@
 /** Containers see the machine's /usr. A cluster whose directory lies there, as in `/usr/src/app`, shows them no key all the same. */
 import { existsSync, mkdirSync } from 'node:fs';
 import t from 'tap';
-import { trySandbox } from '@flotilla/kubelet';
-import { runAgain } from '@flotilla/kubelet/test/support/other-users';
+import { trySandbox } from '@flotilla/runtime';
+import { runAgain } from '@flotilla/runtime/test/support/other-users';
 import { smallCluster, startCluster } from '../support/cluster.ts';
 import { outputOf } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { IpFamily } from '@flotilla/base';
-import { type OwnWorld, enterNetwork, nodeNetwork, openWorldNodes, serviceRangeRoutes } from '@flotilla/kubelet';
+import { enterNetwork, nodeNetwork, openWorldNodes, type OwnWorld, serviceRangeRoutes } from '@flotilla/runtime';
 import type { Teardown } from './cluster.ts';
 import type { Order, Place, Transport } from './network-actor.ts';
 

@@ -8,7 +8,7 @@ import {
   copyImage,
   openRegistry,
   temporaryDirectory,
-} from '@flotilla/kubelet/test/support/image-bench';
+} from '@flotilla/oci/test/support/image-bench';
 import type { Cluster } from '../support/cluster.ts';
 import { buildNginxImage, type NginxRecipe } from './nginx-image.ts';
 import { fetchText, kubectlOutput, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';

@@ -1,7 +1,7 @@
 /** Debian's nginx as an image, laid out as nginx's own: it listens on port 80 and logs to its standard streams. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { buildImage, busyboxEntries, type LayerEntry } from '@flotilla/kubelet/test/support/image-bench';
+import { buildImage, busyboxEntries, type LayerEntry } from '@flotilla/oci/test/support/image-bench';
 
 /** The ids of `www-data` in Debian. */
 const owner = { uid: 33, gid: 33 };

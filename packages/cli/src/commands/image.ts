@@ -3,12 +3,12 @@ import { OperatingError, codeOf, systemClock } from '@flotilla/base';
 import {
   credentialsFor,
   defaultImageDirectory,
+  type ImageLibrary,
   openImageLibrary,
   ownCredentials,
   parseImageName,
   readRegistrySettings,
-  type ImageLibrary,
-} from '@flotilla/kubelet';
+} from '@flotilla/oci';
 import { textTable } from '../kube/text-table.ts';
 
 export interface ImageFlags {

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { OperatingError, durationMs, messageOf, parseOptions } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
 import {
   type ControllersOptions,
   clusterCidrsOf,
@@ -9,7 +10,6 @@ import {
   serveControllersHealth,
   startControllers,
 } from '@flotilla/controllers';
-import { removeTree } from '@flotilla/kubelet';
 import { logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
 import { defaultIdentity, startWithClient } from './with-client.ts';

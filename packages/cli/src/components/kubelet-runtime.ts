@@ -1,18 +1,17 @@
 /** Creates the runtime that `--runtime` names. */
 import { join } from 'node:path';
 import { OperatingError, type Logger, endAfter, endAll, systemClock } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import type { Ipv6Place, NetworkChoice } from '@flotilla/network';
+import type { RegistrySettings } from '@flotilla/oci';
 import {
-  type Ipv6Place,
-  type NetworkChoice,
-  type NodeRuntime,
-  type RegistrySettings,
   joinWorld,
   openContainerdRuntime,
   openProcessRuntime,
   openSandboxRuntime,
   openWorld,
   tryWorld,
-} from '@flotilla/kubelet';
+} from '@flotilla/runtime';
 
 export interface RuntimeChoice {
   /** `process`, `sandbox` or `containerd`. */

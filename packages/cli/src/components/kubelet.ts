@@ -15,17 +15,17 @@ import {
   parseResolverFile,
 } from '@flotilla/base';
 import {
-  type KubeletOptions,
-  type KubeletTls,
-  chooseNetwork,
   evictionSettings,
   imageGcLimits,
+  type KubeletOptions,
   kubeletOptions,
+  type KubeletTls,
   parseReserved,
-  readRegistrySettings,
   shutdownPeriods,
   startKubelet,
 } from '@flotilla/kubelet';
+import { chooseNetwork } from '@flotilla/network';
+import { readRegistrySettings } from '@flotilla/oci';
 import { clientOptionTable, logLevelOf } from './common-options.ts';
 import type { Component } from './component.ts';
 import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';

@@ -1,6 +1,6 @@
 /** The choice of the runtime for a cluster's pods: a sandbox where this machine lets its user have one, else plain processes. */
 import { type Clock, type Logger, OperatingError } from '@flotilla/base';
-import { endKeptWorld } from '@flotilla/kubelet';
+import { endKeptWorld } from '@flotilla/runtime';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { type ClusterNetwork, loopbackNetwork, worldNetwork } from './cluster-network.ts';

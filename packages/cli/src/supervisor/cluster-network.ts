@@ -4,7 +4,7 @@
  * the ranges that are usual in other clusters.
  */
 import { ipAddressIn, ipv4Text } from '@flotilla/base';
-import type { Ipv6Place } from '@flotilla/kubelet';
+import type { Ipv6Place } from '@flotilla/network';
 import { parseRange } from '../config/address-range.ts';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import { host } from '../config/draw-ports.ts';

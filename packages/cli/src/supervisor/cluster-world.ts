@@ -18,18 +18,18 @@ import {
   messageOf,
 } from '@flotilla/base';
 import {
-  type OwnWorld,
-  type SandboxRefusal,
-  type WorldNodesOptions,
   endKeptWorld,
   enterNetwork,
   findKeptWorld,
   keepWorld,
   nodeNetwork,
   openWorldNodes,
+  type OwnWorld,
+  type SandboxRefusal,
   serviceRangeRoutes,
   tryWorld,
-} from '@flotilla/kubelet';
+  type WorldNodesOptions,
+} from '@flotilla/runtime';
 import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
 import { type ClusterNetwork, gateway, gatewayCidr } from './cluster-network.ts';
 import { startConnectProxy } from './connect-proxy.ts';

@@ -5,7 +5,7 @@
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Clock, type EndStep, type Logger, type Timer, ipFamilyOf, messageOf } from '@flotilla/base';
-import type { LeavingDatagram, TransparentDatagrams } from '@flotilla/kubelet';
+import type { LeavingDatagram, TransparentDatagrams } from '@flotilla/runtime';
 
 /** The shortest idle timeout that RFC 4787 allows a NAT. */
 const idleMs = 120_000;

@@ -21,7 +21,7 @@ import {
   parseResolverFile,
   systemClock,
 } from '@flotilla/base';
-import { type OwnWorld, openWayOut } from '@flotilla/kubelet';
+import { openWayOut, type OwnWorld } from '@flotilla/runtime';
 import { type ClusterNetwork, gatewayCidr } from './cluster-network.ts';
 import { type OutwardSurroundings, forwardDatagrams } from './outward-datagrams.ts';
 

@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { createApiClient, kubeconfigOf, loadKubeconfig, type KubeconfigOptions } from '@flotilla/api-client';
 import { OperatingError, messageOf, systemClock, systemRandomness, type Logger } from '@flotilla/base';
-import { writeJson } from '../durable-file.ts';
+import { writeJson } from '@flotilla/linux';
 import type { NodeCertificate } from './node-certificate.ts';
 import { getCertificate } from './renewal.ts';
 

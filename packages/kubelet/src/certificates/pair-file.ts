@@ -1,8 +1,8 @@
 /** A certificate with its key in one file, as Kubernetes' kubelet keeps them: `kubelet-client-current.pem`. */
 import { readFileSync } from 'node:fs';
 import { codeOf } from '@flotilla/base';
+import { writeWhole } from '@flotilla/linux';
 import type { KeyPair } from '@flotilla/base/certificate';
-import { writeWhole } from '../durable-file.ts';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
   writeWhole(file, certificate + key);

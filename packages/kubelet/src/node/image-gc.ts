@@ -4,8 +4,7 @@
  */
 import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { EventDraft } from '@flotilla/api-client';
-import type { RuntimeService } from '../runtime/cri.ts';
-import type { ImageService } from '../runtime/cri-images.ts';
+import type { ImageService, RuntimeService } from '@flotilla/cri';
 import { diskUsage } from '../stats/machine-usage.ts';
 
 /** Kubernetes' own fields. */

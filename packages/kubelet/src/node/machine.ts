@@ -1,9 +1,9 @@
 /** Reads the facts about this machine that its Node object states. */
 import { existsSync, readFileSync } from 'node:fs';
-import { arch, availableParallelism, hostname, platform, release, totalmem } from 'node:os';
+import { availableParallelism, hostname, release, totalmem } from 'node:os';
 import { canonicalQuantity, type NodeSystemInfo } from '@flotilla/api';
+import { nodeArchitecture, nodeOperatingSystem, readBootId } from '@flotilla/linux';
 import { diskUsage } from '../stats/machine-usage.ts';
-import { readBootId } from '../runtime/process/process-table.ts';
 
 export interface Capacity {
   readonly [resource: string]: string;
@@ -13,11 +13,6 @@ export interface Capacity {
   readonly 'ephemeral-storage': string;
 }
 
-const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
-
-/** Go's name for the architecture, which Kubernetes uses in node labels. */
-export const nodeArchitecture = architectures[arch()] ?? arch();
-export const nodeOperatingSystem: string = platform() === 'win32' ? 'windows' : platform();
 export const machineHostname = hostname().toLowerCase();
 
 export function machineCapacity({

@@ -13,8 +13,8 @@ import {
   type Logger,
   type TaskGroup,
 } from '@flotilla/base';
+import { isRecord } from '@flotilla/linux';
 import type { PressureCondition } from '../eviction/signals.ts';
-import { isRecord } from '../durable-file.ts';
 
 export interface NodeAgentOptions {
   readonly client: ApiClient;

@@ -15,7 +15,8 @@ import {
   type RoomQuestion,
 } from '@flotilla/api';
 import { isNotFound, type ApiClient } from '@flotilla/api-client';
-import { nodeOperatingSystem, type Capacity } from '../node/machine.ts';
+import { nodeOperatingSystem } from '@flotilla/linux';
+import type { Capacity } from '../node/machine.ts';
 import { isStatic } from './importance.ts';
 import { sharedLimits } from './pod-limits.ts';
 import type { PodFailure } from './surroundings.ts';

@@ -1,7 +1,7 @@
 /** A pod's containers as the runtime wants them. */
 import { join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
-import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '../runtime/cri.ts';
+import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
 import { containersOf } from './containers-of.ts';
 import { type NodeDns, dnsConfigOf } from './dns-config.ts';
 import { expand } from './expand.ts';

@@ -1,6 +1,7 @@
 /** Makes and starts the containers of one pod: volumes, variables, the runtime's calls, the postStart hook, the events. */
 import type { Pod } from '@flotilla/api';
 import { codeOf, messageOf } from '@flotilla/base';
+import type { Image, PodSandboxConfig } from '@flotilla/cri';
 import type { ContainerStops } from './container-stops.ts';
 import { containerConfig, podLogDirectory, sandboxConfig } from './container-config.ts';
 import { readConfigObject } from './config-objects.ts';
@@ -12,8 +13,6 @@ import { checkNonRoot } from './non-root.ts';
 import { hostsMount, podNames, type PodNames } from './host-names.ts';
 import { graceSecondsOf } from './pod-end.ts';
 import type { SandboxView } from './pod-view.ts';
-import type { PodSandboxConfig } from '../runtime/cri.ts';
-import type { Image } from '../runtime/cri-images.ts';
 import type { ContainerStart } from './plan.ts';
 import { recordAbout, type PodSurroundings } from './surroundings.ts';
 import { terminationMount } from './termination-message.ts';

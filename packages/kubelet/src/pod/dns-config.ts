@@ -1,6 +1,6 @@
 /** A pod's /etc/resolv.conf has the DNS settings of the cluster, the node or the pod itself, as `dnsPolicy` and `dnsConfig` say. */
 import type { Pod } from '@flotilla/api';
-import type { DNSConfig } from '../runtime/cri.ts';
+import type { DNSConfig } from '@flotilla/cri';
 
 export interface NodeDns {
   /** Addresses of the cluster's DNS; without one pods have what their node has. */

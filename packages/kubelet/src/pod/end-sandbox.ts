@@ -2,7 +2,7 @@
  * Stops a pod's sandbox without running hooks. This is for orphaned pods, and for a kubelet that exits together with
  * its pods.
  */
-import type { RuntimeService } from '../runtime/cri.ts';
+import type { RuntimeService } from '@flotilla/cri';
 
 export interface SandboxEnd {
   readonly sandboxId: string;

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Container, HostAlias, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { Mount } from '../runtime/cri.ts';
+import type { Mount } from '@flotilla/cri';
 import { identityOf } from './pod-labels.ts';
 
 const place = '/etc/hosts';

@@ -5,10 +5,8 @@
  */
 import type { Container, Pod } from '@flotilla/api';
 import { codeOf, messageOf } from '@flotilla/base';
-import { parseImageName } from '../images/image-name.ts';
-import { credentialsFor, ownCredentials } from '../images/registry-credentials.ts';
-import type { PodSandboxConfig } from '../runtime/cri.ts';
-import type { AuthConfig, Image, ImageService } from '../runtime/cri-images.ts';
+import type { AuthConfig, Image, ImageService, PodSandboxConfig } from '@flotilla/cri';
+import { credentialsFor, ownCredentials, parseImageName } from '@flotilla/oci';
 import type { Waiting } from './container-statuses.ts';
 import { readPullSecrets } from './pull-secrets.ts';
 import { recordAbout, type PodSurroundings } from './surroundings.ts';

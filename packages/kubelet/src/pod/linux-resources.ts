@@ -1,6 +1,6 @@
 /** Converts a container's requests and limits for the runtime. */
 import { type ResourceRequirements, parseQuantity, quantityMillis } from '@flotilla/api';
-import type { LinuxContainerResources } from '../runtime/cri.ts';
+import type { LinuxContainerResources } from '@flotilla/cri';
 
 /** Microseconds, as Kubernetes sets it. */
 const cpuPeriod = 100_000;

@@ -3,7 +3,7 @@
  * next kubelet.
  */
 import type { Container, ResourceRequirements } from '@flotilla/api';
-import { isRecord } from '../durable-file.ts';
+import { isRecord } from '@flotilla/linux';
 
 const annotation = 'flotilla.container.made-from';
 

@@ -1,7 +1,7 @@
 /** Checks that a container with `runAsNonRoot` would not run as root. */
 import type { Container, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { Image } from '../runtime/cri-images.ts';
+import type { Image } from '@flotilla/cri';
 
 export interface UserSources {
   /** Undefined for a container that runs the machine's programs. */

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
-import { removeLog } from '../logs/log-files.ts';
+import { removeLog } from '@flotilla/cri';
 import { podLogDirectory } from './container-config.ts';
 import { identityOf } from './pod-labels.ts';
 import { attemptsOf, readPodView } from './pod-view.ts';

@@ -1,5 +1,5 @@
 /** The runtime's state of one pod, newest first. Together with the pod it is all that a worker decides on. */
-import type { ContainerState, PodSandboxStatus, RuntimeService } from '../runtime/cri.ts';
+import type { ContainerState, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
 import { madeFrom, type MadeFrom } from './made-from.ts';
 import { containerNameLabel, podUidLabel } from './pod-labels.ts';
 

@@ -1,6 +1,6 @@
 /** The credentials for registries that a pod names: Secrets with the `config.json` of Docker, in either of its forms. */
 import type { Pod } from '@flotilla/api';
-import { parseDockerConfig, type Credentials } from '../images/registry-credentials.ts';
+import { type Credentials, parseDockerConfig } from '@flotilla/oci';
 import { readConfigObject } from './config-objects.ts';
 import { recordAbout, type PodSurroundings } from './surroundings.ts';
 

@@ -1,6 +1,6 @@
 /** Converts a container's security context for the runtime. The container's own settings override the pod's. */
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '@flotilla/api';
-import type { ContainerConfig, SecurityProfile } from '../runtime/cri.ts';
+import type { ContainerConfig, SecurityProfile } from '@flotilla/cri';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 

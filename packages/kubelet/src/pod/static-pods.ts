@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation } from '@flotilla/api';
 import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
-import { watchDirectory } from '../logs/watch-directory.ts';
+import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from './importance.ts';
 
 export interface StaticPodsOptions {

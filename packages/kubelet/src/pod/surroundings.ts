@@ -2,8 +2,7 @@
 import type { Container, Pod, Service } from '@flotilla/api';
 import type { ApiClient, EventDraft, EventRecorder } from '@flotilla/api-client';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
-import type { RuntimeService } from '../runtime/cri.ts';
-import type { NodeRuntime } from '../runtime/node-runtime.ts';
+import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { NodeDns } from './dns-config.ts';
 import type { PodPlace } from './downward.ts';
 import type { StatusManager } from './status-manager.ts';

@@ -6,8 +6,7 @@ import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFi
 import { dirname, join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
-import { parseEntry } from '../logs/cri-log.ts';
-import type { Mount } from '../runtime/cri.ts';
+import { type Mount, parseEntry } from '@flotilla/cri';
 import { containerOf } from './containers-of.ts';
 import { identityOf } from './pod-labels.ts';
 import type { ContainerView } from './pod-view.ts';

@@ -9,9 +9,8 @@ import {
   kubernetesVersion,
 } from '@flotilla/api';
 import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
-import type { RuntimeService } from '../runtime/cri.ts';
-import type { NodeRuntime } from '../runtime/node-runtime.ts';
 import { httpGet } from './http-get.ts';
 
 export interface CheckTarget {

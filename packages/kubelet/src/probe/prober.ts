@@ -8,8 +8,7 @@
  */
 import type { Container, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
-import type { RuntimeService } from '../runtime/cri.ts';
-import type { NodeRuntime } from '../runtime/node-runtime.ts';
+import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { ContainerHealth, FatalProbe } from '../pod/plan.ts';
 import { check } from './check.ts';
 

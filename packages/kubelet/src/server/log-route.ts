@@ -3,10 +3,8 @@ import type { ServerResponse } from 'node:http';
 import { once } from 'node:events';
 import { type Pod, queryFlag } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import type { LogStream } from '../logs/cri-log.ts';
-import { readLog, type LogRequest } from '../logs/read-log.ts';
+import { type LogRequest, type LogStream, readLog, type RuntimeService } from '@flotilla/cri';
 import { containerOf } from '../pod/containers-of.ts';
-import type { RuntimeService } from '../runtime/cri.ts';
 import { startedContainers, type ContainerTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
 

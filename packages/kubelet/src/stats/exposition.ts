@@ -1,6 +1,6 @@
 /** Usage as Prometheus reads it: `/metrics/resource`, and `/metrics/cadvisor` with cAdvisor's names. */
 import { availableParallelism } from 'node:os';
-import type { NetworkInterfaceUsage } from '../runtime/cri-stats.ts';
+import type { NetworkInterfaceUsage } from '@flotilla/linux';
 import { podUsages, type ContainerUsage, type NodeUsage } from './usage.ts';
 
 interface Sample {

@@ -2,10 +2,10 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
+import type { StatsService } from '@flotilla/cri';
+import { addUses, type DiskUse, diskUseOf, noUse } from '@flotilla/linux';
 import { podLogDirectory } from '../pod/container-config.ts';
 import { identityOf } from '../pod/pod-labels.ts';
-import type { StatsService } from '../runtime/cri-stats.ts';
-import { addUses, diskUseOf, noUse, type DiskUse } from './disk-use.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {

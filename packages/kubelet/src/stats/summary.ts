@@ -9,7 +9,7 @@ import {
   type PodStatsSummary,
   type StatsSummary,
 } from '@flotilla/api';
-import type { NetworkInterfaceUsage } from '../runtime/cri-stats.ts';
+import type { NetworkInterfaceUsage } from '@flotilla/linux';
 import type { CpuRate } from './cpu-rate.ts';
 import type { DiskUsage } from './machine-usage.ts';
 import { podUsages, type ContainerUsage, type NodeUsage, type PodUsage } from './usage.ts';

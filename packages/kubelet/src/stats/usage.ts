@@ -3,6 +3,8 @@
  * so that there is always an earlier reading to take a rate from.
  */
 import { createTtlCache, type Clock } from '@flotilla/base';
+import type { ContainerStats, NodeRuntime } from '@flotilla/cri';
+import type { NetworkInterfaceUsage } from '@flotilla/linux';
 import {
   containerNameLabel,
   podNameLabel,
@@ -10,8 +12,6 @@ import {
   podUidLabel,
   type PodIdentity,
 } from '../pod/pod-labels.ts';
-import type { ContainerStats, NetworkInterfaceUsage } from '../runtime/cri-stats.ts';
-import type { NodeRuntime } from '../runtime/node-runtime.ts';
 import { CpuRates, type CpuRate } from './cpu-rate.ts';
 import { diskUsage, machineUsage, type DiskUsage, type MachineUsage } from './machine-usage.ts';
 

@@ -1,5 +1,5 @@
 /** Sets the owners of volume files as the pod's `securityContext` says, if the runtime has more than one user. */
-import type { FileOwners } from '../runtime/node-runtime.ts';
+import type { FileOwners } from '@flotilla/cri';
 import type { VolumeFiles } from './projection.ts';
 
 /** As in Kubernetes, a file keeps its owner. The group gets the owner's rights, or only the right to read. */

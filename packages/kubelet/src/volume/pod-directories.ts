@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
-import { removeTree } from '../remove-tree.ts';
+import { removeTree } from '@flotilla/linux';
 
 const sharedMemory = '/dev/shm';
 

@@ -5,7 +5,7 @@
 import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenProjection } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError, messageOf, type Clock, type Logger, type Randomness } from '@flotilla/base';
-import { isRecord } from '../durable-file.ts';
+import { isRecord } from '@flotilla/linux';
 import { identityOf } from '../pod/pod-labels.ts';
 
 export interface PodTokens {

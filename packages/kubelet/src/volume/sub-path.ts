@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, normalize } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { isBelow } from '../runtime/process/container-directory.ts';
+import { isBelow } from '@flotilla/linux';
 
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function insideVolume(path: string): string {

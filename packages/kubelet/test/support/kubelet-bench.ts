@@ -6,17 +6,12 @@ import { join } from 'node:path';
 import { pods, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { createMemoryServer, isNotFound, type ApiClient, type MemoryServer } from '@flotilla/api-client';
 import { endAfter, endAll, silentLogger, systemClock } from '@flotilla/base';
-import {
-  openProcessRuntime,
-  startKubelet,
-  type ImageService,
-  type Kubelet,
-  type KubeletOptions,
-  type NodeRuntime,
-} from '@flotilla/kubelet';
+import type { ImageService, NodeRuntime } from '@flotilla/cri';
+import { type Kubelet, type KubeletOptions, startKubelet } from '@flotilla/kubelet';
+import { openProcessRuntime } from '@flotilla/runtime';
 import type { Test } from 'tap';
-import { testCertificates, type KeyPair } from './certificates.ts';
-import { podCidrOfTest, until } from './runtime-bench.ts';
+import { testCertificates, type KeyPair } from '@flotilla/oci/test/support/certificates';
+import { podCidrOfTest, until } from '@flotilla/runtime/test/support/runtime-bench';
 
 export interface KubeletBench {
   readonly directory: string;

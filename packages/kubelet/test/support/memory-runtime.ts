@@ -12,7 +12,7 @@ import type {
   PodSandboxConfig,
   PodSandboxStatus,
   RuntimeService,
-} from '@flotilla/kubelet';
+} from '@flotilla/cri';
 
 export interface MemoryRuntime extends NodeRuntime {
   /** Calls so far: while the number stays, the kubelet does nothing. */

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { startContainerd } from '@flotilla/kubelet/test/support/containerd-bench';
+import { startContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import {
   type Cluster,
   type Teardown,

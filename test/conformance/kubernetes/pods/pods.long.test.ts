@@ -1,7 +1,7 @@
 /** Every rule of this folder, on each runtime that can: one cluster a runtime. */
 import t from 'tap';
-import { trySandbox } from '@flotilla/kubelet';
-import { testImage, withContainerd } from '@flotilla/kubelet/test/support/containerd-bench';
+import { trySandbox } from '@flotilla/runtime';
+import { testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
 import { missingTools } from '../../../e2e/support/tools.ts';
 import { startContainerdCluster } from './containerd-cluster.ts';

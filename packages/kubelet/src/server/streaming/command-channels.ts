@@ -3,7 +3,7 @@ import type { Readable, Writable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import type { Status } from '@flotilla/api';
 import { messageOf, type Clock } from '@flotilla/base';
-import type { ConnectedProgram, TerminalSize } from '../../runtime/streaming.ts';
+import type { ConnectedProgram, TerminalSize } from '@flotilla/cri';
 
 export interface CommandChannels {
   /** Undefined for a stream that the client did not request. */

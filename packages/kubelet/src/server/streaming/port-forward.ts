@@ -6,8 +6,8 @@ import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
 import { messageOf } from '@flotilla/base';
+import type { SpdySession, SpdyStream } from '@flotilla/cri';
 import { HttpProblem } from '../http-problem.ts';
-import type { SpdySession, SpdyStream } from '../spdy/session.ts';
 
 /** Connects to a port of the pod. */
 export type DialPort = (port: number) => Promise<Duplex>;

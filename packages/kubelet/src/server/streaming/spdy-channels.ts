@@ -1,6 +1,6 @@
 /** A command's streams over SPDY, as older versions of kubectl open them: one each, named by a header. */
 import { sleep, type Clock } from '@flotilla/base';
-import type { SpdySession, SpdyStream } from '../spdy/session.ts';
+import type { SpdySession, SpdyStream } from '@flotilla/cri';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 import { parseSize } from './websocket-channels.ts';
 

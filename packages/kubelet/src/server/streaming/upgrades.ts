@@ -6,12 +6,16 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
 import { messageOf, type Clock, type Logger } from '@flotilla/base';
+import {
+  type ConnectedProgram,
+  type RuntimeService,
+  spdySession,
+  type SpdySession,
+  type StreamingService,
+} from '@flotilla/cri';
 import { podNameLabel, podNamespaceLabel } from '../../pod/pod-labels.ts';
-import type { RuntimeService } from '../../runtime/cri.ts';
-import type { ConnectedProgram, StreamingService } from '../../runtime/streaming.ts';
 import { startedContainers, type PodTarget } from '../containers.ts';
 import { HttpProblem } from '../http-problem.ts';
-import { spdySession, type SpdySession } from '../spdy/session.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './command-channels.ts';
 import { forwardOverChannels, forwardOverSpdy, wantedPorts, type DialPort } from './port-forward.ts';
 import { spdyChannels, spdyCommandProtocols } from './spdy-channels.ts';

@@ -3,9 +3,9 @@
  * client; before, a client's input ends with the connection.
  */
 import { PassThrough, Writable } from 'node:stream';
-import { isRecord } from '../../durable-file.ts';
+import type { TerminalSize } from '@flotilla/cri';
+import { isRecord } from '@flotilla/linux';
 import type { WebSocket } from 'ws';
-import type { TerminalSize } from '../../runtime/streaming.ts';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;

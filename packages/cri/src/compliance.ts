@@ -1,0 +1,422 @@
+/**
+ * The duties of every implementation of `NodeRuntime`, as a suite that any test runner can run: `register` gets a sentence and
+ * a function that throws when the sentence is false.
+ */
+import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
+import { readFile, readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { codeOf } from '@flotilla/base';
+import {
+  type Bench,
+  type ComplianceOptions,
+  containerConfig,
+  createBench,
+  greeting,
+  logHolds,
+  until,
+} from './compliance-bench.ts';
+import type { ContainerConfig, ContainerEventResponse, NamespaceMode, RuntimeService } from './cri.ts';
+
+type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
+
+export function runtimeCompliance(options: ComplianceOptions): void {
+  const sentence = (words: string, run: (bench: Bench) => Promise<void>): void => {
+    options.register(words, async () => {
+      // A container does not keep this process alive, so without a timer the process would exit while the suite awaits
+      // one.
+      const alive = setInterval(() => undefined, 1 << 30);
+      const opened = await options.open();
+      try {
+        await run(createBench(options, opened));
+      } finally {
+        await opened.close();
+        clearInterval(alive);
+      }
+    });
+  };
+
+  sentence('version names the runtime and speaks v1', async ({ runtime }) => {
+    const version = await runtime.version();
+    ok(version.runtime_name.length > 0);
+    equal(version.runtime_api_version, 'v1');
+  });
+
+  sentence('status says that runtime and network are ready', async ({ runtime }) => {
+    const { status } = await runtime.status();
+    const conditions = status.conditions.map(({ type, status: holds }) => [type, holds]);
+    deepEqual(Object.fromEntries(conditions), { RuntimeReady: true, NetworkReady: true });
+  });
+
+  sentence('a sandbox is ready with an address of its own and keeps what it was given', async (bench) => {
+    const [first, second] = [await bench.runPod(), await bench.runPod()];
+    const { status } = await bench.runtime.podSandboxStatus({ pod_sandbox_id: first });
+    const other = await bench.runtime.podSandboxStatus({ pod_sandbox_id: second });
+    equal(status.state, 'SANDBOX_READY');
+    deepEqual(status.metadata, bench.sandboxConfig.metadata);
+    deepEqual(status.labels, bench.sandboxConfig.labels);
+    ok(status.network.ip !== other.status.network.ip);
+  });
+
+  sentence('sandboxes are listed by id, state and label', async (bench) => {
+    const { runtime } = bench;
+    const [first, second] = [await bench.runPod(), await bench.runPod()];
+    await runtime.stopPodSandbox({ pod_sandbox_id: second });
+    const ids = async (filter: Parameters<RuntimeService['listPodSandbox']>[0]['filter']): Promise<string[]> =>
+      (await runtime.listPodSandbox(filter ? { filter } : {})).items.map(({ id }) => id).sort();
+    deepEqual(await ids(undefined), [first, second].sort());
+    deepEqual(await ids({ id: first }), [first]);
+    deepEqual(await ids({ state: 'SANDBOX_NOTREADY' }), [second]);
+    deepEqual(await ids({ label_selector: { app: 'compliance' } }), [first, second].sort());
+    deepEqual(await ids({ label_selector: { app: 'other' } }), []);
+  });
+
+  sentence('a container goes from created to running to exited with its code', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'exit 3');
+    equal(await bench.stateOf(id), 'CONTAINER_CREATED');
+    await bench.runtime.startContainer({ container_id: id });
+    await bench.ended(id);
+    const { status } = await bench.runtime.containerStatus({ container_id: id });
+    equal(status.state, 'CONTAINER_EXITED');
+    equal(status.exit_code, 3);
+    equal(status.reason, 'Error');
+    ok(status.started_at > 0n && status.finished_at >= status.started_at);
+  });
+
+  sentence('what a container writes is in its log when it has exited', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'echo out; echo err >&2; printf unfinished');
+    await bench.runtime.startContainer({ container_id: id });
+    await bench.ended(id);
+    const { status } = await bench.runtime.containerStatus({ container_id: id });
+    equal(status.log_path, join(bench.logDirectory, 'main/0.log'));
+    const lines = (await readFile(status.log_path, 'utf8')).trimEnd().split('\n');
+    const entries = lines.map((line) => line.replace(/^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d) /, ''));
+    deepEqual(entries.sort(), ['stderr F err', 'stdout F out', 'stdout P unfinished']);
+  });
+
+  sentence('a container that writes without end has a log of 5 files of 10 MiB at most', async (bench) => {
+    const id = await bench.create(await bench.runPod(), `exec yes ${'x'.repeat(1000)}`);
+    await bench.runtime.startContainer({ container_id: id });
+    const directory = join(bench.logDirectory, 'main');
+    const files = async (): Promise<string[]> => (await readdir(directory)).sort();
+    // Wait until the first rotated file has been removed.
+    const first = await until(async () => (await files())[1]);
+    await until(async () => !(await files()).includes(first));
+    await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
+    const sizes = await Promise.all((await files()).map(async (name) => (await stat(join(directory, name))).size));
+    const { logFileMaxBytes = 10 << 20 } = options;
+    ok(sizes.length <= 5 && sizes.every((size) => size <= logFileMaxBytes), `the files have ${sizes.join(', ')} bytes`);
+  });
+
+  sentence('stop asks first: a container may end in its own way', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done');
+    await bench.runtime.startContainer({ container_id: id });
+    await logHolds(bench, id, 'ready');
+    await bench.runtime.stopContainer({ container_id: id, timeout: 60 });
+    equal((await bench.runtime.containerStatus({ container_id: id })).status.exit_code, 7);
+  });
+
+  sentence('stop ends a container that does not listen, and a shorter call shortens a longer one', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'trap "" TERM; echo ready; while :; do sleep 0.05; done');
+    await bench.runtime.startContainer({ container_id: id });
+    await logHolds(bench, id, 'ready');
+    const patient = bench.runtime.stopContainer({ container_id: id, timeout: 3600 });
+    await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
+    await patient;
+    equal((await bench.runtime.containerStatus({ container_id: id })).status.exit_code, 137);
+  });
+
+  sentence('a program that is not there fails to start, and the container has exited with code 128', async (bench) => {
+    const config = { ...containerConfig(options, 'exit'), command: ['/nonexistent/program'] };
+    const { container_id: id } = await bench.runtime.createContainer({
+      pod_sandbox_id: await bench.runPod(),
+      config,
+      sandbox_config: bench.sandboxConfig,
+    });
+    await rejects(
+      bench.runtime.startContainer({ container_id: id }),
+      (error) => codeOf(error) === 'CONTAINER_START_FAILED',
+    );
+    const { status } = await bench.runtime.containerStatus({ container_id: id });
+    equal(status.state, 'CONTAINER_EXITED');
+    equal(status.exit_code, 128);
+    equal(status.reason, 'StartError');
+  });
+
+  sentence('a command can be run beside a container', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    const cmd = options.shell('echo "$COLOUR"; echo oops >&2; exit 4');
+    const result = await bench.runtime.execSync({ container_id: id, cmd, timeout: 0 });
+    equal(Buffer.from(result.stdout).toString(), 'blue\n');
+    equal(Buffer.from(result.stderr).toString(), 'oops\n');
+    equal(result.exit_code, 4);
+    const endless = { container_id: id, cmd: options.shell('sleep 3600'), timeout: 0.1 };
+    await rejects(bench.runtime.execSync(endless), (error) => codeOf(error) === 'EXEC_TIMEOUT');
+  });
+
+  sentence('a command has its streams or a terminal, for as long as somebody is there', async (bench) => {
+    const { streaming } = bench.opened.node;
+    const id = await bench.create(await bench.runPod(), 'sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    const cmd = options.shell('cat; echo oops >&2; exit 4');
+    const command = await streaming.exec({ container_id: id, cmd, tty: false, stdin: true });
+    command.stdin?.end('through');
+    const outputs = [text(command.stdout), text(command.stderr ?? command.stdout)];
+    deepEqual([...(await Promise.all(outputs)), await command.ended], ['through', 'oops\n', 4]);
+    const untilSized = options.shell(
+      'until stty size 2>/dev/null | grep -q "30 90"; do sleep 0.1; done; test -t 1 && echo sized',
+    );
+    const terminal = await streaming.exec({ container_id: id, cmd: untilSized, tty: true, stdin: true });
+    terminal.resize({ height: 30, width: 90 });
+    deepEqual([await text(terminal.stdout), await terminal.ended], ['sized\r\n', 0]);
+  });
+
+  sentence('visitors of a container hear what it writes, and it hears them', async (bench) => {
+    const { streaming } = bench.opened.node;
+    const id = await bench.create(await bench.runPod(), 'while read line; do echo "heard $line"; done', {
+      stdin: true,
+    });
+    await bench.runtime.startContainer({ container_id: id });
+    const visitor = await streaming.attach({ container_id: id, stdin: true });
+    visitor.stdin?.write('one\n');
+    for await (const chunk of visitor.stdout) {
+      equal(String(chunk), 'heard one\n');
+      break;
+    }
+    visitor.leave();
+    equal(await bench.stateOf(id), 'CONTAINER_RUNNING');
+  });
+
+  sentence('a command beside a container runs as its user, in its directory', async (bench) => {
+    const { uid, gid } = options.otherUser ?? { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
+    const securityContext = { run_as_user: { value: uid }, run_as_group: { value: gid } };
+    const report = 'echo "$(id -u) $(id -g) $(id -G)"; pwd -P';
+    const id = await bench.create(await bench.runPod(), `${report}; exec sleep 3600`, {
+      ...(options.otherUser && { linux: { security_context: securityContext } }),
+    });
+    await bench.runtime.startContainer({ container_id: id });
+    const lines = await logHolds(bench, id, '/');
+    const { stdout } = await bench.runtime.execSync({ container_id: id, cmd: options.shell(report), timeout: 0 });
+    deepEqual(Buffer.from(stdout).toString().trimEnd().split('\n'), lines);
+    if (options.otherUser) equal(lines[0], `${uid} ${gid} ${gid}`);
+  });
+
+  sentence('a container and its commands start with descriptors 0, 1 and 2 only', async (bench) => {
+    // `ls` itself reads the directory through descriptor 3.
+    const cmd = options.shell('echo $(ls /proc/self/fd)');
+    const id = await bench.create(await bench.runPod(), 'echo $(ls /proc/self/fd); exec sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    deepEqual(await logHolds(bench, id, '0 1 2'), ['0 1 2 3']);
+    const { stdout } = await bench.runtime.execSync({ container_id: id, cmd, timeout: 0 });
+    equal(Buffer.from(stdout).toString(), '0 1 2 3\n');
+    for (const tty of [false, true]) {
+      const command = await bench.opened.node.streaming.exec({ container_id: id, cmd, tty, stdin: tty });
+      equal((await text(command.stdout)).trim(), '0 1 2 3');
+    }
+  });
+
+  if (options.isolates) isolation(sentence);
+
+  sentence('a pod is reached at its address', async (bench) => {
+    const port = 20_000 + (process.pid % 20_000);
+    const sandboxId = await bench.runPod();
+    const id = await bench.create(sandboxId, '', { command: options.greeter(port) });
+    await bench.runtime.startContainer({ container_id: id });
+    const { status } = await bench.runtime.podSandboxStatus({ pod_sandbox_id: sandboxId });
+    const target = { host: status.network.ip, port };
+    equal(await greeting(bench.opened.node, target), 'hello');
+    const within = await bench.opened.node.streaming.dialPod({ pod_sandbox_id: sandboxId, port });
+    equal((await text(within)).trimEnd(), 'hello');
+    within.destroy();
+    await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
+    await rejects(bench.opened.node.dial(target), (error) => codeOf(error) === 'ECONNREFUSED');
+  });
+
+  sentence('what a container uses is counted while it runs', async (bench) => {
+    const busy = 'i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; exec sleep 3600';
+    const id = await bench.create(await bench.runPod(), busy);
+    await bench.runtime.startContainer({ container_id: id });
+    await logHolds(bench, id, 'done');
+    const { stats } = await bench.opened.node.stats.listContainerStats({ filter: { id } });
+    deepEqual(
+      stats.map(({ attributes }) => attributes.id),
+      [id],
+    );
+    ok((stats[0]?.cpu.usage_core_nano_seconds.value ?? 0n) > 0n);
+    ok((stats[0]?.memory.working_set_bytes.value ?? 0) > 0);
+    await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
+    deepEqual((await bench.opened.node.stats.listContainerStats({ filter: { id } })).stats, []);
+  });
+
+  sentence('the files that a container writes are measured', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'head -c 2000000 /dev/zero > file; exec sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    // Some runtimes look only every few seconds.
+    const { stats } = bench.opened.node;
+    await until(async () => (await stats.writableLayer({ container_id: id })).bytes >= 2_000_000);
+  });
+
+  sentence('a closed runtime leaves its containers running, and the next one has them', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'echo ready; exec sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    await logHolds(bench, id, 'ready');
+    await bench.opened.node.close();
+    const { containers } = await bench.opened.reopen();
+    equal((await containers.containerStatus({ container_id: id })).status.state, 'CONTAINER_RUNNING');
+    await containers.stopContainer({ container_id: id, timeout: 0 });
+    equal((await containers.containerStatus({ container_id: id })).status.state, 'CONTAINER_EXITED');
+  });
+
+  sentence('stopping a sandbox ends its containers; it takes no new ones', async (bench) => {
+    const sandboxId = await bench.runPod();
+    const id = await bench.create(sandboxId, 'sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    await bench.runtime.stopPodSandbox({ pod_sandbox_id: sandboxId });
+    equal(await bench.stateOf(id), 'CONTAINER_EXITED');
+    const { status } = await bench.runtime.podSandboxStatus({ pod_sandbox_id: sandboxId });
+    equal(status.state, 'SANDBOX_NOTREADY');
+    await rejects(bench.create(sandboxId, 'true'), (error) => codeOf(error) === 'SANDBOX_NOT_READY');
+  });
+
+  sentence('removing a sandbox removes all of it; stop and remove may be repeated', async (bench) => {
+    const { runtime } = bench;
+    const sandboxId = await bench.runPod();
+    const id = await bench.create(sandboxId, 'sleep 3600');
+    await runtime.startContainer({ container_id: id });
+    await runtime.removePodSandbox({ pod_sandbox_id: sandboxId });
+    deepEqual((await runtime.listPodSandbox({})).items, []);
+    deepEqual((await runtime.listContainers({})).containers, []);
+    await rejects(runtime.containerStatus({ container_id: id }), (error) => codeOf(error) === 'CONTAINER_NOT_FOUND');
+    const request = { pod_sandbox_id: sandboxId };
+    await rejects(runtime.podSandboxStatus(request), (error) => codeOf(error) === 'SANDBOX_NOT_FOUND');
+    await runtime.stopContainer({ container_id: id, timeout: 1 });
+    await runtime.removeContainer({ container_id: id });
+    await runtime.stopPodSandbox(request);
+    await runtime.removePodSandbox(request);
+  });
+
+  sentence('removing a running container ends it', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'sleep 3600');
+    await bench.runtime.startContainer({ container_id: id });
+    await bench.runtime.removeContainer({ container_id: id });
+    deepEqual((await bench.runtime.listContainers({})).containers, []);
+  });
+
+  sentence('a container that uses more memory than it may is ended, and says so', async (bench) => {
+    const pod = await bench.runPod();
+    // A variable of the shell that doubles until somebody ends it.
+    const program = 'x=0123456789; while :; do x=$x$x; done';
+    const linux = { resources: { memory_limit_in_bytes: 64 * 2 ** 20 } };
+    const greedy = await bench.create(pod, program, { linux });
+    const modest = await bench.create(pod, 'sleep 3600', { linux, metadata: { name: 'modest', attempt: 0 } });
+    await bench.runtime.startContainer({ container_id: modest });
+    await bench.runtime.startContainer({ container_id: greedy });
+    await bench.ended(greedy);
+    const { status } = await bench.runtime.containerStatus({ container_id: greedy });
+    deepEqual([status.reason, status.exit_code], ['OOMKilled', 137]);
+    equal(await bench.stateOf(modest), 'CONTAINER_RUNNING');
+  });
+
+  sentence('events tell each step of a container in order', async (bench) => {
+    const controller = new AbortController();
+    const events = bench.runtime.getContainerEvents({ signal: controller.signal })[Symbol.asyncIterator]();
+    const id = await bench.create(await bench.runPod(), 'exit 0');
+    await bench.runtime.startContainer({ container_id: id });
+    await bench.ended(id);
+    await bench.runtime.removeContainer({ container_id: id });
+    const seen: ContainerEventResponse[] = [];
+    while (seen.length < 4) {
+      const next = await events.next();
+      if (next.done === true) break;
+      seen.push(next.value);
+    }
+    controller.abort();
+    ok(seen.every((event) => event.container_id === id));
+    deepEqual(
+      seen.map((event) => event.container_event_type.replace(/^CONTAINER_|_EVENT$/g, '')),
+      ['CREATED', 'STARTED', 'STOPPED', 'DELETED'],
+    );
+    equal((await events.next()).done, true);
+  });
+}
+
+/** Tests isolation, which only containers with files, processes and rights of their own have. */
+function isolation(sentence: (words: string, run: (bench: Bench) => Promise<void>) => void): void {
+  let attempts = 0;
+  /** Containers of one pod have names and logs of their own, in whichever of its sandboxes they are. */
+  const another = (): Partial<ContainerConfig> => {
+    const attempt = ++attempts;
+    return { metadata: { name: 'main', attempt }, log_path: `main/${attempt}.log` };
+  };
+  const linesOf = async (bench: Bench, program: string, rights: SecurityContext): Promise<readonly string[]> => {
+    const id = await bench.create(await bench.runPod(), `${program}; echo end; exec sleep 3600`, {
+      ...another(),
+      linux: { security_context: rights },
+    });
+    await bench.runtime.startContainer({ container_id: id });
+    return (await logHolds(bench, id, 'end')).filter((line) => line !== 'end');
+  };
+  const capabilities = (added: readonly string[], dropped: readonly string[]) => ({
+    capabilities: { add_capabilities: added, drop_capabilities: dropped },
+  });
+
+  sentence('a container has the capabilities that it asks for, and no others', async (bench) => {
+    const report = 'while read name value; do case $name in CapEff:) echo $value ;; esac; done </proc/self/status';
+    const cases = [
+      [capabilities([], []), '00000000a80425fb'],
+      [capabilities([], ['ALL']), '0000000000000000'],
+      [capabilities(['NET_ADMIN', 'CHOWN'], ['ALL']), '0000000000001001'],
+      [capabilities(['NET_ADMIN'], ['NET_RAW', 'SYS_CHROOT']), '00000000a80015fb'],
+    ] as const;
+    for (const [rights, effective] of cases) deepEqual(await linesOf(bench, report, rights), [effective]);
+  });
+
+  sentence(
+    'new privileges and a root directory that can be written to can be taken from a container',
+    async (bench) => {
+      const report =
+        'while read name value; do case $name in NoNewPrivs:) echo $value ;; esac; done </proc/self/status; ' +
+        '(echo x >/made) 2>/dev/null && echo written || echo refused';
+      deepEqual(await linesOf(bench, report, { no_new_privs: true, readonly_rootfs: true }), ['1', 'refused']);
+      deepEqual(await linesOf(bench, report, { no_new_privs: false }), ['0', 'written']);
+    },
+  );
+
+  sentence('a container sees the processes of another one, or of its whole pod, if it is to', async (bench) => {
+    const { runtime, sandboxConfig } = bench;
+    const lookFor =
+      'for f in /proc/[0-9]*/cmdline; do read -r line <$f; echo "$line"; done 2>/dev/null; echo end; sleep 3600';
+    const see = async (sandboxId: string, pid: NamespaceMode, target: string): Promise<boolean> => {
+      const options = { pid, ...(pid === 'TARGET' && { target_id: target }) };
+      const id = await bench.create(sandboxId, lookFor, {
+        ...another(),
+        linux: { security_context: { namespace_options: options } },
+      });
+      await runtime.startContainer({ container_id: id });
+      return (await logHolds(bench, id, 'end')).some((line) => line.includes('4242'));
+    };
+    const begin = async (sandboxId: string, pid: NamespaceMode): Promise<string> => {
+      const id = await bench.create(sandboxId, 'echo ready; sleep 4242', {
+        ...another(),
+        linux: { security_context: { namespace_options: { pid } } },
+      });
+      await runtime.startContainer({ container_id: id });
+      await logHolds(bench, id, 'ready');
+      return id;
+    };
+    const apart = await bench.runPod();
+    const target = await begin(apart, 'CONTAINER');
+    equal(await see(apart, 'CONTAINER', target), false);
+    equal(await see(apart, 'TARGET', target), true);
+    const linux = { security_context: { namespace_options: { pid: 'POD' as const } } };
+    const config = { ...sandboxConfig, metadata: { ...sandboxConfig.metadata, attempt: 99 }, linux };
+    const { pod_sandbox_id: shared } = await runtime.runPodSandbox({ config });
+    const other = await begin(shared, 'POD');
+    equal(await see(shared, 'POD', other), true);
+    await runtime.stopContainer({ container_id: other, timeout: 0 });
+    equal((await runtime.containerStatus({ container_id: other })).status.exit_code, 137);
+  });
+}
+
+export { type ComplianceOptions, createBench } from './compliance-bench.ts';

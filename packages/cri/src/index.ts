@@ -1,0 +1,42 @@
+/** The container runtime interface: services, log format, streaming, compliance suite. */
+export type { AuthConfig, FilesystemUsage, Image, ImageService } from './cri-images.ts';
+export type { ContainerStats, StatsService } from './cri-stats.ts';
+export type {
+  CallOptions,
+  Container,
+  ContainerConfig,
+  ContainerEventResponse,
+  ContainerEventType,
+  ContainerFilter,
+  ContainerState,
+  ContainerStatus,
+  DNSConfig,
+  ExecSyncResponse,
+  KeyValue,
+  LinuxContainerResources,
+  Mount,
+  MountPropagation,
+  NamespaceOption,
+  PodSandbox,
+  PodSandboxConfig,
+  PodSandboxFilter,
+  PodSandboxMetadata,
+  PodSandboxState,
+  PodSandboxStatus,
+  PortMapping,
+  RuntimeService,
+  SecurityProfile,
+} from './cri.ts';
+export { formatEntries, type LogStream, parseEntry } from './logs/cri-log.ts';
+export { closedLogFiles, closedLogPath, removeLog } from './logs/log-files.ts';
+export {
+  defaultOutputLimits,
+  OutputCollector,
+  type OutputFollower,
+  type OutputLimits,
+} from './logs/output-collector.ts';
+export { type LogRequest, readLog } from './logs/read-log.ts';
+export { watchDirectory } from './logs/watch-directory.ts';
+export type { FileOwners, NodeRuntime, RuntimeNotice } from './node-runtime.ts';
+export { type SpdySession, spdySession, SpdyStream } from './spdy/session.ts';
+export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';

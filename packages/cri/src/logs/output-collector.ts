@@ -1,0 +1,337 @@
+/**
+ * Turns what a container writes into its CRI log. The container writes straight into two files, so that it does not
+ * depend on the kubelet: a kubelet that dies neither blocks nor ends it, and the next one goes on where the record
+ * says.
+ *
+ * Each line gets into the log once: the record holds (how much of each raw file is in the log, length of the log), and
+ * whatever a crash left in the log beyond that is cut. A raw file that is wholly in the log is emptied once it is
+ * large; a write in the microseconds between the check and the truncation would be lost (Linux offers Node nothing
+ * better), so this is done rarely.
+ *
+ * A container that writes without end gets a fifth of the kubelet's time at most. What it writes beyond that is dropped
+ * when the raw file holds more than the log would keep: output has the room of two logs, and no more.
+ */
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setImmediate as yieldTurn } from 'node:timers/promises';
+import { assert, codeOf, type Clock, type Logger, type Timer } from '@flotilla/base';
+import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { watchDirectory, type DirectoryWatch } from './watch-directory.ts';
+import { closedLogFiles, closedLogPath } from './log-files.ts';
+import { entryOverheadBytes, formatEntries, logTime, type LogStream } from './cri-log.ts';
+
+export interface OutputLimits {
+  /** A log that grew past this is renamed and a new one begun, bytes. */
+  readonly logMaxBytes: number;
+  /** Files a container keeps, the current one included. */
+  readonly logMaxFiles: number;
+  /** A raw file is emptied once it is this long, bytes. */
+  readonly rawMaxBytes: number;
+}
+
+/** The kubelet's defaults: 10 MiB, 5 files. */
+export const defaultOutputLimits: OutputLimits = { logMaxBytes: 10 << 20, logMaxFiles: 5, rawMaxBytes: 4 << 20 };
+
+export interface OutputCollectorOptions {
+  /** Holds the raw files `stdout` and `stderr`; the container has them open for appending. */
+  readonly rawDirectory: string;
+  readonly positionPath: string;
+  readonly logPath: string;
+  readonly limits: OutputLimits;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Takes what a container writes as it comes, unfinished lines too. */
+export type OutputFollower = (stream: LogStream, bytes: Buffer) => void;
+
+interface Position {
+  stdout: number;
+  stderr: number;
+  log: number;
+}
+
+const streams: readonly LogStream[] = ['stdout', 'stderr'];
+const newline = 0x0a;
+const chunkBytes = 128 * 1024;
+/** All collectors read into this buffer, and are done with its bytes within the same turn. */
+const readBuffer = Buffer.allocUnsafe(chunkBytes);
+/**
+ * One pass collects for this long. The kubelet then pauses collecting for four times as long as the pass took, within
+ * limits.
+ */
+const lookMs = 5;
+const restFactor = 4;
+const leastRestMs = 10;
+const mostRestMs = 100;
+/** On a file system without change notifications, the files are checked this often. */
+const pollMs = 1000;
+/** With notifications, polling only makes up for lost ones. */
+const watchedPollMs = 10_000;
+
+export class OutputCollector {
+  readonly #options: OutputCollectorOptions;
+  readonly #position: Position;
+  readonly #log: { fd: number };
+  /** The watch whose events start the next pass. */
+  #watch: DirectoryWatch | undefined;
+  #timer: Timer | undefined;
+  #closed = false;
+  /** For each follower, how many bytes of each raw file it has received. */
+  readonly #followers = new Map<OutputFollower, Record<LogStream, number>>();
+  /** Whether the last pass failed. That failure was already reported. */
+  #failing = false;
+  #droppedBytes = 0;
+
+  /** Opens the log at what the record says and begins to collect. */
+  constructor(options: OutputCollectorOptions) {
+    this.#options = options;
+    this.#position = readJson(options.positionPath, isPosition) ?? { stdout: 0, stderr: 0, log: 0 };
+    mkdirSync(dirname(options.logPath), { recursive: true });
+    if (existsSync(options.logPath)) truncateSync(options.logPath, this.#position.log);
+    else this.#position.log = 0;
+    this.#log = { fd: openSync(options.logPath, 'a', 0o640) };
+    this.#look();
+  }
+
+  /** Output that came faster than it could be logged, and of which the log has nothing. */
+  get droppedBytes(): number {
+    return this.#droppedBytes;
+  }
+
+  /** Passes on everything that is written from now on. @returns a function that stops it */
+  follow(receive: OutputFollower): () => void {
+    this.#followers.set(receive, { stdout: this.#rawSize('stdout'), stderr: this.#rawSize('stderr') });
+    return () => this.#followers.delete(receive);
+  }
+
+  /** Collects the rest, unfinished lines included, when all writers have ended. */
+  async finish(): Promise<void> {
+    this.#stopWaiting();
+    if (this.#closed) return;
+    this.#guard(() => streams.forEach((stream) => this.#onRawFile(stream, (fd) => this.#skipToNewest(fd, stream))));
+    while (!this.#closed && this.#collect({ ended: true })) await yieldTurn();
+    this.close();
+  }
+
+  /** Stops collecting; a later collector goes on from here. Idempotent. */
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#stopWaiting();
+    closeSync(this.#log.fd);
+  }
+
+  #look(): void {
+    this.#stopWaiting();
+    if (this.#closed) return;
+    const { clock } = this.#options;
+    const startedAtMs = clock.monotonicMs();
+    const size = this.#rawBytes();
+    if (this.#collect({ ended: false })) {
+      const lookedMs = clock.monotonicMs() - startedAtMs;
+      const restMs = Math.min(mostRestMs, Math.max(leastRestMs, restFactor * lookedMs));
+      this.#timer = clock.after(restMs, () => this.#look(), { unref: true });
+      return;
+    }
+    this.#watch = watchDirectory(this.#options.rawDirectory, () => this.#look());
+    // Output from before the watch began causes no event.
+    if (this.#rawBytes() !== size) {
+      this.#timer = clock.after(leastRestMs, () => this.#look(), { unref: true });
+      return;
+    }
+    // Most containers are quiet most of the time: they keep their watch, and their files stay closed.
+    const poll = (): void => {
+      if (this.#failing || this.#rawBytes() !== size) this.#look();
+    };
+    this.#timer = clock.every(this.#watch.works && !this.#failing ? watchedPollMs : pollMs, poll, { unref: true });
+  }
+
+  #stopWaiting(): void {
+    this.#watch?.close();
+    this.#timer?.cancel();
+  }
+
+  #rawBytes(): number {
+    return this.#rawSize('stdout') + this.#rawSize('stderr');
+  }
+
+  #rawSize(stream: LogStream): number {
+    return statSync(join(this.#options.rawDirectory, stream), { throwIfNoEntry: false })?.size ?? 0;
+  }
+
+  #passOn(fd: number, stream: LogStream): void {
+    for (const [receive, position] of this.#followers) {
+      for (;;) {
+        const bytes = Buffer.allocUnsafe(chunkBytes);
+        const length = readSync(fd, bytes, 0, chunkBytes, position[stream]);
+        if (length > 0) receive(stream, bytes.subarray(0, length));
+        position[stream] += length;
+        if (length < chunkBytes) break;
+      }
+    }
+  }
+
+  /** One pass. Returns true if there was output to collect. */
+  #collect({ ended }: { readonly ended: boolean }): boolean {
+    let found = false;
+    const untilMs = this.#options.clock.monotonicMs() + lookMs;
+    this.#guard(() => {
+      for (const stream of streams) {
+        this.#onRawFile(stream, (fd) => {
+          this.#passOn(fd, stream);
+          if (this.#drain(fd, { stream, ended, untilMs })) found = true;
+          if (!ended) this.#emptyWhenLarge(fd, stream);
+        });
+      }
+    });
+    return found && !this.#failing;
+  }
+
+  /** A full disk must not end the kubelet: what could not be written is tried again in the next pass. */
+  #guard(work: () => void): void {
+    try {
+      work();
+      this.#failing = false;
+    } catch (error) {
+      if (codeOf(error) === undefined) throw error;
+      if (!this.#failing)
+        this.#options.logger.warn('a log cannot be written', { log: this.#options.logPath, err: error });
+      this.#failing = true;
+      // A part of an entry may have got into the log; the record does not count it.
+      ftruncateSync(this.#log.fd, this.#position.log);
+    }
+  }
+
+  #onRawFile(stream: LogStream, work: (fd: number) => void): void {
+    const path = join(this.#options.rawDirectory, stream);
+    if (!existsSync(path)) return;
+    const fd = openSync(path, 'r+');
+    try {
+      // The kubelet crashed after emptying the file, before it recorded that.
+      if (fstatSync(fd).size < this.#position[stream]) this.#position[stream] = 0;
+      work(fd);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** True when something got into the log. */
+  #drain(fd: number, { stream, ended, untilMs }: Drain): boolean {
+    const before = this.#position[stream];
+    for (let last = false; !last;) {
+      const length = readSync(fd, readBuffer, 0, chunkBytes, this.#position[stream]);
+      last = length < chunkBytes;
+      const { entries, consumedBytes } = formatEntries(readBuffer.subarray(0, length), {
+        stream,
+        time: logTime(this.#options.clock.wallMs()),
+        ended: ended && last,
+      });
+      assert(consumedBytes > 0 || last, 'a full chunk holds a piece of a line');
+      if (consumedBytes === 0) break;
+      this.#append(entries);
+      this.#position[stream] += consumedBytes;
+      if (this.#options.clock.monotonicMs() >= untilMs) break;
+    }
+    const found = this.#position[stream] > before;
+    // On a busy disk, writing the record takes longer than a whole pass may, so it is not written for each chunk.
+    if (found) this.#record();
+    return found;
+  }
+
+  #append(entries: Buffer): void {
+    const { limits } = this.#options;
+    if (this.#position.log > 0 && this.#position.log + entries.length > limits.logMaxBytes) this.#rotate();
+    for (let written = 0; written < entries.length;) written += writeSync(this.#log.fd, entries, written);
+    this.#position.log += entries.length;
+  }
+
+  /**
+   * Before it is emptied, an unfinished line gets into the log as a piece: a program that writes in blocks may never end with a line. A
+   * file that holds more than the log would keep is emptied in any case.
+   */
+  #emptyWhenLarge(fd: number, stream: LogStream): void {
+    const { size } = fstatSync(fd);
+    if (size < this.#options.limits.rawMaxBytes) return;
+    const isNearlyRead = size - this.#position[stream] < chunkBytes;
+    if (isNearlyRead) this.#drain(fd, { stream, ended: true, untilMs: 0 });
+    const unreadBytes = fstatSync(fd).size - this.#position[stream];
+    if (unreadBytes > 0 && size < this.#keptBytes()) return;
+    this.#passOn(fd, stream);
+    ftruncateSync(fd, 0);
+    for (const position of this.#followers.values()) position[stream] = 0;
+    this.#position[stream] = 0;
+    this.#droppedBytes += unreadBytes;
+    this.#record();
+  }
+
+  /** After the end of a container only the part that the log can keep is read. */
+  #skipToNewest(fd: number, stream: LogStream): void {
+    const { size } = fstatSync(fd);
+    let start = size;
+    for (let roomBytes = this.#keptBytes(); start > this.#position[stream];) {
+      const from = Math.max(this.#position[stream], start - chunkBytes);
+      const chunk = readBuffer.subarray(0, readSync(fd, readBuffer, 0, start - from, from));
+      roomBytes -= chunk.length + countLines(chunk) * entryOverheadBytes;
+      // The newest chunk is kept whatever it holds.
+      if (roomBytes < 0 && start < size) {
+        this.#position[stream] = start;
+        return;
+      }
+      start = from;
+    }
+  }
+
+  /** All files of the log together. */
+  #keptBytes(): number {
+    const { logMaxBytes, logMaxFiles } = this.#options.limits;
+    return logMaxBytes * logMaxFiles;
+  }
+
+  #rotate(): void {
+    const { logPath, limits, clock } = this.#options;
+    // No later collector can cut a closed file, so the record must count all of it.
+    this.#record();
+    closeSync(this.#log.fd);
+    renameSync(logPath, closedLogPath(logPath, clock.wallMs()));
+    this.#log.fd = openSync(logPath, 'a', 0o640);
+    this.#position.log = 0;
+    this.#record();
+    const closed = closedLogFiles(logPath);
+    for (const path of closed.slice(0, Math.max(0, closed.length - (limits.logMaxFiles - 1)))) rmSync(path);
+  }
+
+  #record(): void {
+    writeJson(this.#options.positionPath, this.#position);
+  }
+}
+
+interface Drain {
+  readonly stream: LogStream;
+  /** The writers have gone: an unfinished line is a piece. */
+  readonly ended: boolean;
+  readonly untilMs: number;
+}
+
+function countLines(bytes: Buffer): number {
+  let count = 0;
+  for (let end = bytes.indexOf(newline); end !== -1; end = bytes.indexOf(newline, end + 1)) count++;
+  return count;
+}
+
+function isPosition(value: unknown): value is Position {
+  return isRecord(value) && [...streams, 'log'].every((field) => Number.isSafeInteger(value[field]));
+}

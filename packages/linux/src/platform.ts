@@ -1,0 +1,8 @@
+/** This machine's platform, by the names that Go, Kubernetes and OCI use. */
+import { arch, platform } from 'node:os';
+
+const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
+
+/** Go's name for the architecture, which Kubernetes uses in node labels. */
+export const nodeArchitecture = architectures[arch()] ?? arch();
+export const nodeOperatingSystem: string = platform() === 'win32' ? 'windows' : platform();

@@ -1,0 +1,187 @@
+/**
+ * The machine's processes as /proc shows them. Pids are reused, so a process is identified by its pid, its start time
+ * and the boot it belongs to. A zombie counts as gone.
+ */
+import { closeSync, openSync, readFileSync, readSync, readdirSync } from 'node:fs';
+import { runProgramSync } from '@flotilla/base/child-process';
+
+export interface ProcessIdentity {
+  readonly pid: number;
+  /** Clock ticks since the boot (Linux), or the text `ps` prints. */
+  readonly startTime: string;
+  readonly bootId: string;
+}
+
+interface ProcessStat {
+  readonly state: string;
+  readonly sessionId: number;
+  readonly startTime: string;
+}
+
+const onLinux = process.platform === 'linux';
+
+/** Differs from one boot of the machine to the next. */
+export function readBootId(): string {
+  return onLinux ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim() : 'unknown';
+}
+
+/** The process that now has this pid, or undefined. */
+export function identify(pid: number): ProcessIdentity | undefined {
+  const stat = onLinux ? readStat(pid) : readPortableStat(pid);
+  if (!stat || stat.state === 'Z' || stat.state === 'X') return undefined;
+  return { pid, startTime: stat.startTime, bootId: readBootId() };
+}
+
+/**
+ * Like {@link identify}, also for a child that ended but is not yet reaped: within the turn of its spawn a child always has an
+ * identity.
+ */
+export function identifyChild(pid: number): ProcessIdentity {
+  const stat = onLinux ? readStat(pid) : readPortableStat(pid);
+  return { pid, startTime: stat?.startTime ?? '', bootId: readBootId() };
+}
+
+export function isRunning(identity: ProcessIdentity): boolean {
+  const current = identify(identity.pid);
+  return current !== undefined && current.startTime === identity.startTime && current.bootId === identity.bootId;
+}
+
+/**
+ * The first process of a container that `leader` has started in a world: a process of the world has two pids, one for
+ * each PID namespace, and a process of a container has three. Undefined before there is one.
+ */
+export function firstOfNamespace(leader: ProcessIdentity): number | undefined {
+  for (let pid: number | undefined = leader.pid; pid !== undefined; pid = firstChild(pid)) {
+    const numbers = /^NSpid:\s+(.*)$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1]?.split(/\s+/) ?? [];
+    if (numbers.length > 2) return pid;
+  }
+  return undefined;
+}
+
+/** Every process that descends from one. On Linux; elsewhere nothing is known. */
+export function descendantsOf(pid: number): readonly number[] {
+  return childrenOf(pid).flatMap((child) => [child, ...descendantsOf(child)]);
+}
+
+function childrenOf(pid: number): readonly number[] {
+  return (readProcFile(`/proc/${pid}/task/${pid}/children`) ?? '').trim().split(' ').filter(Boolean).map(Number);
+}
+
+function firstChild(pid: number): number | undefined {
+  return childrenOf(pid)[0];
+}
+
+/** A process that carries a marker in the environment it was started with. */
+export interface MarkedProcess {
+  readonly identity: ProcessIdentity;
+  /** The text after `NAME=` in its environment. */
+  readonly marker: string;
+  /** It leads its session: the container's first process. */
+  readonly leader: boolean;
+}
+
+/**
+ * All processes of this user whose environment holds `variable` with a value that starts with `prefix`. They are found wherever
+ * they went: a new session or a dead parent does not hide them. Without /proc the list is empty.
+ */
+export function findMarked(variable: string, prefix: string): readonly MarkedProcess[] {
+  if (!onLinux) return [];
+  const found: MarkedProcess[] = [];
+  const needle = `${variable}=${prefix}`;
+  const bootId = readBootId();
+  for (const name of readdirSync('/proc')) {
+    if (!/^\d+$/.test(name)) continue;
+    const pid = Number(name);
+    const environment = readProcFile(`/proc/${name}/environ`);
+    if (environment === undefined || !environment.includes(needle)) continue;
+    const value = environment.split('\0').find((entry) => entry.startsWith(needle));
+    const stat = readStat(pid);
+    if (value === undefined || !stat || stat.state === 'Z' || stat.state === 'X') continue;
+    const identity = { pid, startTime: stat.startTime, bootId };
+    found.push({ identity, marker: value.slice(variable.length + 1), leader: stat.sessionId === pid });
+  }
+  return found;
+}
+
+/** Nanoseconds of one tick in /proc: 100 a second on every system that Node runs on. */
+const tickNs = 10_000_000n;
+
+/** Returns the present usage of a process, with the processor time of children that it waited for; undefined when it is gone. */
+export function processUsage(pid: number): { readonly cpuNs: bigint; readonly residentBytes: number } | undefined {
+  const fields = readStatFields(pid);
+  const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1];
+  if (!fields || resident === undefined) return undefined;
+  const ticks = fields.slice(11, 15).reduce((sum, text) => sum + BigInt(text), 0n);
+  return { cpuNs: ticks * tickNs, residentBytes: Number(resident) * 1024 };
+}
+
+/** The traffic of the network that a process has, without what it sends to itself. A line: `eth0: 1234 10 0 …`, 8 figures received, 8 sent. */
+export function networkUsage(pid: number): readonly NetworkInterfaceUsage[] {
+  const lines = readProcFile(`/proc/${pid}/net/dev`)?.split('\n') ?? [];
+  return lines.flatMap((line) => {
+    const [, name = '', figures = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
+    if (name === '' || name === 'lo') return [];
+    const [rxBytes = 0, , rxErrors = 0, , , , , , txBytes = 0, , txErrors = 0] = figures.split(/\s+/).map(Number);
+    return [
+      {
+        name,
+        rx_bytes: { value: rxBytes },
+        rx_errors: { value: rxErrors },
+        tx_bytes: { value: txBytes },
+        tx_errors: { value: txErrors },
+      },
+    ];
+  });
+}
+
+/** `pid (comm) state ppid pgrp session …`; comm may hold blanks and parentheses, so fields count from the last one. */
+function readStatFields(pid: number): readonly string[] | undefined {
+  const text = readProcFile(`/proc/${pid}/stat`);
+  return text?.slice(text.lastIndexOf(')') + 2).split(' ');
+}
+
+function readStat(pid: number): ProcessStat | undefined {
+  const fields = readStatFields(pid) ?? [];
+  const [state, , , session] = fields;
+  const startTime = fields[19];
+  if (state === undefined || session === undefined || startTime === undefined) return undefined;
+  return { state, sessionId: Number(session), startTime };
+}
+
+/** Files of /proc have no size, so `readFileSync` would allocate new buffers for each of the thousands that a full node reads. */
+const chunk = Buffer.allocUnsafeSlow(16 << 10);
+
+/** The file's text; undefined when the process is gone or belongs to somebody else. */
+function readProcFile(path: string): string | undefined {
+  let file: number | undefined;
+  try {
+    file = openSync(path, 'r');
+    let text = '';
+    for (let bytes = readSync(file, chunk); bytes > 0; bytes = readSync(file, chunk)) {
+      text += chunk.toString('latin1', 0, bytes);
+    }
+    return text;
+  } catch {
+    // Processes come and go while we look: one that cannot be read is not one of ours.
+    return undefined;
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+}
+
+function readPortableStat(pid: number): ProcessStat | undefined {
+  const { code, stdout } = runProgramSync(['ps', '-o', 'state=,lstart=', '-p', String(pid)]);
+  const match = /^\s*(\S)\S*\s+(.+?)\s*$/.exec(stdout);
+  const [, state, startTime] = match ?? [];
+  if (code !== 0 || state === undefined || startTime === undefined) return undefined;
+  return { state, sessionId: 0, startTime };
+}
+
+/** One interface of a pod's network, since the pod began. */
+export interface NetworkInterfaceUsage {
+  readonly name: string;
+  readonly rx_bytes: { readonly value: number };
+  readonly rx_errors: { readonly value: number };
+  readonly tx_bytes: { readonly value: number };
+  readonly tx_errors: { readonly value: number };
+}

@@ -1,0 +1,24 @@
+/**
+ * Removes files that containers wrote. They may belong to users that exist only in the containers' world, and
+ * directories may be closed even to their owner. Root of a world with the same users can remove them all. `rm` also
+ * handles paths that are too long for Node.
+ */
+import { rm } from 'node:fs/promises';
+import { codeOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { newUserSpace } from './user-space.ts';
+import { toolEnvironment } from './tools.ts';
+
+/** Succeeds when there is nothing. Rejects with Node's own errors. */
+export async function removeTree(path: string): Promise<void> {
+  try {
+    await rm(path, { recursive: true, force: true });
+  } catch (error) {
+    if (process.platform !== 'linux' || !['EACCES', 'EPERM', 'ENOTEMPTY', 'ENAMETOOLONG'].includes(codeOf(error) ?? ''))
+      throw error;
+    const { code } = await runProgram(['unshare', ...newUserSpace(), 'rm', '-rf', '--', path], {
+      env: toolEnvironment(),
+    });
+    if (code !== 0) throw error;
+  }
+}

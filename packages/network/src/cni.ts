@@ -1,0 +1,146 @@
+/**
+ * Connects pods by the machine's CNI plugins (specification 0.3 to 1.0). A file for each pod keeps the configuration and the result of ADD, so
+ * that DEL gets both, also from a later kubelet. Plugins are not given host ports: the proxy serves those.
+ */
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { type Logger, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
+import type { PodSandboxMetadata } from '@flotilla/cri';
+import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { runTool } from './run-tool.ts';
+
+export interface CniSettings {
+  readonly configDirectory: string;
+  readonly pluginDirectories: readonly string[];
+}
+
+interface CniPod {
+  readonly id: string;
+  readonly metadata: PodSandboxMetadata;
+  /** Path of the pod's network namespace. */
+  readonly namespacePath: string;
+}
+
+export interface Cni {
+  /** @returns the pod's addresses, that of IPv4 first. @throws OperatingError `NETWORK_SETUP_FAILED` */
+  add(pod: CniPod): Promise<readonly [string, ...string[]]>;
+  /** Idempotent. @throws OperatingError `NETWORK_SETUP_FAILED` */
+  remove(id: string): Promise<void>;
+}
+
+interface Plugin {
+  readonly type: string;
+}
+
+interface Network {
+  readonly name: unknown;
+  readonly cniVersion: unknown;
+  readonly plugins: readonly Plugin[];
+}
+
+interface Attachment extends CniPod {
+  readonly network: Network;
+  /** The output of the last plugin that has run. */
+  readonly result?: unknown;
+}
+
+/** The configuration that counts is the first by name. Undefined when there is none. */
+export function cniConfigFile(directory: string): string | undefined {
+  const names = existsSync(directory) ? readdirSync(directory).sort() : [];
+  const name = names.find((one) => /\.(conf|conflist|json)$/.test(one));
+  return name && join(directory, name);
+}
+
+interface CniOptions extends CniSettings {
+  /** Directory of the pods' files. */
+  readonly directory: string;
+  readonly logger: Logger;
+}
+
+/** First frees the addresses of pods that ended without DEL, as they do when the machine loses its power. */
+export async function openCni({ configDirectory, pluginDirectories, directory, logger }: CniOptions): Promise<Cni> {
+  const read = (id: string): Attachment | undefined =>
+    readJson(join(directory, id), (value): value is Attachment => isRecord(value) && isRecord(value['network']));
+
+  const call = (command: 'ADD' | 'DEL', plugin: Plugin, attachment: Attachment): Promise<string> => {
+    const { id, metadata, namespacePath, network, result } = attachment;
+    const env = {
+      CNI_COMMAND: command,
+      CNI_CONTAINERID: id,
+      CNI_NETNS: existsSync(namespacePath) ? namespacePath : '',
+      CNI_IFNAME: 'eth0',
+      CNI_PATH: pluginDirectories.join(delimiter),
+      CNI_ARGS:
+        `IgnoreUnknown=1;K8S_POD_NAMESPACE=${metadata.namespace};K8S_POD_NAME=${metadata.name};` +
+        `K8S_POD_UID=${metadata.uid};K8S_POD_INFRA_CONTAINER_ID=${id}`,
+    };
+    const input = JSON.stringify({ ...plugin, name: network.name, cniVersion: network.cniVersion, prevResult: result });
+    return runTool([programOf(plugin, pluginDirectories)], { input, env });
+  };
+
+  const remove = async (id: string): Promise<void> => {
+    const attachment = read(id);
+    if (!attachment) return;
+    for (const plugin of attachment.network.plugins.toReversed()) await call('DEL', plugin, attachment);
+    rmSync(join(directory, id), { force: true });
+  };
+
+  const add: Cni['add'] = async (pod) => {
+    const network = readNetwork(configDirectory);
+    // A chain with a missing plugin could not be undone, so it is not begun.
+    for (const plugin of network.plugins) programOf(plugin, pluginDirectories);
+    writeJson(join(directory, pod.id), { ...pod, network });
+    try {
+      let result: unknown;
+      for (const plugin of network.plugins) result = JSON.parse(await call('ADD', plugin, { ...pod, network, result }));
+      writeJson(join(directory, pod.id), { ...pod, network, result });
+      return addressesOf(result);
+    } catch (error) {
+      return await endAfter(error, [() => remove(pod.id)]);
+    }
+  };
+
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  for (const id of readdirSync(directory).filter((one) => !existsSync(read(one)?.namespacePath ?? ''))) {
+    await remove(id).catch((error: unknown) => {
+      logger.warn('the address of an ended pod could not be freed', { sandbox: id, reason: messageOf(error) });
+    });
+  }
+  return { add, remove };
+}
+
+function readNetwork(directory: string): Network {
+  const file = cniConfigFile(directory);
+  if (file === undefined) throw failure(`there is no CNI configuration in ${directory}`);
+  try {
+    const config: unknown = JSON.parse(readFileSync(file, 'utf8'));
+    if (!isRecord(config)) throw failure('it holds no object');
+    const plugins: readonly unknown[] = Array.isArray(config['plugins']) ? config['plugins'] : [config];
+    if (!plugins.every(isPlugin)) throw failure('each plugin needs a "type"');
+    return { name: config['name'], cniVersion: config['cniVersion'], plugins };
+  } catch (error) {
+    throw failure(`${file} is no CNI configuration: ${messageOf(error)}`);
+  }
+}
+
+function isPlugin(value: unknown): value is Plugin {
+  return isRecord(value) && typeof value['type'] === 'string';
+}
+
+function programOf({ type }: Plugin, directories: readonly string[]): string {
+  const program = directories.map((directory) => join(directory, type)).find((path) => existsSync(path));
+  if (program === undefined) throw failure(`the CNI plugin "${type}" is not in ${directories.join(', ')}`);
+  return program;
+}
+
+function addressesOf(result: unknown): readonly [string, ...string[]] {
+  const entries: readonly unknown[] = isRecord(result) && Array.isArray(result['ips']) ? result['ips'] : [];
+  const all = entries.filter(isRecord).map((entry) => String(entry['address']).replace(/\/.*/, ''));
+  const [first, ...others] = ['IPv4', 'IPv6'].flatMap((family) => all.find((one) => ipFamilyOf(one) === family) ?? []);
+  if (first === undefined) throw failure('the CNI plugins gave the pod no address');
+  return [first, ...others];
+}
+
+function failure(message: string): OperatingError {
+  return new OperatingError('NETWORK_SETUP_FAILED', message);
+}

@@ -1,0 +1,5 @@
+/** The pod network: CNI plugins, routes and VXLAN between nodes. */
+export { type Cni, type CniSettings, openCni } from './cni.ts';
+export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
+export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
+export { type Ipv6Place, planRoutes } from './route-plan.ts';

@@ -1,0 +1,56 @@
+/** Decides from the kubelet's flags how its pods are connected. */
+import { OperatingError, ipFamilyOf, parseIpRange } from '@flotilla/base';
+import { type CniSettings, cniConfigFile } from './cni.ts';
+import type { PodRouteSettings } from './pod-routes.ts';
+import { isWithin } from './route-plan.ts';
+
+/** The kubelet's flags that concern the pod network. */
+export interface NetworkFlags {
+  readonly runtime: string;
+  readonly 'node-ip': string;
+  readonly 'pod-cidr': string | undefined;
+  readonly 'cluster-cidr': readonly string[];
+  readonly 'pod-routes': string;
+  readonly 'cni-conf-dir': string;
+  readonly 'cni-bin-dir': readonly string[];
+  readonly 'sandbox-world': number | undefined;
+}
+
+export interface NetworkChoice {
+  /** The links of the sandbox's pods end in the machine's own network. */
+  readonly usesMachine: boolean;
+  /** Present when plugins make those links. */
+  readonly cni: CniSettings | undefined;
+  readonly routes: PodRouteSettings | undefined;
+}
+
+/** Only a kubelet that runs as root, at an address that other machines reach, changes its machine's network. @throws OperatingError `INVALID_OPTIONS` */
+export function chooseNetwork(flags: NetworkFlags): NetworkChoice {
+  const { runtime, 'pod-routes': wanted, 'cluster-cidr': clusterRanges, 'cni-conf-dir': configDirectory } = flags;
+  const [nodeAddress = ''] = flags['node-ip'].split(',');
+  const isReached = ipFamilyOf(nodeAddress) === 'IPv4' && !isWithin(nodeAddress, ['127.0.0.0/8']);
+  const ownsMachine = process.getuid?.() === 0 && flags['sandbox-world'] === undefined && isReached;
+  const usesMachine = ownsMachine && runtime === 'sandbox';
+  const hasPlugins = usesMachine && cniConfigFile(configDirectory) !== undefined;
+  const cni = hasPlugins ? { configDirectory, pluginDirectories: flags['cni-bin-dir'] } : undefined;
+  const setsRoutes = wanted === 'auto' ? usesMachine && !hasPlugins : wanted !== 'none';
+  if (!setsRoutes) return { usesMachine, cni, routes: undefined };
+
+  if (!ownsMachine || runtime === 'process') {
+    throw invalid(
+      `--pod-routes=${wanted} needs root, the sandbox or containerd runtime, and the machine's IPv4 address as --node-ip`,
+    );
+  }
+  const broken = clusterRanges.find((range) => !parseIpRange(range));
+  if (broken !== undefined) throw invalid(`--cluster-cidr: "${broken}" is no range`);
+  const ownRanges = (flags['pod-cidr'] ?? '').split(',');
+  if (!ownRanges.every((range) => parseIpRange(range) && isWithin(range, clusterRanges))) {
+    throw invalid(`--pod-cidr must name a part of --cluster-cidr (${clusterRanges.join(',')}) that no other node has`);
+  }
+  const mode = wanted === 'vxlan' ? 'vxlan' : 'direct';
+  return { usesMachine, cni, routes: { mode, nodeAddress, ownRanges, clusterRanges, endWithKubelet: usesMachine } };
+}
+
+function invalid(message: string): OperatingError {
+  return new OperatingError('INVALID_OPTIONS', message);
+}

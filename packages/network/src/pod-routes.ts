@@ -1,0 +1,88 @@
+/** Keeps the routes from this machine to the pods of all other nodes, as Nodes come, change and go. */
+import { type Node, nodes } from '@flotilla/api';
+import { type ApiClient, createInformer } from '@flotilla/api-client';
+import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type LastWill, leaveLastWill } from '@flotilla/linux';
+import { type NodeRanges, readLinks, routesRemoval, setMasquerading, setRoutes } from './machine-routes.ts';
+import { planRoutes } from './route-plan.ts';
+
+export interface PodRouteSettings extends NodeRanges {
+  /** `direct`: plain routes to nodes on the same subnet, VXLAN to the others. `vxlan`: VXLAN to all. */
+  readonly mode: 'direct' | 'vxlan';
+  /** True where the pods end with this process. False: the routes stay for the pods that run on. */
+  readonly endWithKubelet: boolean;
+}
+
+interface PodRoutesOptions extends PodRouteSettings {
+  readonly client: ApiClient;
+  /** Called when the result of `problem` changes. */
+  changed(): void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface PodRoutes {
+  start(group: TaskGroup): void;
+  /** Why the routes have not been set yet. Later failures are only logged: one odd Node must not make all nodes unready. */
+  problem(): string | undefined;
+  /** Call this after the task group has ended. */
+  close(): Promise<void>;
+}
+
+/** The kernel silently drops the routes of a link that goes down, so they are checked this often. */
+const mendEveryMs = 30_000;
+const retryMs = 2_000;
+
+export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
+  const { client, clock, logger } = options;
+  const informer = createInformer(client, nodes, { clock, logger });
+  let problem: string | undefined =
+    'the other nodes are not known yet; the group system:nodes needs the right to list and watch nodes';
+  let will: LastWill | undefined;
+  let nudge = new AbortController();
+
+  const tell = (found: string | undefined): void => {
+    if (problem === undefined || problem === found) return;
+    problem = found;
+    options.changed();
+  };
+
+  const converge = async (): Promise<void> => {
+    const links = await readLinks(options.nodeAddress);
+    const directSubnets = options.mode === 'direct' ? links.subnets : [];
+    await setMasquerading(options);
+    await setRoutes(planRoutes({ ...options, nodes: informer.list(), directSubnets }), options, links);
+  };
+
+  const keep = async (signal: AbortSignal): Promise<void> => {
+    await informer.waitForSync(signal);
+    while (!signal.aborted) {
+      nudge = new AbortController();
+      const failure = await converge().then(() => undefined, messageOf);
+      if (failure !== undefined) logger.warn('the routes to other nodes could not be set', { reason: failure });
+      tell(failure);
+      await sleep(clock, failure === undefined ? mendEveryMs : retryMs, AbortSignal.any([signal, nudge.signal]));
+    }
+  };
+
+  return {
+    start(group) {
+      if (options.endWithKubelet) will = leaveLastWill(routesRemoval, []);
+      informer.onChange({
+        added: () => nudge.abort(),
+        deleted: () => nudge.abort(),
+        updated(one, other) {
+          if (placeOf(one) !== placeOf(other)) nudge.abort();
+        },
+      });
+      informer.start(group);
+      group.run('routes to pods', keep);
+    },
+    problem: () => problem && `pod network not ready: ${problem}`,
+    close: async () => will?.execute(),
+  };
+}
+
+function placeOf({ spec, status }: Node): string {
+  return JSON.stringify([spec.podCIDRs, status?.addresses]);
+}

@@ -1,0 +1,25 @@
+/** Runs the programs that set up the machine's network: `ip`, `bridge`, `nft`, and CNI plugins. */
+import { OperatingError, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
+
+interface ToolInput {
+  readonly input?: string;
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+const timeoutMs = 240_000;
+
+/** @returns the program's stdout. @throws OperatingError `NETWORK_SETUP_FAILED` with the program's output */
+export async function runTool(argv: readonly string[], { input = '', env }: ToolInput = {}): Promise<string> {
+  const options = { input, timeoutMs, env: { ...toolEnvironment(), ...env } };
+  const { code, stdout, stderr } = await runProgram(argv, options).catch((error: unknown) => {
+    throw new OperatingError('NETWORK_SETUP_FAILED', `${argv[0]}: ${messageOf(error)}`, { cause: error });
+  });
+  if (code === 0) return stdout;
+  const output = `${stdout} ${stderr}`.replace(/\s+/g, ' ').trim();
+  throw new OperatingError(
+    'NETWORK_SETUP_FAILED',
+    `${argv[0]}: ${output || (code === null ? 'killed' : `exit code ${code}`)}`,
+  );
+}

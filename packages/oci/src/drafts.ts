@@ -1,0 +1,66 @@
+/**
+ * _Drafts_ are files and directories that are still being written. They lie beside their final place, and are renamed
+ * when complete. The name identifies the writing process, so that others can wait for it, or continue its work if it
+ * has died: `<place>-draft-<pid>-<start time>-<random>`.
+ */
+import { randomBytes } from 'node:crypto';
+import { readdirSync, renameSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { codeOf } from '@flotilla/base';
+import { identifyChild, isRunning, readBootId } from '@flotilla/linux';
+
+/** A draft that no process continues is garbage after this time. */
+const keptMs = 3_600_000;
+export const draftPollMs = 100;
+
+export function draftPath(place: string): string {
+  const { startTime } = identifyChild(process.pid);
+  return `${place}-draft-${process.pid}-${startTime}-${randomBytes(4).toString('hex')}`;
+}
+
+/** Takes over an abandoned draft and returns its path; undefined if there is none. */
+export function takeOverDraft(place: string): string | undefined {
+  const own = draftPath(place);
+  for (const draft of draftsOf(place).filter((one) => !hasMaker(one))) {
+    try {
+      renameSync(draft, own);
+      return own;
+    } catch (error) {
+      // Another process was faster.
+      if (codeOf(error) !== 'ENOENT') throw error;
+    }
+  }
+  return undefined;
+}
+
+/** Releases a draft, so that another process can continue it. */
+export function releaseDraft(place: string, draft: string): void {
+  renameSync(draft, `${place}-draft-0-0-${randomBytes(4).toString('hex')}`);
+}
+
+/**
+ * Whether a draft of this place is being written. A waiting caller checks again every `draftPollMs`, and starts its own
+ * draft in the same turn as the last check, so that two callers in one process never both start.
+ */
+export function isBeingMade(place: string): boolean {
+  return draftsOf(place).some(hasMaker);
+}
+
+/** Whether a draft must be kept: its writer still runs, or another may still take it over. */
+export function isLivingDraft(path: string): boolean {
+  if (!draftPattern.test(path)) return false;
+  return hasMaker(path) || Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < keptMs;
+}
+
+const draftPattern = /-draft-(\d+)-(\d+)-\w+$/;
+
+function draftsOf(place: string): readonly string[] {
+  const directory = dirname(place);
+  const names = readdirSync(directory).filter((name) => name.startsWith(`${basename(place)}-draft-`));
+  return names.map((name) => join(directory, name));
+}
+
+function hasMaker(draft: string): boolean {
+  const [, pid, startTime = ''] = draftPattern.exec(draft) ?? [];
+  return Number(pid) > 0 && isRunning({ pid: Number(pid), startTime, bootId: readBootId() });
+}

@@ -1,0 +1,225 @@
+/**
+ * Images from a file: what `docker save`, `podman save`, `skopeo copy … oci-archive:` and others write. All of them are archives of blobs;
+ * an `index.json` (OCI) or a `manifest.json` (Docker) says which images there are.
+ */
+import { createHash } from 'node:crypto';
+import { createWriteStream, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { Readable } from 'node:stream';
+import { extract } from 'tar-stream';
+import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import { identifyChild, isRecord, removeTree } from '@flotilla/linux';
+import { readArchive } from './decompress.ts';
+import { draftPath } from './drafts.ts';
+import { feed } from './feed.ts';
+import { parseImageConfig } from './image-config.ts';
+import { formatImageName, parseImageName } from './image-name.ts';
+import { storedImage, type ImageRecord, type ImageStore } from './image-store.ts';
+import {
+  choosePlatform,
+  digestOf,
+  parseJson,
+  parseManifest,
+  unusable,
+  type Descriptor,
+  type Manifest,
+  type Platform,
+} from './manifest.ts';
+
+export interface LoadOptions {
+  readonly store: ImageStore;
+  readonly platform: Platform;
+  /** For an archive that names no image. */
+  readonly name?: string | undefined;
+  readonly clock: Clock;
+}
+
+/** Path in the archive → what it holds. */
+type Members = ReadonlyMap<string, { readonly path: string; readonly digest: string } | { readonly link: string }>;
+
+interface FoundImage {
+  readonly manifest: Manifest;
+  readonly bytes: Uint8Array;
+  readonly names: readonly string[];
+}
+
+/** Returns the images by their names. @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID` */
+export async function loadImages(
+  file: string,
+  { store, platform, name, clock }: LoadOptions,
+): Promise<readonly ImageRecord[]> {
+  const draft = draftPath(join(store.directory, 'archive'));
+  mkdirSync(draft, { mode: 0o700 });
+  const holder = { process: identifyChild(process.pid) };
+  try {
+    const members = await unpackMembers(file, draft);
+    const images = imagesOf(members, platform);
+    const digests = [...members.values()].flatMap((member) => ('digest' in member ? [member.digest] : []));
+    const release = store.hold({ holder, blobs: digests, layers: [] });
+    try {
+      return images.flatMap(({ manifest, bytes, names }) => {
+        const called = names.length === 0 && name !== undefined ? [name] : names;
+        if (called.length === 0)
+          throw new OperatingError('IMAGE_NAME_INVALID', `${file} names no image: give it a name`);
+        const full = called.map((one) => formatImageName(parseImageName(one)));
+        const blobs = [manifest.config, ...manifest.layers];
+        for (const { digest } of blobs) keepBlob(store, digest, members);
+        const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(manifest.config.digest))));
+        const size = blobs.reduce((sum, blob) => sum + blob.size, 0);
+        const record = { id, manifest: store.writeBlob(bytes), size, createdAtMs: clock.wallMs() };
+        return full.map((one) => {
+          store.name({ ...record, name: one });
+          return { ...record, name: one };
+        });
+      });
+    } finally {
+      release();
+    }
+  } catch (error) {
+    if (!(error instanceof OperatingError) || error.code !== 'IMAGE_PULL_FAILED') throw error;
+    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file}: ${messageOf(error)}`, { cause: error });
+  } finally {
+    await removeTree(draft);
+  }
+}
+
+/** Unpacks the archive's members under numbers, so that their own names are never used as paths. */
+async function unpackMembers(file: string, directory: string): Promise<Members> {
+  const members = new Map<string, { path: string; digest: string } | { link: string }>();
+  const archive = extract();
+  const listing = (async () => {
+    for await (const entry of archive) {
+      const { name, type, linkname } = entry.header;
+      const inside = posix.join('/', name).slice(1);
+      if (type === 'symlink') members.set(inside, { link: posix.join('/', posix.dirname(inside), linkname).slice(1) });
+      else if (type === 'link') members.set(inside, { link: posix.join('/', linkname).slice(1) });
+      if (type !== 'file') {
+        entry.resume();
+        continue;
+      }
+      const path = join(directory, String(members.size));
+      const hash = createHash('sha256');
+      await pipeline(
+        Readable.from(entry as AsyncIterable<Buffer>),
+        tapInto(hash),
+        createWriteStream(path, { mode: 0o600 }),
+      );
+      members.set(inside, { path, digest: `sha256:${hash.digest('hex')}` });
+    }
+  })();
+  const feeding = (async () => {
+    for await (const chunk of readArchive(file)) await feed(archive, chunk);
+    archive.end(undefined);
+  })();
+  try {
+    await Promise.all([listing, feeding]);
+  } catch (error) {
+    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file} is no archive of images: ${messageOf(error)}`, {
+      cause: error,
+    });
+  }
+  return members;
+}
+
+function tapInto(hash: { update(chunk: Buffer): unknown }) {
+  return async function* (chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) {
+      hash.update(chunk);
+      yield chunk;
+    }
+  };
+}
+
+function memberAt(members: Members, path: string): { readonly path: string; readonly digest: string } | undefined {
+  const member = members.get(path);
+  // Docker's older archives store a shared layer once, and link to it.
+  const target = member && 'link' in member ? members.get(member.link) : member;
+  return target && 'path' in target ? target : undefined;
+}
+
+function documentAt(members: Members, path: string): Buffer | undefined {
+  const member = memberAt(members, path);
+  return member && readFileSync(member.path);
+}
+
+function imagesOf(members: Members, platform: Platform): readonly FoundImage[] {
+  const index = documentAt(members, 'index.json');
+  if (index) return imagesOfIndex(members, parseManifest(index), platform);
+  const manifest = documentAt(members, 'manifest.json');
+  if (manifest) return imagesOfDocker(members, manifest);
+  throw unusable('it has neither an index.json nor a manifest.json');
+}
+
+/** `docker save` of today writes both files; the index has the whole name in an annotation. */
+const nameAnnotations = ['io.containerd.image.name', 'org.opencontainers.image.ref.name'];
+
+function imagesOfIndex(
+  members: Members,
+  index: ReturnType<typeof parseManifest>,
+  platform: Platform,
+): readonly FoundImage[] {
+  if ('config' in index) throw unusable('its index.json is no index');
+  const byDocker = documentAt(members, 'manifest.json');
+  const dockerNames = byDocker
+    ? dockerEntries(byDocker).map(({ config, names }) => [memberAt(members, config)?.digest, names] as const)
+    : [];
+  return index.manifests.map((descriptor) => {
+    const { manifest, bytes } = manifestAt(members, descriptor, platform);
+    const [annotated] = nameAnnotations.flatMap((key) => descriptor.annotations[key] ?? []);
+    const names = dockerNames.find(([digest]) => digest === manifest.config.digest)?.[1];
+    // Many archives give only the tag, which does not identify an image.
+    const isWhole = typeof annotated === 'string' && /[:/]/.test(annotated);
+    return { manifest, bytes, names: names ?? (isWhole ? [annotated] : []) };
+  });
+}
+
+function manifestAt(members: Members, descriptor: Descriptor, platform: Platform): Omit<FoundImage, 'names'> {
+  const bytes = documentAt(members, `blobs/sha256/${descriptor.digest.slice('sha256:'.length)}`);
+  if (!bytes || digestOf(bytes) !== descriptor.digest) throw unusable(`its manifest ${descriptor.digest} is missing`);
+  const manifest = parseManifest(bytes);
+  return 'config' in manifest ? { manifest, bytes } : manifestAt(members, choosePlatform(manifest, platform), platform);
+}
+
+/** Docker's own format has no OCI manifest, so one is generated. */
+function imagesOfDocker(members: Members, document: Uint8Array): readonly FoundImage[] {
+  return dockerEntries(document).map(({ config, layers, names }) => {
+    const describe = (path: string, mediaType: string) => {
+      const member = memberAt(members, path);
+      if (!member) throw unusable(`its file "${path}" is missing`);
+      return { mediaType, digest: member.digest, size: statSync(member.path).size };
+    };
+    const manifest = {
+      schemaVersion: 2,
+      mediaType: 'application/vnd.oci.image.manifest.v1+json',
+      config: describe(config, 'application/vnd.oci.image.config.v1+json'),
+      layers: layers.map((layer) => describe(layer, 'application/vnd.oci.image.layer.v1.tar')),
+    };
+    const bytes = Buffer.from(JSON.stringify(manifest));
+    return { manifest: parseManifest(bytes) as Manifest, bytes, names };
+  });
+}
+
+interface DockerEntry {
+  readonly config: string;
+  readonly layers: readonly string[];
+  readonly names: readonly string[];
+}
+
+function dockerEntries(document: Uint8Array): readonly DockerEntry[] {
+  const entries = parseJson(document, 'manifest.json');
+  const texts = (value: unknown): readonly string[] =>
+    Array.isArray(value) ? value.filter((one) => typeof one === 'string') : [];
+  return (Array.isArray(entries) ? entries : []).map((entry: unknown) => {
+    const { Config: config, Layers: layers, RepoTags: names } = isRecord(entry) ? entry : {};
+    if (typeof config !== 'string') throw unusable('its manifest.json names no config');
+    return { config, layers: texts(layers), names: texts(names) };
+  });
+}
+
+function keepBlob(store: ImageStore, digest: string, members: Members): void {
+  if (store.hasBlob(digest)) return;
+  const member = [...members.values()].find((one) => 'digest' in one && one.digest === digest);
+  if (!member || !('path' in member)) throw unusable(`its blob ${digest} is missing`);
+  renameSync(member.path, store.blobPath(digest));
+}

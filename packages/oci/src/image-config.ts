@@ -1,0 +1,103 @@
+/** An image's config has defaults for the containers of the image. This file reads them, and completes a container's config by them. */
+import { createHash } from 'node:crypto';
+import { OperatingError } from '@flotilla/base';
+import type { ContainerConfig } from '@flotilla/cri';
+import { isRecord } from '@flotilla/linux';
+import { type Accounts, resolveUser } from './image-user.ts';
+import { parseDocument, unusable } from './manifest.ts';
+
+export interface ImageConfig {
+  readonly entrypoint: readonly string[];
+  readonly command: readonly string[];
+  /** `NAME=value`. */
+  readonly environment: readonly string[];
+  /** A name or a number, or both of user and group with a colon between them; empty for root. */
+  readonly user: string;
+  readonly workingDirectory: string;
+  /** Directories that containers write their data to. */
+  readonly volumes: readonly string[];
+  /** E.g. `SIGQUIT`, or a number; empty for SIGTERM. */
+  readonly stopSignal: string;
+  /** Digests of the uncompressed layers, the lowest one first. */
+  readonly diffIds: readonly string[];
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
+export function parseImageConfig(bytes: Uint8Array): ImageConfig {
+  const document = parseDocument(bytes, 'config');
+  const config = isRecord(document['config']) ? document['config'] : {};
+  const rootfs = isRecord(document['rootfs']) ? document['rootfs'] : {};
+  const diffIds = textsOf(rootfs['diff_ids']);
+  if (!diffIds.every((id) => /^sha256:[0-9a-f]{64}$/.test(id)))
+    throw unusable('its config names no digests of its layers');
+  const text = (name: string): string => (typeof config[name] === 'string' ? config[name] : '');
+  return {
+    entrypoint: textsOf(config['Entrypoint']),
+    command: textsOf(config['Cmd']),
+    environment: textsOf(config['Env']),
+    user: text('User'),
+    workingDirectory: text('WorkingDir'),
+    volumes: Object.keys(isRecord(config['Volumes']) ? config['Volumes'] : {}),
+    stopSignal: text('StopSignal'),
+    diffIds,
+  };
+}
+
+/**
+ * Computes the chain id of each layer, which identifies it together with all layers below, as in the OCI specification.
+ * A layer's files on disk depend on those layers.
+ */
+export function chainIds(diffIds: readonly string[]): readonly string[] {
+  const chain: string[] = [];
+  for (const id of diffIds) {
+    const below = chain.at(-1);
+    const hash = createHash('sha256').update(`${below} ${id}`).digest('hex');
+    chain.push(below === undefined ? id : `sha256:${hash}`);
+  }
+  return chain;
+}
+
+/** The pod's settings override the image's. @throws OperatingError `INVALID_CONTAINER` */
+export function applyImage(config: ContainerConfig, image: ImageConfig, accounts: Accounts): ContainerConfig {
+  const ownCommand = config.command.length > 0;
+  // A command of the pod's own replaces the image's arguments too.
+  const args = config.args.length > 0 || ownCommand ? config.args : image.command;
+  const command = ownCommand ? config.command : image.entrypoint;
+  if (command.length + args.length === 0) {
+    throw new OperatingError('INVALID_CONTAINER', 'no command specified: neither the pod nor the image has one');
+  }
+  const {
+    run_as_user: asUser,
+    run_as_group: asGroup,
+    supplemental_groups: pods,
+  } = config.linux?.security_context ?? {};
+  const user = resolveUser({ image: image.user, uid: asUser?.value, gid: asGroup?.value }, accounts);
+  const variables = image.environment.map((variable) => {
+    const equals = variable.indexOf('=');
+    return {
+      key: equals === -1 ? variable : variable.slice(0, equals),
+      value: equals === -1 ? '' : variable.slice(equals + 1),
+    };
+  });
+  return {
+    ...config,
+    command,
+    args,
+    working_dir: config.working_dir || image.workingDirectory,
+    envs: [{ key: 'HOME', value: user.home }, ...variables, ...config.envs],
+    ...(image.stopSignal !== '' && { stop_signal: image.stopSignal }),
+    linux: {
+      ...config.linux,
+      security_context: {
+        ...config.linux?.security_context,
+        run_as_user: { value: user.uid },
+        run_as_group: { value: user.gid },
+        supplemental_groups: [...new Set([...user.groups, ...(pods ?? [])])],
+      },
+    },
+  };
+}
+
+function textsOf(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.filter((one) => typeof one === 'string') : [];
+}

@@ -1,0 +1,146 @@
+/** Lists, names, adds and removes the images of a machine. Unpacking them is the runtime's job. */
+import { accessSync, constants, mkdirSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import type { Clock } from '@flotilla/base';
+import type { AuthConfig, Image } from '@flotilla/cri';
+import { isRootOfMachine, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
+import { loadImages } from './image-archive.ts';
+import { formatImageName, parseImageName } from './image-name.ts';
+import { pullImage } from './image-pull.ts';
+import { blobsOf, openImageStore, type ImageRecord, type ImageStore, type StoredImage } from './image-store.ts';
+import type { Platform } from './manifest.ts';
+import { createRegistryClient } from './registry-client.ts';
+import { defaultRegistrySettings, type RegistrySettings } from './registry-settings.ts';
+
+export interface ImageLibraryOptions {
+  /** Several processes may share this directory. */
+  readonly directory: string;
+  readonly registries?: RegistrySettings | undefined;
+  /** Socket in the file system of a proxy that leads to registries. */
+  readonly registryProxy?: string | undefined;
+  readonly clock: Clock;
+}
+
+export interface ImageLibrary {
+  readonly store: ImageStore;
+  list(): readonly Image[];
+  /** Finds an image by its id or any of its names. @throws OperatingError `IMAGE_NAME_INVALID` */
+  find(image: string): { readonly image: Image; readonly stored: StoredImage } | undefined;
+  /**
+   * Returns the id. The image is not removed before `use` has ended.
+   * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
+   */
+  pull(image: string, options: PullingOptions): Promise<string>;
+  /** Returns the names. @param name for a file that names no image. @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID` */
+  load(file: string, name?: string): Promise<readonly string[]>;
+  /**
+   * Removes an image with all its names. Containers keep the parts that they need. A missing image is no error.
+   * @throws OperatingError `IMAGE_NAME_INVALID`
+   */
+  remove(image: string): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface PullingOptions {
+  readonly auth?: AuthConfig | undefined;
+  readonly signal: AbortSignal;
+  readonly use?: (image: StoredImage) => Promise<unknown>;
+}
+
+/**
+ * Root keeps images in a directory of the machine, other users in their own: one user cannot read what another has
+ * unpacked.
+ */
+export function defaultImageDirectory(): string {
+  if (isRootOfMachine()) return '/var/lib/flotilla/images';
+  return join(process.env['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'flotilla/images');
+}
+
+/** If the kubelet's user has no home, images go into the runtime's directory. */
+export function imageDirectoryFor(runtimeDirectory: string): string {
+  const shared = defaultImageDirectory();
+  try {
+    mkdirSync(shared, { recursive: true, mode: 0o700 });
+    accessSync(shared, constants.W_OK);
+    return shared;
+  } catch {
+    // Whatever the error is, images need another place.
+    return join(runtimeDirectory, 'images');
+  }
+}
+
+const platform: Platform = {
+  os: nodeOperatingSystem,
+  architecture: nodeArchitecture,
+  variant: nodeArchitecture === 'arm' ? `v${armVersion()}` : undefined,
+};
+
+export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
+  const { directory, registries = defaultRegistrySettings, registryProxy, clock } = options;
+  const store = openImageStore(directory);
+  const registry = createRegistryClient({ settings: registries, proxySocket: registryProxy, clock });
+
+  /** All names of an image. */
+  const recordsOf = (image: string): readonly ImageRecord[] => {
+    const id = /^(?:sha256:)?([0-9a-f]{64})$/.exec(image)?.[1];
+    const name = id === undefined ? formatImageName(parseImageName(image)) : undefined;
+    const records = store.list();
+    const found = records.find((record) => (id === undefined ? record.name === name : record.id === `sha256:${id}`));
+    return found ? records.filter((record) => record.id === found.id) : [];
+  };
+
+  const describe = (records: readonly ImageRecord[], held: ReadonlySet<string>) => {
+    const [first] = records;
+    const stored = first && store.read(first.manifest);
+    if (!stored || !blobsOf(stored.manifest).every(store.hasBlob)) return undefined;
+    const [user = ''] = stored.config.user.split(':');
+    const isNumber = /^\d+$/.test(user);
+    const names = records.map(({ name }) => name);
+    const image: Image = {
+      id: stored.id,
+      repo_tags: names.filter((name) => !name.includes('@')),
+      repo_digests: names.filter((name) => name.includes('@')),
+      size: first.size,
+      ...(isNumber && { uid: { value: Number(user) } }),
+      username: isNumber ? '' : user,
+      pinned: held.has(stored.id),
+    };
+    return { image, stored };
+  };
+
+  return {
+    store,
+    list() {
+      const [records, held] = [store.list(), store.heldImages()];
+      const ids = [...new Set(records.map(({ id }) => id))];
+      return ids.flatMap(
+        (id) =>
+          describe(
+            records.filter((record) => record.id === id),
+            held,
+          )?.image ?? [],
+      );
+    },
+    find: (image) => describe(recordsOf(image), store.heldImages()),
+    async pull(image, { auth, signal, use }) {
+      const request = { name: parseImageName(image), auth, signal };
+      return (await pullImage({ store, registry, platform, clock }, request, use)).id;
+    },
+    async load(file, name) {
+      const records = await loadImages(file, { store, platform, name, clock });
+      return records.map((record) => record.name);
+    },
+    async remove(image) {
+      for (const { name } of recordsOf(image)) store.forget(name);
+      await store.sweep();
+    },
+    close: () => registry.close(),
+  };
+}
+
+/** The version of ARM's instructions that Node was built for, which the machine runs in any case. */
+function armVersion(): number {
+  const { variables } = process.config as { readonly variables: { readonly arm_version?: string } };
+  return Number(variables.arm_version ?? 7);
+}

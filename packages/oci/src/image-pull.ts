@@ -1,0 +1,124 @@
+/** Brings images from registries to the store. */
+import { readFileSync } from 'node:fs';
+import { OperatingError, type Clock } from '@flotilla/base';
+import type { AuthConfig } from '@flotilla/cri';
+import { identifyChild } from '@flotilla/linux';
+import { downloadBlob } from './blob-download.ts';
+import { parseImageConfig } from './image-config.ts';
+import { formatImageName, type ImageName } from './image-name.ts';
+import { blobsOf, storedImage, type ImageRecord, type ImageStore, type StoredImage } from './image-store.ts';
+import {
+  choosePlatform,
+  digestOf,
+  parseManifest,
+  unusable,
+  type Descriptor,
+  type Manifest,
+  type Platform,
+} from './manifest.ts';
+import type { RegistryClient, RegistryRequest } from './registry-client.ts';
+
+export interface PullOptions {
+  readonly store: ImageStore;
+  readonly registry: RegistryClient;
+  readonly platform: Platform;
+  readonly clock: Clock;
+}
+
+export interface PullRequest {
+  readonly name: ImageName;
+  readonly auth: AuthConfig | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** The number of layers that are downloaded at the same time, as in Docker. */
+const parallelLayers = 3;
+/** The deepest nesting of indexes. Real images need one or two levels. */
+const mostIndexes = 4;
+
+/**
+ * Pulls an image, and records it under the requested name and under its digest. It is not removed before `use` has
+ * ended.
+ * @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
+ */
+export async function pullImage(
+  options: PullOptions,
+  request: PullRequest,
+  use?: (image: StoredImage) => Promise<unknown>,
+): Promise<ImageRecord> {
+  const { store, registry, clock } = options;
+  const { manifest, bytes, digest, named } = await findManifest(options, request);
+  const { config, layers } = manifest;
+  const holder = { process: identifyChild(process.pid) };
+  const releases = [store.hold({ holder, blobs: [digest, ...blobsOf(manifest)], layers: [] })];
+  const bring = (blob: Descriptor, signal: AbortSignal): Promise<void> =>
+    downloadBlob(store, blob, { registry, request: { ...request, signal }, clock });
+  try {
+    await bring(config, request.signal);
+    const image = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(config.digest))));
+    releases.push(store.hold({ holder, blobs: [], layers: image.chains }));
+    const distinct = new Map(layers.map((layer) => [layer.digest, layer]));
+    await inParallel([...distinct.values()], bring, request.signal);
+    store.writeBlob(bytes);
+    await use?.(image);
+    const size = [config, ...layers].reduce((sum, blob) => sum + blob.size, 0);
+    const record = { id: image.id, manifest: digest, size, createdAtMs: clock.wallMs() };
+    const byDigest = { ...request.name, version: { digest: named } };
+    for (const name of [byDigest, request.name]) store.name({ ...record, name: formatImageName(name) });
+    return { ...record, name: formatImageName(request.name) };
+  } finally {
+    for (const release of releases) release();
+  }
+}
+
+interface FoundManifest {
+  readonly manifest: Manifest;
+  readonly bytes: Uint8Array;
+  readonly digest: string;
+  /** Digest of the document that the name leads to. An index has another digest than the manifest that was chosen from it. */
+  readonly named: string;
+}
+
+async function findManifest({ registry, platform }: PullOptions, request: RegistryRequest): Promise<FoundManifest> {
+  const { version } = request.name;
+  let reference = version.digest ?? version.tag;
+  let named: string | undefined;
+  for (let step = 0; step < mostIndexes; step += 1) {
+    const bytes = await registry.manifest(request, reference);
+    const digest = digestOf(bytes);
+    // A tag may point to any digest, but a requested digest must match.
+    if (reference.startsWith('sha256:') && reference !== digest) {
+      throw new OperatingError('IMAGE_PULL_FAILED', `the registry gives ${digest} for ${reference}`);
+    }
+    named ??= digest;
+    const manifest = parseManifest(bytes);
+    if ('config' in manifest) return { manifest, bytes, digest, named };
+    reference = choosePlatform(manifest, platform).digest;
+  }
+  throw unusable('its index leads from one index to the next');
+}
+
+/** The first failure ends the others. */
+async function inParallel<T>(
+  items: readonly T[],
+  work: (item: T, signal: AbortSignal) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  const waiting = [...items];
+  const stop = new AbortController();
+  const either = AbortSignal.any([signal, stop.signal]);
+  const worker = async (): Promise<void> => {
+    for (let item = waiting.shift(); item !== undefined; item = waiting.shift()) {
+      if (!either.aborted) await work(item, either);
+    }
+  };
+  const workers = Array.from({ length: parallelLayers }, worker);
+  try {
+    await Promise.all(workers);
+    signal.throwIfAborted();
+  } catch (error) {
+    stop.abort();
+    await Promise.allSettled(workers);
+    throw error;
+  }
+}

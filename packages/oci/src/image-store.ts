@@ -1,0 +1,224 @@
+/**
+ * The images that a machine has, in a directory that all its nodes share:
+ *
+ *     blobs/sha256/<digest>       manifests, configs and compressed layers, as registries have them
+ *     names/<hash>.json           what images are called, and which manifest that is
+ *     layers/<users>/<chain>/     unpacked layers, which containers see through overlays
+ *     holds/<id>.json             what containers and pulls need, whether or not it has a name
+ *
+ * There is no lock. A user of a file first writes a hold, and then checks that the file exists. The garbage collector
+ * first moves a file aside, and then checks for a new hold. So each sees the other's action, in any order.
+ */
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { codeOf } from '@flotilla/base';
+import { isRecord, isRunning, type ProcessIdentity, readJson, removeTree, writeJson } from '@flotilla/linux';
+import { draftPath, isLivingDraft } from './drafts.ts';
+import { chainIds, parseImageConfig, type ImageConfig } from './image-config.ts';
+import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } from './manifest.ts';
+
+/** One name of an image. */
+export interface ImageRecord {
+  /** In full, e.g. `docker.io/library/nginx:1.29`. */
+  readonly name: string;
+  /** The digest of the image's config. It identifies the image under all its names. */
+  readonly id: string;
+  /** Digest of its manifest. */
+  readonly manifest: string;
+  /** Bytes of the compressed layers and the config. */
+  readonly size: number;
+  /** Milliseconds since the epoch. */
+  readonly createdAtMs: number;
+}
+
+/** Content of the file `layerSummary`, which lies beside an unpacked layer's files. */
+export interface LayerSummary {
+  /** Total size of the layer's files. */
+  readonly bytes: number;
+  /** Whether the file system accepted the whiteouts, by which an overlay knows what a layer hides. */
+  readonly canOverlay: boolean;
+  readonly accounts: Readonly<Record<string, { readonly text: string } | { readonly link: string }>>;
+}
+
+export const layerSummary = 'summary.json';
+
+export interface StoredImage {
+  readonly id: string;
+  readonly manifest: Manifest;
+  readonly config: ImageConfig;
+  /** Names of the unpacked layers, the lowest one first. */
+  readonly chains: readonly string[];
+}
+
+/** A holder needs blobs or layers: a process, as long as it runs, or a container, as long as its directory is there. */
+export type Holder = { readonly process: ProcessIdentity } | { readonly directory: string };
+
+interface Hold {
+  readonly holder: Holder;
+  /** The image of a container. */
+  readonly image?: string;
+  readonly blobs: readonly string[];
+  readonly layers: readonly string[];
+}
+
+export interface ImageStore {
+  readonly directory: string;
+  list(): readonly ImageRecord[];
+  /** Any number of names may lead to one image. */
+  name(record: ImageRecord): void;
+  forget(name: string): void;
+  /** The whole image, or undefined when something of it is missing. */
+  read(manifestDigest: string): StoredImage | undefined;
+  blobPath(digest: string): string;
+  hasBlob(digest: string): boolean;
+  /** Stores a document under its digest, and returns the digest. */
+  writeBlob(bytes: Uint8Array): string;
+  layerPath(users: string, chain: string): string;
+  /** Adds a hold. Returns a function that releases it. */
+  hold(hold: Hold): () => void;
+  /** The images of existing containers. */
+  heldImages(): ReadonlySet<string>;
+  /** Bytes of blobs and unpacked layers. */
+  usedBytes(): number;
+  /** Removes everything that no named image and no hold needs. */
+  sweep(): Promise<void>;
+}
+
+export function openImageStore(directory: string): ImageStore {
+  const blobs = join(directory, 'blobs/sha256');
+  const names = join(directory, 'names');
+  const layers = join(directory, 'layers');
+  const holds = join(directory, 'holds');
+  for (const path of [blobs, names, layers, holds]) mkdirSync(path, { recursive: true, mode: 0o700 });
+  const blobPath = (digest: string): string => join(blobs, hexOf(digest));
+  const namePath = (name: string): string => join(names, `${hexOf(digestOf(Buffer.from(name)))}.json`);
+
+  const list = (): readonly ImageRecord[] =>
+    readdirSync(names).flatMap((file) =>
+      file.endsWith('.json') ? (readJson(join(names, file), isImageRecord) ?? []) : [],
+    );
+
+  const readHolds = (): readonly Hold[] =>
+    readdirSync(holds).flatMap((file) => {
+      const hold = file.endsWith('.json') ? readJson(join(holds, file), isHold) : undefined;
+      if (!hold || isAlive(hold.holder)) return hold ?? [];
+      rmSync(join(holds, file), { force: true });
+      return [];
+    });
+
+  const read = (manifestDigest: string): StoredImage | undefined => {
+    const bytes = readIfThere(blobPath(manifestDigest));
+    const manifest = bytes && parseManifest(bytes);
+    if (!manifest || !('config' in manifest)) return undefined;
+    const configBytes = readIfThere(blobPath(manifest.config.digest));
+    if (!configBytes) return undefined;
+    return storedImage(manifest, parseImageConfig(configBytes));
+  };
+
+  /** Paths below the store's directory. */
+  const needed = (): ReadonlySet<string> => {
+    const images = list().map((record) => ({ record, image: read(record.manifest) }));
+    const digests = images.flatMap(({ record, image }) => [record.manifest, ...(image ? blobsOf(image.manifest) : [])]);
+    const chains = images.flatMap(({ image }) => image?.chains ?? []);
+    const held = readHolds();
+    return new Set([
+      ...[...digests, ...held.flatMap((hold) => hold.blobs)].map((digest) => join('blobs/sha256', hexOf(digest))),
+      ...[...chains, ...held.flatMap((hold) => hold.layers)].flatMap((chain) =>
+        readdirSync(layers).map((users) => join('layers', users, hexOf(chain))),
+      ),
+    ]);
+  };
+
+  const candidates = (): readonly string[] => [
+    ...readdirSync(blobs).map((name) => join('blobs/sha256', name)),
+    ...readdirSync(layers).flatMap((users) =>
+      readdirSync(join(layers, users)).map((name) => join('layers', users, name)),
+    ),
+  ];
+
+  return {
+    directory,
+    list,
+    name: (record) => writeJson(namePath(record.name), record),
+    forget: (name) => rmSync(namePath(name), { force: true }),
+    read,
+    blobPath,
+    hasBlob: (digest) => existsSync(blobPath(digest)),
+    writeBlob(bytes) {
+      const digest = digestOf(bytes);
+      const draft = draftPath(blobPath(digest));
+      writeFileSync(draft, bytes, { mode: 0o600 });
+      renameSync(draft, blobPath(digest));
+      return digest;
+    },
+    layerPath: (users, chain) => join(layers, users, hexOf(chain)),
+    hold(hold) {
+      const path = join(holds, `${randomBytes(8).toString('hex')}.json`);
+      writeJson(path, hold);
+      return () => rmSync(path, { force: true });
+    },
+    heldImages: () => new Set(readHolds().flatMap(({ image }) => image ?? [])),
+    usedBytes: () =>
+      candidates().reduce((sum, path) => {
+        const size = path.startsWith('blobs')
+          ? statSync(join(directory, path), { throwIfNoEntry: false })?.size
+          : undefined;
+        return sum + (size ?? readJson(join(directory, path, layerSummary), isSummary)?.bytes ?? 0);
+      }, 0),
+    async sweep() {
+      const before = needed();
+      const garbage = candidates().filter((path) => !before.has(path) && !isLivingDraft(join(directory, path)));
+      const trash = join(directory, `trash-${randomBytes(8).toString('hex')}`);
+      for (const path of garbage) moveInto(join(trash, path), join(directory, path));
+      const after = needed();
+      for (const path of garbage) if (after.has(path)) moveInto(join(directory, path), join(trash, path));
+      const old = readdirSync(directory).filter((name) => name.startsWith('trash-'));
+      for (const name of old) await removeTree(join(directory, name));
+    },
+  };
+}
+
+export function blobsOf({ config, layers }: Manifest): readonly string[] {
+  return [config, ...layers].map(({ digest }: Descriptor) => digest);
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
+export function storedImage(manifest: Manifest, config: ImageConfig): StoredImage {
+  if (config.diffIds.length !== manifest.layers.length) throw unusable('its config and its manifest have other layers');
+  return { id: manifest.config.digest, manifest, config, chains: chainIds(config.diffIds) };
+}
+
+function hexOf(digest: string): string {
+  return digest.slice(digest.indexOf(':') + 1);
+}
+
+function isAlive(holder: Holder): boolean {
+  return 'process' in holder ? isRunning(holder.process) : existsSync(holder.directory);
+}
+
+function moveInto(target: string, source: string): void {
+  try {
+    mkdirSync(join(target, '..'), { recursive: true });
+    renameSync(source, target);
+  } catch (error) {
+    // Another process removed it, or has just added it again.
+    if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
+  }
+}
+
+function readIfThere(path: string): Buffer | undefined {
+  return statSync(path, { throwIfNoEntry: false }) ? readFileSync(path) : undefined;
+}
+
+function isImageRecord(value: unknown): value is ImageRecord {
+  return isRecord(value) && typeof value['name'] === 'string' && typeof value['manifest'] === 'string';
+}
+
+export function isSummary(value: unknown): value is LayerSummary {
+  return isRecord(value) && typeof value['bytes'] === 'number';
+}
+
+function isHold(value: unknown): value is Hold {
+  return isRecord(value) && isRecord(value['holder']) && Array.isArray(value['layers']);
+}

@@ -1,0 +1,95 @@
+/** Images as a runtime needs them: CRI's ImageService, and for a container the layers and the config that its image gives it. */
+import { OperatingError, type Clock } from '@flotilla/base';
+import type { ContainerConfig, ImageService } from '@flotilla/cri';
+import type { UserSpace } from '@flotilla/linux';
+import { applyImage } from './image-config.ts';
+import type { ImageLibrary } from './image-library.ts';
+import { type StoredImage, blobsOf } from './image-store.ts';
+import { createUnpacker, type UnpackedImage } from './layer-unpacking.ts';
+
+export interface ImagesOptions {
+  readonly library: ImageLibrary;
+  /** The users who own the layers' files. */
+  readonly users: UserSpace;
+  readonly clock: Clock;
+}
+
+export interface Images {
+  readonly service: ImageService;
+  /**
+   * Completes a container's config by its image, and keeps that image as long as the container's directory is there. Undefined when the
+   * node does not have the image. @throws OperatingError `INVALID_CONTAINER`
+   */
+  prepare(config: ContainerConfig, directory: string): Promise<PreparedImage | undefined>;
+  /** Unpacks an image, and keeps it as long as the directory is there. @throws OperatingError `INVALID_CONTAINER` */
+  layersOf(name: string, directory: string): Promise<UnpackedImage>;
+}
+
+export interface PreparedImage extends Pick<UnpackedImage, 'layers' | 'canOverlay'> {
+  readonly config: ContainerConfig;
+  /** Directories that the image wants to write its data to. */
+  readonly volumes: readonly string[];
+}
+
+export function createImages({ library, users, clock }: ImagesOptions): Images {
+  const { store } = library;
+  const unpacker = createUnpacker({ store, users, clock });
+  const use = async (image: StoredImage, directory: string): Promise<UnpackedImage> => {
+    const needs = { image: image.id, blobs: blobsOf(image.manifest), layers: image.chains };
+    const release = store.hold({ holder: { directory }, ...needs });
+    try {
+      return await unpacker.unpack(image);
+    } catch (error) {
+      release();
+      if (!(error instanceof OperatingError) || error.code === 'INVALID_CONTAINER') throw error;
+      throw new OperatingError('INVALID_CONTAINER', error.message, { cause: error });
+    }
+  };
+  return {
+    service: createService(library, { unpack: unpacker.unpack, clock }),
+    async prepare(config, directory) {
+      const name = config.image.image;
+      const image = name === '' ? undefined : library.find(name)?.stored;
+      if (!image) return undefined;
+      const { accounts, ...unpacked } = await use(image, directory);
+      return { ...unpacked, config: applyImage(config, image.config, accounts), volumes: image.config.volumes };
+    },
+    async layersOf(name, directory) {
+      const image = library.find(name)?.stored;
+      if (!image) throw new OperatingError('INVALID_CONTAINER', `the node has no image "${name}"`);
+      return use(image, directory);
+    },
+  };
+}
+
+interface ServiceParts {
+  readonly unpack: ReturnType<typeof createUnpacker>['unpack'];
+  readonly clock: Clock;
+}
+
+/** All methods are `async`: what the library throws must reject. */
+function createService(library: ImageLibrary, { unpack, clock }: ServiceParts): ImageService {
+  /* eslint-disable typescript/require-await */
+  return {
+    async listImages({ filter }) {
+      if (!filter?.image) return { images: library.list() };
+      const found = library.find(filter.image.image);
+      return { images: found ? [found.image] : [] };
+    },
+    async imageStatus({ image }) {
+      const found = library.find(image.image);
+      return found ? { image: found.image } : {};
+    },
+    async pullImage({ image, auth }, { signal = new AbortController().signal } = {}) {
+      return { image_ref: await library.pull(image.image, { auth, signal, use: unpack }) };
+    },
+    removeImage: ({ image }) => library.remove(image.image),
+    async imageFsInfo() {
+      const { directory } = library.store;
+      const timestamp = BigInt(clock.wallMs()) * 1_000_000n;
+      const used = { value: library.store.usedBytes() };
+      return { image_filesystems: [{ timestamp, fs_id: { mountpoint: directory }, used_bytes: used }] };
+    },
+  };
+  /* eslint-enable typescript/require-await */
+}

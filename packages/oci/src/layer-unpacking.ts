@@ -1,0 +1,210 @@
+/**
+ * Unpacks layers into directories of the store, each once for all who use it. The machine's `tar` writes the files, as root of the
+ * containers' world: owners, hard links, extended attributes and rights are as the image has them, as far as the world has the users. `tar`
+ * follows no link that an archive brought, and writes nowhere else.
+ */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { codeOf, sleep, type Clock } from '@flotilla/base';
+import { runProgram, spawn } from '@flotilla/base/child-process';
+import { readJson, removeTree, toolEnvironment, type UserSpace, writeJson } from '@flotilla/linux';
+import { extract, pack } from 'tar-stream';
+import { readArchive } from './decompress.ts';
+import { draftPath, draftPollMs, isBeingMade } from './drafts.ts';
+import { feed } from './feed.ts';
+import { isSummary, layerSummary, type ImageStore, type StoredImage } from './image-store.ts';
+import type { Accounts } from './image-user.ts';
+import { additionsTo, ancestorsOf, readEntries, type LayerAdditions, type LayerEntries } from './layer-entries.ts';
+import { unusable } from './manifest.ts';
+
+/** Below a layer's directory. */
+const filesName = 'files';
+const entriesName = 'entries.json';
+/** Paths that the layer hides, each with `./` before and a zero byte behind it. */
+export const whiteoutsName = 'whiteouts';
+
+/** An image on disk. */
+export interface UnpackedImage {
+  /** Directories of the layers, the lowest one first. */
+  readonly layers: readonly string[];
+  /** The layers can be seen through an overlay; else they have to be copied. */
+  readonly canOverlay: boolean;
+  readonly accounts: Accounts;
+}
+
+export interface Unpacker {
+  /** @throws OperatingError `IMAGE_PULL_FAILED` */
+  unpack(image: StoredImage): Promise<UnpackedImage>;
+}
+
+export interface UnpackerOptions {
+  readonly store: ImageStore;
+  readonly users: UserSpace;
+  readonly clock: Clock;
+}
+
+export function createUnpacker({ store, users, clock }: UnpackerOptions): Unpacker {
+  const pathOf = (chain: string): string => store.layerPath(users.id, chain);
+
+  const unpackOne = async (image: StoredImage, index: number): Promise<void> => {
+    const path = pathOf(image.chains[index] ?? '');
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    while (!existsSync(path) && isBeingMade(path)) await sleep(clock, draftPollMs);
+    if (existsSync(path)) return;
+    const blob = store.blobPath(image.manifest.layers[index]?.digest ?? '');
+    const below = image.chains.slice(0, index).reverse().map(pathOf);
+    await unpackLayer({ blob, diffId: image.config.diffIds[index] ?? '', path, below, users });
+  };
+
+  return {
+    async unpack(image) {
+      for (const index of image.chains.keys()) await unpackOne(image, index);
+      const paths = image.chains.map(pathOf);
+      const summaries = paths.map((path) => readJson(join(path, layerSummary), isSummary));
+      return {
+        layers: paths.map((path) => join(path, filesName)),
+        canOverlay: summaries.every((summary) => summary?.canOverlay),
+        // Files of higher layers replace those of lower ones.
+        accounts: new Map(summaries.flatMap((summary) => Object.entries(summary?.accounts ?? {}))),
+      };
+    },
+  };
+}
+
+interface LayerOnDisk {
+  readonly blob: string;
+  readonly diffId: string;
+  readonly path: string;
+  /** Directories of the layers under it, the nearest first. */
+  readonly below: readonly string[];
+  readonly users: UserSpace;
+}
+
+async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): Promise<void> {
+  const draft = draftPath(path);
+  const target = join(draft, filesName);
+  mkdirSync(target, { recursive: true, mode: 0o755 });
+  try {
+    const entries = await unpackArchive({ blob, diffId, target, users });
+    const additions = additionsTo(entries, below.map(readLayerEntries));
+    await refuseLinks(additions, { target, users });
+    const isWhole = await untar(packAdditions(additions), { target, users });
+    writeFileSync(join(draft, whiteoutsName), additions.whiteouts.map((path) => `./${path}\0`).join(''));
+    const { bytes, accounts } = entries;
+    writeJson(join(draft, layerSummary), { bytes, accounts, canOverlay: isWhole });
+    writeJson(join(draft, entriesName), entries);
+    renameSync(draft, path);
+  } catch (error) {
+    await removeTree(draft);
+    // Another process was faster.
+    if (!['ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
+  }
+}
+
+/**
+ * A second `tar` would follow the links that the first has made. The headers show no link on these paths, but `tar` may
+ * have read the headers differently. The check has the rights of `tar`, since an image may close its directories to the
+ * kubelet.
+ * @throws OperatingError `IMAGE_PULL_FAILED`
+ */
+async function refuseLinks({ directories, whiteouts }: LayerAdditions, { target, users }: Target): Promise<void> {
+  const ways = [...new Set([...Object.keys(directories), ...whiteouts].flatMap(ancestorsOf))];
+  if (ways.length === 0) return;
+  const argv = users.command(['xargs', '-0', 'sh', '-c', 'for way; do test ! -L "$way" || exit 255; done', 'sh']);
+  const input = ways.map((way) => `${join(target, way)}\0`).join('');
+  const { code } = await runProgram(argv, { env: toolEnvironment(), input });
+  if (code !== 0) throw unusable('a directory of a layer is a link too');
+}
+
+function readLayerEntries(path: string): LayerEntries {
+  return JSON.parse(readFileSync(join(path, entriesName), 'utf8')) as LayerEntries;
+}
+
+interface Target {
+  readonly target: string;
+  readonly users: UserSpace;
+}
+
+/** The same bytes are hashed, listed and unpacked. */
+async function unpackArchive({
+  blob,
+  diffId,
+  ...target
+}: Target & Pick<LayerOnDisk, 'blob' | 'diffId'>): Promise<LayerEntries> {
+  const hash = createHash('sha256');
+  const headers = extract();
+  const files = new PassThrough();
+  const listing = readEntries(headers);
+  const writing = untar(files, target);
+  const feeding = (async () => {
+    for await (const chunk of readArchive(blob)) {
+      hash.update(chunk);
+      if (files.destroyed) break;
+      await Promise.all([feed(headers, chunk), feed(files, chunk)]);
+    }
+    headers.end(undefined);
+    files.end();
+  })();
+  const [entries] = await Promise.all([listing, writing, feeding]).catch(async (error: unknown) => {
+    // Whichever fails first ends the others. `tar` must have ended before its files are removed.
+    files.destroy(error as Error);
+    headers.destroy();
+    await Promise.allSettled([writing]);
+    throw error;
+  });
+  const found = `sha256:${hash.digest('hex')}`;
+  if (found !== diffId) throw unusable(`a layer is ${found}, and the config of the image says ${diffId}`);
+  return entries;
+}
+
+/** Devices of a container are made by the runtime, and whiteouts by us. */
+const leftOut = [
+  '--no-anchored',
+  '--exclude=.wh.*',
+  '--anchored',
+  ...['', './', '/'].map((root) => `--exclude=${root}dev/*`),
+];
+/** Overlay attributes are for the kernel only. An image must not set them. */
+const attributes = [
+  '--xattrs',
+  '--xattrs-include=user.*',
+  '--xattrs-include=security.capability',
+  '--xattrs-exclude=user.overlay.*',
+];
+/** `tar` complains like this when its user may not make devices; the layer then does without them. */
+const mayNotMake = /Cannot mknod: Operation not permitted$|Exiting with failure status due to previous errors$/;
+
+/** Returns false when a device or a whiteout was left out because the user or the file system does not allow it. */
+async function untar(archive: Readable, { target, users }: Target): Promise<boolean> {
+  const owners = users.hasOtherUsers ? '--same-owner' : '--no-same-owner';
+  const rights = ['--numeric-owner', '--preserve-permissions', '--delay-directory-restore', owners];
+  const words = ['tar', '--extract', '--file=-', `--directory=${target}`, ...rights, ...attributes, ...leftOut];
+  const [file = '', ...args] = users.command(words);
+  const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
+  const complaints = text(child.stderr);
+  // `tar` reads no further than the archive's end.
+  child.stdin.on('error', (error) => (codeOf(error) === 'EPIPE' ? archive.resume() : archive.destroy(error)));
+  archive.once('error', () => child.stdin.destroy());
+  archive.pipe(child.stdin);
+  const [code] = (await once(child, 'close')) as [number | null];
+  archive.resume();
+  const serious = (await complaints).split('\n').filter((line) => line !== '' && !mayNotMake.test(line));
+  if (code !== 0 && (code !== 2 || serious.length > 0)) {
+    throw unusable(`a layer can't be unpacked: ${serious[0] ?? `tar ended with ${code}`}`);
+  }
+  return code === 0;
+}
+
+function packAdditions({ directories, whiteouts }: LayerAdditions): Readable {
+  const archive = pack();
+  for (const name of whiteouts) archive.entry({ name, type: 'character-device', devmajor: 0, devminor: 0 });
+  for (const [name, { mtimeMs, ...facts }] of Object.entries(directories)) {
+    archive.entry({ name, type: 'directory', mtime: new Date(mtimeMs), ...facts });
+  }
+  archive.finalize();
+  return Readable.from(archive as AsyncIterable<Buffer>);
+}

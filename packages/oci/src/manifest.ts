@@ -1,0 +1,138 @@
+/**
+ * Registries and archives describe an image by documents: an index names a manifest for each platform, and a manifest names the image's
+ * config and layers. OCI and Docker have the same shapes under different media types. The documents come from others, and are checked here.
+ */
+import { createHash } from 'node:crypto';
+import { OperatingError } from '@flotilla/base';
+import { isRecord } from '@flotilla/linux';
+
+export interface Descriptor {
+  readonly mediaType: string;
+  readonly digest: string;
+  /** Bytes. */
+  readonly size: number;
+  readonly platform?: Platform | undefined;
+  readonly annotations: Readonly<Record<string, unknown>>;
+}
+
+/** In Go's words, e.g. `linux`, `arm`, `v7`. */
+export interface Platform {
+  readonly os: string;
+  readonly architecture: string;
+  readonly variant?: string | undefined;
+}
+
+export interface Manifest {
+  readonly config: Descriptor;
+  /** The lowest one first. */
+  readonly layers: readonly Descriptor[];
+}
+
+export interface ImageIndex {
+  readonly manifests: readonly Descriptor[];
+}
+
+export const indexTypes = [
+  'application/vnd.oci.image.index.v1+json',
+  'application/vnd.docker.distribution.manifest.list.v2+json',
+];
+export const manifestTypes = [
+  'application/vnd.oci.image.manifest.v1+json',
+  'application/vnd.docker.distribution.manifest.v2+json',
+];
+const configTypes = ['application/vnd.oci.image.config.v1+json', 'application/vnd.docker.container.image.v1+json'];
+
+/** Manifests, indexes and configs are small texts; the bound is that of registries. */
+export const documentMaxBytes = 4 << 20;
+/** Overlays of the kernel take 500 layers; Docker makes 127 at most. */
+const mostLayers = 500;
+
+export function digestOf(bytes: Uint8Array): string {
+  return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
+export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
+  const document = parseDocument(bytes, 'manifest');
+  if (Array.isArray(document['manifests'])) return { manifests: document['manifests'].map(descriptorOf) };
+  const { config, layers } = document;
+  if (!Array.isArray(layers) || config === undefined) {
+    throw unusable('its manifest is of a kind that is neither OCI nor Docker v2 schema 2');
+  }
+  const described = descriptorOf(config);
+  if (!configTypes.includes(described.mediaType)) throw unusable(`it is no container image but ${described.mediaType}`);
+  if (layers.length > mostLayers) throw unusable(`it has ${layers.length} layers, and ${mostLayers} are possible`);
+  return { config: described, layers: layers.map(descriptorOf) };
+}
+
+/** The manifest for a platform; of several variants, the highest that the machine can run. @throws OperatingError `IMAGE_PULL_FAILED` */
+export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Descriptor {
+  const runnable = manifests.filter(({ platform }) => platform === undefined || runs(wanted, platform));
+  const [best] = runnable.sort((a, b) => variantNumber(b.platform) - variantNumber(a.platform));
+  if (best) return best;
+  const has = manifests.flatMap(({ platform }) => (platform ? [formatPlatform(platform)] : []));
+  throw unusable(
+    `no match for platform in manifest: the node is ${formatPlatform(wanted)}, the image is for ${has.join(', ')}`,
+  );
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
+export function parseDocument(bytes: Uint8Array, what: string): Readonly<Record<string, unknown>> {
+  const document = parseJson(bytes, what);
+  if (!isRecord(document)) throw unusable(`its ${what} is no object`);
+  return document;
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
+export function parseJson(bytes: Uint8Array, what: string): unknown {
+  try {
+    return JSON.parse(Buffer.from(bytes).toString());
+  } catch (error) {
+    throw unusable(`its ${what} is no JSON`, error);
+  }
+}
+
+export function unusable(why: string, cause?: unknown): OperatingError {
+  return new OperatingError('IMAGE_PULL_FAILED', `the image can't be used: ${why}`, { cause });
+}
+
+function descriptorOf(value: unknown): Descriptor {
+  if (!isRecord(value)) throw unusable('a descriptor in its manifest is no object');
+  const { mediaType = '', digest, size, platform, annotations } = value;
+  const isDigest = typeof digest === 'string' && /^sha256:[0-9a-f]{64}$/.test(digest);
+  if (typeof mediaType !== 'string' || !isDigest || !Number.isSafeInteger(size) || Number(size) < 0) {
+    throw unusable('a descriptor in its manifest lacks a media type, a sha256 digest or a size');
+  }
+  return {
+    mediaType,
+    digest,
+    size: Number(size),
+    platform: platformOf(platform),
+    annotations: isRecord(annotations) ? annotations : {},
+  };
+}
+
+function platformOf(value: unknown): Platform | undefined {
+  if (!isRecord(value)) return undefined;
+  const { os, architecture, variant } = value;
+  if (typeof os !== 'string' || typeof architecture !== 'string') return undefined;
+  return { os, architecture, variant: typeof variant === 'string' ? variant : undefined };
+}
+
+/** Variants that every machine of an architecture runs. */
+const commonVariants: Readonly<Record<string, number>> = { amd64: 1, arm64: 8 };
+
+function runs(machine: Platform, platform: Platform): boolean {
+  const { os, architecture } = platform;
+  if (os !== machine.os || architecture !== machine.architecture) return false;
+  return variantNumber(platform) <= (commonVariants[architecture] ?? variantNumber(machine));
+}
+
+/** `v7` → 7. */
+function variantNumber(platform: Platform | undefined): number {
+  return Number(/^v(\d+)/.exec(platform?.variant ?? '')?.[1] ?? 0);
+}
+
+function formatPlatform({ os, architecture, variant }: Platform): string {
+  return [os, architecture, variant].filter(Boolean).join('/');
+}

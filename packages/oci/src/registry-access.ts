@@ -1,0 +1,72 @@
+/**
+ * A registry may want credentials before it answers: a name with a password, or a token that another server gives for them. A registry
+ * that refuses a request says which of the two it wants (`WWW-Authenticate`).
+ */
+import { Buffer } from 'node:buffer';
+import { OperatingError } from '@flotilla/base';
+import type { AuthConfig } from '@flotilla/cri';
+import { isRecord } from '@flotilla/linux';
+
+export interface Challenge {
+  /** In lower case, e.g. `bearer`. */
+  readonly scheme: string;
+  readonly parameters: ReadonlyMap<string, string>;
+}
+
+/** `Bearer realm="https://auth.example.com/token",service="registry"`. */
+export function parseChallenges(header: string): readonly Challenge[] {
+  const challenges: { scheme: string; parameters: Map<string, string> }[] = [];
+  for (const [, scheme, name, quoted, plain] of header.matchAll(
+    /(\w+)\s+(?=\w+\s*=)|(\w+)\s*=\s*(?:"([^"]*)"|([^\s,]+))/g,
+  )) {
+    if (scheme !== undefined) challenges.push({ scheme: scheme.toLowerCase(), parameters: new Map() });
+    else if (name !== undefined) challenges.at(-1)?.parameters.set(name.toLowerCase(), quoted ?? plain ?? '');
+  }
+  return challenges;
+}
+
+export function basicAuthorization({ username = '', password = '', auth }: AuthConfig): string {
+  return `Basic ${auth ?? Buffer.from(`${username}:${password}`).toString('base64')}`;
+}
+
+export interface TokenRequest {
+  readonly url: string;
+  readonly method: 'GET' | 'POST';
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+/** Builds the request for the token that a challenge asks for; undefined if the challenge names no server. */
+export function tokenRequest(
+  { parameters }: Challenge,
+  { repository, auth }: { readonly repository: string; readonly auth: AuthConfig | undefined },
+): TokenRequest | undefined {
+  const realm = parameters.get('realm');
+  if (realm === undefined || !URL.canParse(realm)) return undefined;
+  const service = parameters.get('service') ?? '';
+  const scope = parameters.get('scope') ?? `repository:${repository}:pull`;
+  if (auth?.identity_token !== undefined) {
+    const form = {
+      grant_type: 'refresh_token',
+      refresh_token: auth.identity_token,
+      client_id: 'flotilla',
+      service,
+      scope,
+    };
+    const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+    return { url: realm, method: 'POST', headers, body: new URLSearchParams(form).toString() };
+  }
+  const url = new URL(realm);
+  if (service !== '') url.searchParams.set('service', service);
+  for (const one of scope.split(' ')) url.searchParams.append('scope', one);
+  const headers = auth ? { authorization: basicAuthorization(auth) } : {};
+  return { url: url.href, method: 'GET', headers };
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` for an answer without a token */
+export function tokenOf(answer: unknown): string {
+  const { token, access_token: accessToken } = isRecord(answer) ? answer : {};
+  const found = token ?? accessToken;
+  if (typeof found === 'string' && found !== '') return found;
+  throw new OperatingError('IMAGE_PULL_FAILED', 'the server that gives out tokens for the registry gave none');
+}

@@ -1,0 +1,85 @@
+/**
+ * Credentials for registries, as `docker login` and pull secrets hold them: by registry, or by a part of it. Those that match are tried
+ * one after the other, the one for the longest name first.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import type { AuthConfig } from '@flotilla/cri';
+import { isRecord } from '@flotilla/linux';
+import { dockerHub, type ImageName } from './image-name.ts';
+
+/** `registry.example.com/team` → its credential. */
+export type Credentials = ReadonlyMap<string, AuthConfig>;
+
+/** The content of a `config.json` of Docker (with `auths`), or of its older form, which has the registries at the top. Undefined: neither. */
+export function parseDockerConfig(text: string): Credentials | undefined {
+  let document: unknown;
+  try {
+    document = JSON.parse(text);
+  } catch {
+    // Only the caller knows where the text came from, so it reports the error.
+    return undefined;
+  }
+  if (!isRecord(document)) return undefined;
+  const registries = isRecord(document['auths']) ? document['auths'] : document;
+  return new Map(
+    Object.entries(registries).flatMap(([registry, entry]) => {
+      const auth = isRecord(entry) ? authOf(entry) : undefined;
+      return auth ? [[patternOf(registry), auth] as const] : [];
+    }),
+  );
+}
+
+/** Credentials that `docker login` stored for the user who runs this process. */
+export function ownCredentials(): Credentials {
+  const path = join(process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker'), 'config.json');
+  return (existsSync(path) ? parseDockerConfig(readFileSync(path, 'utf8')) : undefined) ?? new Map();
+}
+
+export function credentialsFor(
+  { host, repository }: ImageName,
+  sources: readonly Credentials[],
+): readonly AuthConfig[] {
+  const image = `${host}/${repository}`;
+  const matching = sources
+    .flatMap((source) => [...source])
+    .filter(([pattern]) => matches(image, pattern))
+    .sort(([a], [b]) => b.length - a.length);
+  return matching.map(([, auth]) => auth);
+}
+
+/** A star in a pattern stands for a part of the registry's name, as in `*.example.com`. */
+function matches(image: string, pattern: string): boolean {
+  const [host = '', ...path] = pattern.split('/');
+  const [imageHost = '', ...imagePath] = image.split('/');
+  const hostParts = host.split('.');
+  const imageParts = imageHost.split('.');
+  const sameHost =
+    hostParts.length === imageParts.length &&
+    hostParts.every((part, index) => part === '*' || part === imageParts[index]);
+  return sameHost && path.every((part, index) => part === imagePath[index]);
+}
+
+/** Registries are written as addresses too; Docker Hub is `https://index.docker.io/v1/`. */
+function patternOf(registry: string): string {
+  const name = registry.replace(/^https?:\/\//, '').replace(/\/(?:v[12]\/?)?$/, '');
+  return /^(?:index|registry-1)\.docker\.io$/.test(name) ? dockerHub : name;
+}
+
+function authOf(entry: Readonly<Record<string, unknown>>): AuthConfig | undefined {
+  const text = (name: string): string => (typeof entry[name] === 'string' ? entry[name] : '');
+  const auth = Buffer.from(text('auth'), 'base64').toString();
+  const colon = auth.indexOf(':');
+  const username = text('username') || auth.slice(0, Math.max(0, colon));
+  const password = text('password') || (colon === -1 ? '' : auth.slice(colon + 1));
+  const identity = text('identitytoken');
+  const registry = text('registrytoken');
+  if (username === '' && identity === '' && registry === '') return undefined;
+  return {
+    username,
+    password,
+    ...(identity !== '' && { identity_token: identity }),
+    ...(registry !== '' && { registry_token: registry }),
+  };
+}

@@ -1,0 +1,93 @@
+/**
+ * The containerd runtime: containerd makes the pods, with runc and the machine's CNI configuration, over CRI v1. It also manages images and
+ * the network. This package has only a client, and a task that Kubernetes gives to the kubelet: the limit of logs.
+ */
+import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
+import { defaultOutputLimits, type NodeRuntime, type OutputLimits } from '@flotilla/cri';
+import { fileOwners } from '../file-owners.ts';
+import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
+import { createToldNotices } from '../told-notices.ts';
+import { toSafeInteger } from '@flotilla/wire';
+import { createCriContainers } from './cri-containers.ts';
+import { failed, openCriClient } from './cri-client.ts';
+import { createImageService } from './cri-images.ts';
+import { criStreaming } from './cri-streaming.ts';
+import { statsFromWire } from './from-wire.ts';
+import { rotateLogs } from './log-rotation.ts';
+import { openSubPathPins } from './sub-path-pins.ts';
+import { containerFilterToWire } from './to-wire.ts';
+
+export interface ContainerdRuntimeOptions {
+  /** The address of containerd's socket, e.g. `unix:///run/containerd/containerd.sock`. */
+  readonly endpoint: string;
+  /** Address of pods in the node's network. */
+  readonly nodeAddress: string;
+  /** Range of the pods' addresses, or one of each IP family with a comma between them, for a containerd whose CNI configuration is a template. */
+  readonly podCidr: string | undefined;
+  /** The directory of the files that pods name as `seccompProfile.localhostProfile`. */
+  readonly seccompDirectory: string;
+  /** A directory for the mounts of `subPath`s, which containerd must see too. */
+  readonly subPathDirectory: string;
+  readonly outputLimits?: OutputLimits;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer */
+export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
+  const { endpoint, podCidr, outputLimits: limits = defaultOutputLimits, clock, logger } = options;
+  const pins = await openSubPathPins(options.subPathDirectory, logger);
+  const client = openCriClient(endpoint);
+  const notices = createToldNotices();
+  const images = createImageService(client);
+  const { service, watch } = createCriContainers({ ...options, client, images, pins, tell: notices.tell });
+  try {
+    if (podCidr !== undefined) {
+      await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config: { pod_cidr: podCidr } } });
+    }
+    await watch.look();
+  } catch (error) {
+    client.close();
+    const reason = messageOf(error);
+    throw new OperatingError('RUNTIME_UNAVAILABLE', `${reason}; start containerd, or say where it listens`, {
+      cause: error,
+    });
+  }
+  const group = createTaskGroup();
+  group.run('container events', (signal) => watch.listen(signal));
+  group.run('container lists', (signal) => watch.follow(signal));
+  const logPathOf = async (id: string): Promise<string> =>
+    (await service.containerStatus({ container_id: id })).status.log_path;
+  const reopen = (id: string) => client.runtime.ReopenContainerLog({ container_id: id });
+  const rotation = { limits, running: () => watch.running(), logPathOf, reopen, clock, logger };
+  group.run('logs', (signal) => rotateLogs(rotation, signal));
+  return {
+    containers: service,
+    images,
+    stats: {
+      async listContainerStats({ filter }) {
+        const answer = client.runtime.ListContainerStats({ filter: containerFilterToWire(filter) });
+        const { stats } = await failed(answer, 'RUNTIME_FAILED');
+        return { stats: stats.flatMap((one) => statsFromWire(one) ?? []) };
+      },
+      async writableLayer({ container_id: id }) {
+        const answer = client.runtime.ListContainerStats({ filter: containerFilterToWire({ id }) });
+        const [stats] = (await failed(answer, 'RUNTIME_FAILED')).stats;
+        const { used_bytes: bytes, inodes_used: inodes } = stats?.writable_layer ?? {};
+        return { bytes: toSafeInteger(bytes?.value), inodes: toSafeInteger(inodes?.value) };
+      },
+    },
+    streaming: criStreaming(client, service),
+    // Only root can connect to containerd, so this process needs no other program to act as root.
+    fileOwners: fileOwners((words) => words),
+    podsHaveOwnPorts: true,
+    ignores: ignoredFieldsOf.containerd,
+    refuses: refusedFieldsOf.containerd,
+    dial: dialTcp,
+    notices: ({ signal }) => notices.read(signal),
+    async close() {
+      await group.close();
+      client.close();
+    },
+  };
+}

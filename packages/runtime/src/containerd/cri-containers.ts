@@ -1,0 +1,193 @@
+/** The RuntimeService of `cri.ts`, with its errors and events, as calls to containerd's RuntimeService. */
+import { mkdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { OperatingError, type Clock, type Logger, unlessAborted } from '@flotilla/base';
+import type {
+  ContainerConfig,
+  Image,
+  ImageService,
+  PodSandboxStatus,
+  RuntimeNotice,
+  RuntimeService,
+} from '@flotilla/cri';
+import { StatusCode, isRpcError } from '@flotilla/wire';
+import { ContainerWatch } from './container-watch.ts';
+import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
+import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
+import type { SubPathPins } from './sub-path-pins.ts';
+import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sandboxFilterToWire } from './to-wire.ts';
+
+export interface CriContainersOptions {
+  readonly client: CriClient;
+  readonly images: ImageService;
+  readonly pins: SubPathPins;
+  readonly seccompDirectory: string;
+  /** The address of pods in the node's network. */
+  readonly nodeAddress: string;
+  tell(notice: RuntimeNotice): void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface CriContainers {
+  readonly service: RuntimeService;
+  readonly watch: ContainerWatch;
+}
+
+export function createCriContainers(options: CriContainersOptions): CriContainers {
+  const { client, images, pins, seccompDirectory, nodeAddress, tell } = options;
+  const { runtime } = client;
+
+  const statusOf = async (id: string): Promise<PodSandboxStatus> => {
+    const { status } = await failed(
+      runtime.PodSandboxStatus({ pod_sandbox_id: id }),
+      'RUNTIME_FAILED',
+      'SANDBOX_NOT_FOUND',
+    );
+    if (!status) throw new OperatingError('SANDBOX_NOT_FOUND', `containerd says nothing of the sandbox ${id}`);
+    return sandboxStatusFromWire(status, nodeAddress);
+  };
+
+  const imageForUser = async ({ image, linux }: ContainerConfig): Promise<Image | undefined> => {
+    const { run_as_user: user, run_as_group: group } = linux?.security_context ?? {};
+    return group && !user ? (await images.imageStatus({ image })).image : undefined;
+  };
+
+  /** Sandbox id → the call that ends it. Such calls wait for each other: containerd fails if two take down one network at the same time. */
+  const endings = new Map<string, Promise<void>>();
+  const end = (id: string, work: () => Promise<void>): Promise<void> => {
+    const ending = work().finally(() => endings.delete(id));
+    endings.set(id, ending);
+    return ending;
+  };
+  const stopSandbox = async (id: string): Promise<void> => {
+    await failed(unlessGone(runtime.StopPodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
+    watch.announce();
+  };
+
+  const service: RuntimeService = {
+    version: () => failed(runtime.Version({}), 'RUNTIME_FAILED'),
+    async status() {
+      const { status } = await failed(runtime.Status({}), 'RUNTIME_FAILED');
+      const conditions = (status?.conditions ?? []).map(({ type, status: holds, reason, message }) => ({
+        type: type as 'RuntimeReady' | 'NetworkReady',
+        status: holds ?? false,
+        reason: reason ?? '',
+        message: message ?? '',
+      }));
+      return { status: { conditions } };
+    },
+
+    async runPodSandbox({ config, runtime_handler = '' }) {
+      mkdirSync(config.log_directory, { recursive: true });
+      return failed(runtime.RunPodSandbox({ config: sandboxConfigToWire(config), runtime_handler }), 'SANDBOX_FAILED');
+    },
+    stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => stopSandbox(id)),
+    async removePodSandbox({ pod_sandbox_id: id }) {
+      // The caller of a failed call gets its error.
+      while (endings.has(id)) await endings.get(id)?.catch(() => undefined);
+      await end(id, async () => {
+        await stopSandbox(id);
+        await failed(unlessGone(runtime.RemovePodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
+      });
+    },
+    podSandboxStatus: async ({ pod_sandbox_id: id }) => ({ status: await statusOf(id) }),
+    async listPodSandbox({ filter }) {
+      const answer = await failed(runtime.ListPodSandbox({ filter: sandboxFilterToWire(filter) }), 'RUNTIME_FAILED');
+      return { items: answer.items.map((item) => sandboxFromWire(item)) };
+    },
+
+    async createContainer({ pod_sandbox_id, config, sandbox_config }) {
+      const status = await statusOf(pod_sandbox_id);
+      if (status.state !== 'SANDBOX_READY') {
+        throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${pod_sandbox_id} takes no containers any more`);
+      }
+      mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
+      const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
+      const id = await pins.createWith(config.mounts, async (mounts) => {
+        const request = {
+          pod_sandbox_id,
+          config: containerConfigToWire({ ...config, mounts }, place),
+          sandbox_config: sandboxConfigToWire(sandbox_config),
+        };
+        return (await failed(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;
+      });
+      watch.created(id, status);
+      if (config.stop_signal !== undefined) await checkStopSignal(id, config.stop_signal);
+      return { container_id: id };
+    },
+    async startContainer({ container_id: id }) {
+      try {
+        await runtime.StartContainer({ container_id: id });
+        watch.reached(id, 'STARTED');
+      } catch (error) {
+        watch.announce();
+        throw failure(error, isNotFound(error) ? 'CONTAINER_NOT_FOUND' : 'CONTAINER_START_FAILED');
+      } finally {
+        await pins.release(id);
+      }
+    },
+    async stopContainer({ container_id, timeout }, { signal } = {}) {
+      const stop = unlessGone(runtime.StopContainer({ container_id, timeout: Math.ceil(timeout) }));
+      await unlessAborted(failed(stop, 'CONTAINER_STOP_FAILED'), signal);
+      watch.announce();
+    },
+    async updateContainerResources({ container_id, linux }) {
+      const answer = runtime.UpdateContainerResources({ container_id, linux });
+      await failed(answer, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND');
+    },
+    async removeContainer({ container_id }) {
+      await failed(unlessGone(runtime.RemoveContainer({ container_id })), 'CONTAINER_STOP_FAILED');
+      watch.reached(container_id, 'DELETED');
+      await pins.release(container_id);
+    },
+    async listContainers({ filter }) {
+      const answer = await failed(runtime.ListContainers({ filter: containerFilterToWire(filter) }), 'RUNTIME_FAILED');
+      return { containers: answer.containers.map((item) => containerFromWire(item)) };
+    },
+    async containerStatus({ container_id: id }) {
+      const { status } = await failed(
+        runtime.ContainerStatus({ container_id: id }),
+        'RUNTIME_FAILED',
+        'CONTAINER_NOT_FOUND',
+      );
+      const sandboxId =
+        watch.podOf(id)?.id ?? (await service.listContainers({ filter: { id } })).containers[0]?.pod_sandbox_id;
+      if (!status || sandboxId === undefined) {
+        throw new OperatingError('CONTAINER_NOT_FOUND', `the container ${id} is being removed`);
+      }
+      return { status: containerStatusFromWire(status, sandboxId) };
+    },
+    async execSync({ container_id, cmd, timeout }, { signal } = {}) {
+      const request = { container_id, cmd: [...cmd], timeout: Math.ceil(timeout) };
+      const answer = runtime.ExecSync(request).catch((error: unknown) => {
+        throw failure(error, execFailure(error));
+      });
+      return unlessAborted(answer, signal);
+    },
+    getContainerEvents: ({ signal }) => watch.events(signal),
+  };
+  const watch = new ContainerWatch({ ...options, containers: service });
+
+  /** Older runtimes don't know the field, and end a container with the signal of its image. */
+  const checkStopSignal = async (id: string, wanted: string): Promise<void> => {
+    const { status } = await failed(
+      runtime.ContainerStatus({ container_id: id }),
+      'RUNTIME_FAILED',
+      'CONTAINER_NOT_FOUND',
+    );
+    const pod = watch.podOf(id)?.metadata;
+    if (!pod || !status || status.stop_signal !== 0) return;
+    const message = `this version of containerd can't be told to stop a container with ${wanted}: the image's own signal is used`;
+    tell({ pod, type: 'Warning', reason: 'StopSignalNotSupported', message });
+  };
+
+  return { service, watch };
+}
+
+function execFailure(error: unknown): string {
+  if (isRpcError(error, StatusCode.DEADLINE_EXCEEDED)) return 'EXEC_TIMEOUT';
+  const { message } = error as Error;
+  if (/timeout .* exceeded/.test(message)) return 'EXEC_TIMEOUT';
+  return isNotFound(error) || message.includes('is in CONTAINER_') ? 'CONTAINER_NOT_RUNNING' : 'EXEC_FAILED';
+}

@@ -1,0 +1,104 @@
+/** Connects to programs in containerd's pods: containerd answers a call with an address on this machine, where it speaks SPDY. */
+import { once } from 'node:events';
+import { request } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { finished } from 'node:stream/promises';
+import { OperatingError } from '@flotilla/base';
+import {
+  type ConnectedProgram,
+  type RuntimeService,
+  spdySession,
+  type SpdySession,
+  type StreamingService,
+} from '@flotilla/cri';
+import { isRecord } from '@flotilla/linux';
+import { failed, type CriClient } from './cri-client.ts';
+import { terminalAnnotation } from './to-wire.ts';
+
+export function criStreaming({ runtime }: CriClient, containers: RuntimeService): StreamingService {
+  return {
+    async exec({ container_id, cmd, tty, stdin }) {
+      const streams = { tty, stdin, stdout: true, stderr: !tty };
+      const answer = runtime.Exec({ container_id, cmd: [...cmd], ...streams });
+      const { url } = await failed(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
+      return connectProgram(await connect(url, 'v4.channel.k8s.io'), { tty, stdin });
+    },
+    async attach({ container_id, stdin }) {
+      const tty = await hasTerminal(containers, container_id);
+      const answer = runtime.Attach({ container_id, stdin, tty, stdout: true, stderr: !tty });
+      const { url } = await failed(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
+      return connectProgram(await connect(url, 'v4.channel.k8s.io'), { tty, stdin });
+    },
+    async dialPod({ pod_sandbox_id, port }) {
+      const answer = runtime.PortForward({ pod_sandbox_id, port: [port] });
+      const { url } = await failed(answer, 'EXEC_FAILED', 'SANDBOX_NOT_FOUND');
+      const session = await connect(url, 'portforward.k8s.io');
+      const named = { port: String(port), requestid: '0' };
+      const error = await session.open(new Map(Object.entries({ ...named, streamtype: 'error' })));
+      error.end();
+      const data = await session.open(new Map(Object.entries({ ...named, streamtype: 'data' })));
+      const complaint = text(error);
+      complaint.then(
+        (why) => void (why !== '' && data.destroy(new OperatingError('DIAL_FAILED', why))),
+        () => data.destroy(),
+      );
+      data.once('close', () => session.close());
+      return data;
+    },
+  };
+}
+
+/** Whether the kubelet requested a terminal when it created the container. */
+async function hasTerminal(containers: RuntimeService, id: string): Promise<boolean> {
+  const { status } = await containers.containerStatus({ container_id: id });
+  return status.annotations[terminalAnnotation] === 'true';
+}
+
+async function connect(url: string, protocol: string): Promise<SpdySession> {
+  const headers = { connection: 'Upgrade', upgrade: 'SPDY/3.1', 'x-stream-protocol-version': protocol };
+  const call = request(url, { method: 'POST', headers, agent: false }).end();
+  const refused = once(call, 'response').then(([response]: { statusCode?: number }[]) => {
+    call.destroy();
+    throw new OperatingError('EXEC_FAILED', `containerd refused the connection with ${response?.statusCode}`);
+  });
+  const [, socket, head] = (await Promise.race([once(call, 'upgrade'), refused])) as [unknown, Duplex, Buffer];
+  if (head.length > 0) socket.unshift(head);
+  return spdySession(socket);
+}
+
+async function connectProgram(
+  session: SpdySession,
+  { tty, stdin }: { readonly tty: boolean; readonly stdin: boolean },
+): Promise<ConnectedProgram> {
+  const open = (name: string) => session.open(new Map([['streamtype', name]]));
+  const error = await open('error');
+  const input = stdin ? await open('stdin') : undefined;
+  const stdout = await open('stdout');
+  const stderr = tty ? undefined : await open('stderr');
+  const size = tty ? await open('resize') : undefined;
+  const ended = text(error).then(exitCodeOf);
+  // The exit code may come before the last output was read.
+  const outputs = [stdout, ...(stderr ? [stderr] : [])].map((output) => finished(output, { writable: false }));
+  void Promise.allSettled([ended, ...outputs]).then(() => session.close());
+  return {
+    stdin: input,
+    stdout,
+    stderr,
+    resize: ({ width, height }) => void size?.write(`${JSON.stringify({ Width: width, Height: height })}\n`),
+    ended,
+    leave: () => session.close(),
+  };
+}
+
+/** @throws OperatingError `EXEC_FAILED` */
+function exitCodeOf(status: string): number {
+  const value: unknown = JSON.parse(status || '{"status":"Success"}');
+  if (!isRecord(value) || value['status'] === 'Success') return 0;
+  const details = isRecord(value['details']) ? value['details']['causes'] : undefined;
+  const cause: unknown = Array.isArray(details)
+    ? details.find((one) => isRecord(one) && one['reason'] === 'ExitCode')
+    : undefined;
+  if (isRecord(cause)) return Number(cause['message']);
+  throw new OperatingError('EXEC_FAILED', String(value['message']));
+}

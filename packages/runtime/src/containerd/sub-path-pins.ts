@@ -1,0 +1,96 @@
+/**
+ * containerd finds the source of a mount by its name when the container starts. Another container of the pod can put a link in the place of
+ * a `subPath` before that, and lead the mount to the machine's files (CVE-2017-1002101). So the file is opened, checked, and mounted at a
+ * *pin*: a path that no container can change. containerd gets the pin, which is needed only until the container has started.
+ */
+import { randomUUID } from 'node:crypto';
+import { constants } from 'node:fs';
+import { lstat, mkdir, open, readdir, readlink, rmdir, unlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Logger, OperatingError, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import type { Mount } from '@flotilla/cri';
+import { toolEnvironment } from '@flotilla/linux';
+
+export interface SubPathPins {
+  /**
+   * Calls `create` with the mounts, each `subPath` at its pin.
+   * @param create returns the id of the new container. @throws OperatingError `INVALID_CONTAINER`, and what `create` throws
+   */
+  createWith(mounts: readonly Mount[], create: (pinned: readonly Mount[]) => Promise<string>): Promise<string>;
+  /** Removes the pins of a container that has started, or never will. */
+  release(containerId: string): Promise<void>;
+}
+
+/** Linux' `O_PATH`: it opens sockets and devices too, and does nothing to them. */
+const pathOnly = 0o10000000;
+
+/** @param directory containerd must see the mounts that are made in it. Pins that a killed kubelet left there are removed. */
+export async function openSubPathPins(directory: string, logger: Logger): Promise<SubPathPins> {
+  // A pin that stays does no harm to its container, and the next kubelet tries again.
+  const unpinAll = async (pins: readonly string[]): Promise<void> => {
+    for (const path of pins) {
+      await unpin(path).catch((error: unknown) =>
+        logger.warn('the mount of a subPath stays', { path, reason: messageOf(error) }),
+      );
+    }
+  };
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await unpinAll((await readdir(directory)).map((name) => join(directory, name)));
+  const pinsOf = new Map<string, readonly string[]>();
+  return {
+    async createWith(mounts, create) {
+      const pins: string[] = [];
+      try {
+        const pinned: Mount[] = [];
+        for (const { is_sub_path: isSubPath = false, ...mount } of mounts) {
+          const path = isSubPath ? join(directory, randomUUID()) : mount.host_path;
+          if (isSubPath) await pin(mount, path, pins);
+          pinned.push({ ...mount, host_path: path });
+        }
+        const id = await create(pinned);
+        if (pins.length > 0) pinsOf.set(id, pins);
+        return id;
+      } catch (error) {
+        await unpinAll(pins);
+        throw error;
+      }
+    },
+    async release(containerId) {
+      const pins = pinsOf.get(containerId) ?? [];
+      pinsOf.delete(containerId);
+      await unpinAll(pins);
+    },
+  };
+}
+
+/** @param made gets the pin as soon as it exists, so that a failure leaves nothing. */
+async function pin({ host_path: source, container_path: target }: Mount, path: string, made: string[]): Promise<void> {
+  try {
+    const file = await open(source, pathOnly | constants.O_NOFOLLOW);
+    try {
+      const [opened, found] = [`/proc/${process.pid}/fd/${file.fd}`, await file.stat()];
+      if (found.isSymbolicLink() || (await readlink(opened)) !== source) throw new Error('a link has taken its place');
+      await (found.isDirectory() ? mkdir(path) : writeFile(path, ''));
+      made.push(path);
+      await run('mount', ['--no-canonicalize', '--bind', opened, path]);
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    const message = `failed to prepare the subPath of the mount at "${target}": ${messageOf(error)}`;
+    throw new OperatingError('INVALID_CONTAINER', message, { cause: error });
+  }
+}
+
+async function unpin(path: string): Promise<void> {
+  // Mounts within a shared pin would take those of the volume with them. A pin that never was mounted makes the commands fail.
+  await run('sh', ['-c', 'mount --make-rprivate "$0" && umount --lazy "$0"; true', path]);
+  // Neither call removes the files of a volume that is still mounted here.
+  await ((await lstat(path)).isDirectory() ? rmdir(path) : unlink(path));
+}
+
+async function run(file: string, args: readonly string[]): Promise<void> {
+  const { code, stderr } = await runProgram([file, ...args], { env: toolEnvironment() });
+  if (code !== 0) throw new Error(`${file} exited with code ${code}: ${stderr.trim()}`);
+}

@@ -1,0 +1,167 @@
+/** Converts the requests of `cri.ts` to messages of CRI: the same names, with enums as numbers. */
+import { resolve } from 'node:path';
+import type {
+  ContainerConfig,
+  ContainerFilter,
+  Image,
+  NamespaceOption,
+  PodSandboxConfig,
+  PodSandboxFilter,
+  SecurityProfile,
+} from '@flotilla/cri';
+import { runtime } from '@flotilla/wire/cri';
+
+const cri = runtime.v1;
+
+type WireSandboxConfig = runtime.v1.PodSandboxConfig.$Properties;
+type WireContainerConfig = runtime.v1.ContainerConfig.$Properties;
+
+export function sandboxConfigToWire(config: PodSandboxConfig): WireSandboxConfig {
+  const { metadata, hostname, log_directory, labels, annotations, dns_config: dns } = config;
+  const { namespace_options: options, privileged = false } = config.linux?.security_context ?? {};
+  return {
+    metadata,
+    // A pod in the node's network shares the node's host name, and runc refuses to set that.
+    hostname: options?.network === 'NODE' ? '' : hostname,
+    log_directory,
+    labels,
+    annotations,
+    port_mappings: config.port_mappings.map((port) => ({ ...port, protocol: cri.Protocol[port.protocol] })),
+    linux: {
+      security_context: { namespace_options: namespaceOptions(options), privileged },
+      sysctls: { ...config.linux?.sysctls },
+    },
+    ...(dns && { dns_config: { servers: [...dns.servers], searches: [...dns.searches], options: [...dns.options] } }),
+  };
+}
+
+/** Each container has processes of its own unless the pod says otherwise; network and the rest are the pod's. */
+function namespaceOptions(options: NamespaceOption = {}): runtime.v1.NamespaceOption.$Properties {
+  const { network = 'POD', pid = 'CONTAINER', ipc = 'POD', target_id = '' } = options;
+  const modes = cri.NamespaceMode;
+  return { network: modes[network], pid: modes[pid], ipc: modes[ipc], target_id };
+}
+
+function profileToWire({ profile_type, localhost_ref }: SecurityProfile): runtime.v1.SecurityProfile.$Properties {
+  return { profile_type: cri.SecurityProfile.ProfileType[profile_type], localhost_ref };
+}
+
+function seccompToWire(profile: SecurityProfile, directory: string): runtime.v1.SecurityProfile.$Properties {
+  if (profile.profile_type !== 'Localhost') return profileToWire(profile);
+  return profileToWire({ ...profile, localhost_ref: resolve(directory, profile.localhost_ref) });
+}
+
+/** An image that names no user runs as root. */
+function imageUserToWire({
+  uid = { value: 0 },
+  username,
+}: Image): runtime.v1.LinuxContainerSecurityContext.$Properties {
+  return username === '' ? { run_as_user: uid } : { run_as_username: username };
+}
+
+export interface ContainerPlace {
+  readonly sandbox: PodSandboxConfig;
+  readonly seccompDirectory: string;
+  /** The image whose user is named, for a container that names a group and no user: containerd refuses a group alone. */
+  readonly userFrom: Image | undefined;
+}
+
+/** Marks containers that have a terminal: CRI's status does not say so. */
+export const terminalAnnotation = 'flotilla.terminal';
+
+export function containerConfigToWire(config: ContainerConfig, place: ContainerPlace): WireContainerConfig {
+  const { sandbox, seccompDirectory, userFrom } = place;
+  const { metadata, image, working_dir, labels, annotations, log_path, linux } = config;
+  const {
+    run_as_user: user,
+    run_as_group: group,
+    capabilities,
+    seccomp,
+    apparmor,
+    ...rights
+  } = linux?.security_context ?? {};
+  const { privileged = false, readonly_rootfs = false, no_new_privs = false, unmasked_proc = false } = rights;
+  const options = rights.namespace_options ?? sandbox.linux?.security_context?.namespace_options;
+  return {
+    metadata,
+    image,
+    working_dir,
+    labels,
+    annotations: { ...annotations, ...(config.tty === true && { [terminalAnnotation]: 'true' }) },
+    log_path,
+    stdin: config.stdin ?? false,
+    stdin_once: config.stdin_once ?? false,
+    tty: config.tty ?? false,
+    command: [...config.command],
+    args: [...config.args],
+    envs: [...config.envs],
+    mounts: config.mounts.map(({ propagation = 'PROPAGATION_PRIVATE', ...mount }) => ({
+      ...mount,
+      propagation: cri.MountPropagation[propagation],
+    })),
+    linux: {
+      security_context: {
+        namespace_options: namespaceOptions(options),
+        supplemental_groups: [...(rights.supplemental_groups ?? [])],
+        privileged,
+        readonly_rootfs,
+        no_new_privs,
+        masked_paths: unmasked_proc ? [] : maskedPaths,
+        readonly_paths: unmasked_proc ? [] : readonlyPaths,
+        ...(capabilities && {
+          capabilities: {
+            add_capabilities: [...capabilities.add_capabilities],
+            drop_capabilities: [...capabilities.drop_capabilities],
+          },
+        }),
+        ...(seccomp && { seccomp: seccompToWire(seccomp, seccompDirectory) }),
+        ...(apparmor && { apparmor: profileToWire(apparmor) }),
+        ...(userFrom && imageUserToWire(userFrom)),
+        ...(user && { run_as_user: user }),
+        ...(group && { run_as_group: group }),
+      },
+      ...(linux?.resources && { resources: linux.resources }),
+    },
+    ...(config.stop_signal !== undefined && { stop_signal: signalToWire(config.stop_signal) }),
+  };
+}
+
+/** The paths in /proc and /sys that a container can't see, or can't write to: Kubernetes' own lists. */
+const maskedPaths = [
+  '/proc/asound',
+  '/proc/acpi',
+  '/proc/interrupts',
+  '/proc/kcore',
+  '/proc/keys',
+  '/proc/latency_stats',
+  '/proc/timer_list',
+  '/proc/timer_stats',
+  '/proc/sched_debug',
+  '/proc/scsi',
+  '/sys/firmware',
+  '/sys/devices/virtual/powercap',
+];
+const readonlyPaths = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
+
+/** `SIGRTMIN+3` is `SIGRTMINPLUS3` there. A signal that CRI doesn't know is the runtime's own. */
+export function signalToWire(name: string): runtime.v1.Signal {
+  const wireName = name.replace('+', 'PLUS').replace('-', 'MINUS');
+  return Object.hasOwn(cri.Signal, wireName) ? cri.Signal[wireName as keyof typeof cri.Signal] : 0;
+}
+
+export function sandboxFilterToWire({ id, state, label_selector }: PodSandboxFilter = {}) {
+  return {
+    ...(id !== undefined && { id }),
+    ...(state !== undefined && { state: { state: cri.PodSandboxState[state] } }),
+    ...(label_selector !== undefined && { label_selector }),
+  };
+}
+
+export function containerFilterToWire({ id, state, pod_sandbox_id, label_selector }: ContainerFilter = {}) {
+  return {
+    ...(id !== undefined && { id }),
+    ...(state !== undefined && { state: { state: cri.ContainerState[state] } }),
+    ...(pod_sandbox_id !== undefined && { pod_sandbox_id }),
+    ...(label_selector !== undefined && { label_selector }),
+  };
+}

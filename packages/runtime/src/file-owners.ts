@@ -1,0 +1,16 @@
+/** Runs the programs that give files to the users of containers. */
+import { OperatingError } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import type { FileOwners } from '@flotilla/cri';
+import { toolEnvironment } from '@flotilla/linux';
+
+/** @param asRoot the words that run a program as root of the containers' users */
+export function fileOwners(asRoot: (words: readonly string[]) => readonly string[]): FileOwners {
+  return {
+    async run(words) {
+      const { code, stderr } = await runProgram(asRoot(words), { env: toolEnvironment() });
+      if (code === 0) return;
+      throw new OperatingError('MOUNT_FAILED', stderr.trim() || `${words[0]} ended with ${code}`);
+    },
+  };
+}

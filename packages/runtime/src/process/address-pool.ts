@@ -1,0 +1,63 @@
+/**
+ * The node's addresses for pods. An address is never handed out while a sandbox holds it, and the search goes on after
+ * the last one handed out (the cursor is on disk), so that a proxy with an old view reaches no pod instead of the wrong
+ * pod.
+ */
+import { OperatingError, assert, ipv4Text, parseIpv4Range } from '@flotilla/base';
+import { isRecord, readJson, writeJson } from '@flotilla/linux';
+
+export interface AddressRange {
+  /** First address, as a number; network and broadcast addresses are left out of ranges larger than a /31. */
+  readonly first: number;
+  readonly count: number;
+}
+
+export interface AddressPool {
+  /** @throws OperatingError `ADDRESSES_EXHAUSTED` */
+  allocate(): string;
+  /** Marks an address as held, at start. One outside the range is allowed: the range may have changed. */
+  hold(address: string): void;
+  release(address: string): void;
+}
+
+/**
+ * Reads `127.20.1.0/24`.
+ * @throws OperatingError `INVALID_POD_CIDR`
+ */
+export function parseCidr(cidr: string): AddressRange {
+  const range = parseIpv4Range(cidr);
+  if (!range) throw new OperatingError('INVALID_POD_CIDR', `"${cidr}" is no IPv4 range; write it like 127.20.1.0/24`);
+  const { first, size } = range;
+  return size > 2 ? { first: first + 1, count: size - 2 } : { first, count: size };
+}
+
+export function openAddressPool({ range, path }: { readonly range: AddressRange; readonly path: string }): AddressPool {
+  const held = new Set<string>();
+  let cursor = readJson(path, isCursor)?.next ?? 0;
+  return {
+    allocate() {
+      for (let tried = 0; tried < range.count; tried++) {
+        const address = ipv4Text(range.first + ((cursor + tried) % range.count));
+        if (held.has(address)) continue;
+        cursor = (cursor + tried + 1) % range.count;
+        writeJson(path, { next: cursor });
+        held.add(address);
+        return address;
+      }
+      throw new OperatingError(
+        'ADDRESSES_EXHAUSTED',
+        `all ${range.count} pod addresses of the node are in use; give it a larger pod CIDR`,
+      );
+    },
+    hold(address) {
+      held.add(address);
+    },
+    release(address) {
+      assert(held.delete(address), `address ${address} is released by its holder`);
+    },
+  };
+}
+
+function isCursor(value: unknown): value is { readonly next: number } {
+  return isRecord(value) && Number.isSafeInteger(value['next']);
+}

@@ -1,0 +1,390 @@
+/**
+ * One container: a process group in a session of its own, from creation to its end.
+ *
+ * Invariants: the record on disk is never ahead of what was done and never more than one step behind it; the phase only
+ * goes created → starting → running → exited; `exited` is written when no process with the container's marker runs and
+ * the log is whole. The group's leader decides the exit: when it ends, the rest of the group is killed, as in a PID
+ * namespace.
+ */
+import { closeSync, fchmodSync, mkdirSync, openSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { Writable } from 'node:stream';
+import { OperatingError, assert, messageOf, sleep, type Clock, type Logger, type Timer } from '@flotilla/base';
+import { spawnConfirmed } from '@flotilla/base/child-process';
+import {
+  type LinuxContainerResources,
+  type LogStream,
+  OutputCollector,
+  type OutputFollower,
+  type OutputLimits,
+} from '@flotilla/cri';
+import {
+  exitCodeOfSignal,
+  identifyChild,
+  isRunning,
+  killMarked,
+  parseSignal,
+  type ProcessIdentity,
+} from '@flotilla/linux';
+import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
+import type { ContainerCgroup } from './container-cgroup.ts';
+import { markerVariable } from './environment.ts';
+import { openContainerInput, writeToContainer, type ContainerInput } from './container-input.ts';
+import type { Command, ContainerPlace, Isolation, Program } from './isolation.ts';
+import { watchMemory } from './memory-limit.ts';
+import { programBegan } from './start-report.ts';
+
+export interface ContainerSurroundings {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: OutputLimits;
+  /** The container's folder: record, raw output, root. */
+  readonly directory: string;
+  /** Value of the marker variable in the environment of all its processes. */
+  readonly marker: string;
+  readonly isolation: Isolation;
+  /** Undefined where the runtime has no cgroups. */
+  readonly cgroup: ContainerCgroup | undefined;
+  readonly pod: SandboxRecord;
+  /** @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  leaderOf(containerId: string): ProcessIdentity;
+  save(record: ContainerRecord): void;
+  changed(container: ContainerProcess, change: 'started' | 'stopped'): void;
+}
+
+/** The exit of a process that ended while no kubelet watched it, in the words of Kubernetes' kubelet. */
+const unwatchedExit: ContainerExit = {
+  exitCode: 137,
+  reason: 'ContainerStatusUnknown',
+  message: 'The process ended while no kubelet watched it; its exit code is not known',
+};
+
+const outOfMemoryExit: ContainerExit = { exitCode: 137, reason: 'OOMKilled', message: '' };
+
+/** How often an adopted process is polled. It is not our child, so its exit causes no event. */
+const adoptedPollMs = 200;
+/** SIGKILL works at once unless the kernel holds the process (a dead network disk). */
+const killTimeoutMs = 10_000;
+
+export class ContainerProcess {
+  #record: ContainerRecord;
+  readonly #surroundings: ContainerSurroundings;
+  readonly #rawDirectory: string;
+  readonly #ended: Promise<void>;
+  #settleEnded: () => void = () => undefined;
+  #collector: OutputCollector | undefined;
+  #input: ContainerInput | undefined;
+  #poll: Timer | undefined;
+  #memory: Timer | undefined;
+  /** Why the runtime itself ended the container. */
+  #ending: ContainerExit | undefined;
+  #kill: { readonly atMs: number; readonly timer: Timer } | undefined;
+  readonly #closed = new AbortController();
+
+  constructor(record: ContainerRecord, surroundings: ContainerSurroundings) {
+    this.#record = record;
+    this.#surroundings = surroundings;
+    this.#rawDirectory = join(surroundings.directory, 'output');
+    this.#ended = new Promise((resolveEnded) => {
+      this.#settleEnded = resolveEnded;
+    });
+    if (record.phase.state === 'exited') this.#settleEnded();
+  }
+
+  get record(): ContainerRecord {
+    return this.#record;
+  }
+
+  get logPath(): string {
+    return resolve(this.#surroundings.pod.config.log_directory, this.#record.config.log_path);
+  }
+
+  /** How a command beside the running container is started. @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER` */
+  programBeside(command: Command): Program {
+    const { isolation, cgroup } = this.#surroundings;
+    const program = isolation.programBeside(this.#place, command, this.leader);
+    return cgroup?.enter(program) ?? program;
+  }
+
+  /** The container's first process. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  get leader(): ProcessIdentity {
+    const { id, phase } = this.#record;
+    if (phase.state === 'running') return phase.process;
+    throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${id} does not run`);
+  }
+
+  /** Resolves when none of its processes runs and its log is whole. */
+  get ended(): Promise<void> {
+    return this.#ended;
+  }
+
+  /** Passes on the container's output from now on. @returns a function that stops it */
+  follow(receive: OutputFollower): () => void {
+    return this.#collector?.follow(receive) ?? (() => undefined);
+  }
+
+  /** Its standard input; undefined when it reads nothing. */
+  write(): Writable | undefined {
+    return writeToContainer(this.#surroundings.directory);
+  }
+
+  /** Ends the container's input: when the container ends, or with `stdinOnce` when its one client's input ends. */
+  endInput(): void {
+    this.#input?.end();
+  }
+
+  /** @throws OperatingError `CONTAINER_START_FAILED`; the container is then exited with code 128. */
+  async start(): Promise<void> {
+    assert(this.#record.phase.state === 'created', 'a container is started once');
+    const startedAtMs = this.#surroundings.clock.wallMs();
+    try {
+      this.#enter({ state: 'starting', startedAtMs });
+      await this.#spawn(startedAtMs);
+    } catch (error) {
+      const message = messageOf(error);
+      await this.#repeatUntil(() => this.#surroundings.cgroup?.remove() ?? true);
+      await this.#exit({ exitCode: 128, reason: 'StartError', message });
+      throw new OperatingError('CONTAINER_START_FAILED', message, { cause: error });
+    }
+  }
+
+  /** Takes over the process that an earlier kubelet started; without one the container has ended unwatched. */
+  adopt(leader: ProcessIdentity | undefined): void {
+    const { phase } = this.#record;
+    assert(phase.state === 'starting' || phase.state === 'running', 'only a started container is adopted');
+    this.#collect();
+    if (!leader) {
+      void this.#leaderEnded(this.#adoptedExit);
+      return;
+    }
+    this.#enter({ state: 'running', startedAtMs: phase.startedAtMs, process: leader });
+    this.#limitMemory(leader);
+    this.#poll = this.#surroundings.clock.every(
+      adoptedPollMs,
+      () => {
+        if (!isRunning(leader)) void this.#leaderEnded(this.#adoptedExit);
+      },
+      { unref: true },
+    );
+  }
+
+  /** @throws OperatingError `CONTAINER_STOP_FAILED` */
+  async stop({
+    timeoutMs,
+    signal,
+  }: {
+    readonly timeoutMs: number;
+    readonly signal?: AbortSignal | undefined;
+  }): Promise<void> {
+    const { phase } = this.#record;
+    if (phase.state !== 'running') return;
+    if (timeoutMs > 0 && !this.#kill) this.#surroundings.isolation.signal(phase.process, this.#stopSignal);
+    this.#killAfter(timeoutMs, phase.process);
+    await this.#endedOr(signal);
+  }
+
+  /** Changes the container's limits. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  limit(resources: LinuxContainerResources): void {
+    const { leader } = this;
+    const { config, phase } = this.#record;
+    this.#surroundings.cgroup?.limit(resources);
+    const score = config.linux?.resources?.oom_score_adj;
+    const linux = {
+      ...config.linux,
+      resources: { ...resources, ...(score !== undefined && { oom_score_adj: score }) },
+    };
+    this.#record = { ...this.#record, config: { ...config, linux } };
+    this.#enter(phase);
+    this.#memory?.cancel();
+    this.#limitMemory(leader);
+  }
+
+  /** Output that came faster than it could be logged. */
+  get droppedBytes(): number {
+    return this.#collector?.droppedBytes ?? 0;
+  }
+
+  /** Releases everything but the process, which keeps running. */
+  detach(): void {
+    this.#closed.abort();
+    this.#poll?.cancel();
+    this.#memory?.cancel();
+    this.#kill?.timer.cancel();
+    this.#collector?.close();
+  }
+
+  /** The timer of the nearest deadline counts; a later one never delays an earlier one. */
+  #killAfter(timeoutMs: number, leader: ProcessIdentity): void {
+    const { clock, isolation } = this.#surroundings;
+    const atMs = clock.monotonicMs() + timeoutMs;
+    if (this.#kill && this.#kill.atMs <= atMs) return;
+    this.#kill?.timer.cancel();
+    this.#kill = { atMs, timer: clock.after(timeoutMs, () => isolation.signal(leader, 'SIGKILL'), { unref: true }) };
+  }
+
+  async #endedOr(signal: AbortSignal | undefined): Promise<void> {
+    const { clock } = this.#surroundings;
+    for (;;) {
+      const remainingMs = (this.#kill?.atMs ?? 0) + killTimeoutMs - clock.monotonicMs();
+      const patience = new AbortController();
+      const stops = [patience.signal, this.#closed.signal, ...(signal ? [signal] : [])];
+      await Promise.race([this.#ended, sleep(clock, Math.max(0, remainingMs), AbortSignal.any(stops))]);
+      patience.abort();
+      if (this.#record.phase.state === 'exited' || this.#closed.signal.aborted || signal?.aborted === true) return;
+      if ((this.#kill?.atMs ?? 0) + killTimeoutMs <= clock.monotonicMs()) {
+        throw new OperatingError('CONTAINER_STOP_FAILED', `the processes of ${this.#record.id} do not end on SIGKILL`);
+      }
+    }
+  }
+
+  get #adoptedExit(): ContainerExit {
+    const code = this.#surroundings.isolation.notedExitCode?.(this.#place);
+    return code === undefined ? unwatchedExit : exitOf(code, null);
+  }
+
+  get #stopSignal(): NodeJS.Signals | number {
+    return parseSignal(this.#record.config.stop_signal ?? 'SIGTERM');
+  }
+
+  get #place(): ContainerPlace {
+    const { directory, marker, pod } = this.#surroundings;
+    return { config: this.#record.config, directory, marker, pod };
+  }
+
+  get #target(): Pick<ContainerPlace, 'target'> {
+    const { pid, target_id: id } = this.#record.config.linux?.security_context?.namespace_options ?? {};
+    return pid === 'TARGET' && id !== undefined ? { target: this.#surroundings.leaderOf(id) } : {};
+  }
+
+  /** Programs that log to /dev/stdout open the file again, maybe as another user. The directory keeps others out. */
+  #openOutput(stream: LogStream): number {
+    const file = openSync(join(this.#rawDirectory, stream), 'a');
+    fchmodSync(file, 0o666);
+    return file;
+  }
+
+  async #spawn(startedAtMs: number): Promise<void> {
+    const { isolation, cgroup } = this.#surroundings;
+    const program = isolation.firstProgram({ ...this.#place, ...this.#target });
+    cgroup?.limit(this.#record.config.linux?.resources ?? {});
+    const { file, args, launch, reportsStart } = cgroup?.enter(program) ?? program;
+    mkdirSync(this.#rawDirectory, { recursive: true, mode: 0o700 });
+    const [stdout, stderr] = [this.#openOutput('stdout'), this.#openOutput('stderr')];
+    this.#input = openContainerInput(this.#surroundings.directory, this.#record.config);
+    const stdin = this.#input?.fd ?? ('ignore' as const);
+    let exited: Promise<ContainerExit>;
+    try {
+      const { child, started } = spawnConfirmed(file, args, {
+        ...launch,
+        detached: true,
+        stdio: [stdin, stdout, stderr, ...(reportsStart ? ['pipe' as const] : [])],
+      });
+      const { pid } = child;
+      exited = new Promise((resolveExit) => {
+        child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
+      });
+      child.unref();
+      // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
+      if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
+      if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
+      await started;
+      if (reportsStart) await programBegan(child.stdio[3]);
+    } finally {
+      for (const fd of [stdin, stdout, stderr]) if (fd !== 'ignore') closeSync(fd);
+    }
+    void exited.then((exit) => this.#leaderEnded(exit));
+    const { phase } = this.#record;
+    if (phase.state === 'running') this.#limitMemory(phase.process);
+    this.#collect();
+    this.#surroundings.changed(this, 'started');
+  }
+
+  #limitMemory(leader: ProcessIdentity): void {
+    const limitBytes = this.#record.config.linux?.resources?.memory_limit_in_bytes ?? 0;
+    if (limitBytes === 0 || this.#surroundings.cgroup?.limitsMemory === true) return;
+    this.#memory = watchMemory({
+      leader: leader.pid,
+      limitBytes,
+      clock: this.#surroundings.clock,
+      exceeded: (usedBytes) => {
+        const message = `The container used ${mebibytes(usedBytes)} MiB of memory, and may use ${mebibytes(limitBytes)}`;
+        this.#ending = { ...outOfMemoryExit, message };
+        this.#surroundings.isolation.signal(leader, 'SIGKILL');
+      },
+    });
+  }
+
+  #collect(): void {
+    if (this.#collector || this.#closed.signal.aborted || this.#record.phase.state === 'exited') return;
+    const { clock, limits, directory, logger } = this.#surroundings;
+    mkdirSync(this.#rawDirectory, { recursive: true });
+    const positionPath = join(directory, 'position.json');
+    this.#collector = new OutputCollector({
+      rawDirectory: this.#rawDirectory,
+      logPath: this.logPath,
+      positionPath,
+      limits,
+      clock,
+      logger,
+    });
+  }
+
+  async #leaderEnded(exit: ContainerExit): Promise<void> {
+    this.#poll?.cancel();
+    this.#memory?.cancel();
+    const { cgroup, marker } = this.#surroundings;
+    if (exit.exitCode !== 0 && cgroup?.ranOutOfMemory() === true) this.#ending = outOfMemoryExit;
+    await this.#repeatUntil(
+      () => killMarked({ variable: markerVariable, prefix: marker }) && (cgroup?.remove() ?? true),
+    );
+    // After a detach, the next kubelet finds no process and no exit code.
+    if (this.#closed.signal.aborted) return;
+    await this.#exit(this.#ending ?? exit);
+  }
+
+  /** A detach ends the attempts too. */
+  async #repeatUntil(succeeds: () => boolean): Promise<void> {
+    const { signal } = this.#closed;
+    for (let waitMs = 5; !signal.aborted && !succeeds(); waitMs = Math.min(1000, waitMs * 2)) {
+      await sleep(this.#surroundings.clock, waitMs, signal);
+    }
+  }
+
+  async #exit(exit: ContainerExit): Promise<void> {
+    this.#collect();
+    await this.#collector?.finish();
+    if (this.#closed.signal.aborted) return;
+    const { phase } = this.#record;
+    assert(phase.state === 'starting' || phase.state === 'running', 'a container ends once');
+    this.#kill?.timer.cancel();
+    this.endInput();
+    const finishedAtMs = this.#surroundings.clock.wallMs();
+    this.#enter({ state: 'exited', startedAtMs: phase.startedAtMs, finishedAtMs, exit });
+    this.#settleEnded();
+    this.#surroundings.changed(this, 'stopped');
+  }
+
+  /**
+   * A start that cannot be recorded does not happen. What cannot be recorded later (a full disk) is found again by the next kubelet:
+   * a running process by its marker, an ended one by its absence.
+   */
+  #enter(phase: ContainerPhase): void {
+    this.#record = { ...this.#record, phase };
+    try {
+      this.#surroundings.save(this.#record);
+    } catch (error) {
+      if (phase.state === 'starting') throw error;
+      const { logger } = this.#surroundings;
+      logger.error('a container could not be recorded', { container: this.#record.id, state: phase.state, err: error });
+    }
+  }
+}
+
+function mebibytes(bytes: number): number {
+  return Math.round(bytes / 2 ** 20);
+}
+
+function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerExit {
+  const exitCode = signal === null ? (code ?? 0) : exitCodeOfSignal(signal);
+  return { exitCode, reason: exitCode === 0 ? 'Completed' : 'Error', message: '' };
+}

@@ -1,0 +1,89 @@
+/** Containers on the machine as it is: its files, its network, and on Linux an address in 127.0.0.0/8 for each pod. */
+import { chownSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import { adjustOomScore, readBootId, signalGroup } from '@flotilla/linux';
+import type { AddressPool } from './address-pool.ts';
+import { prepareRoot, prepareWorkingDirectory } from './container-directory.ts';
+import { processEnvironment } from './environment.ts';
+import type { Command, ContainerPlace, Isolation, Program } from './isolation.ts';
+import { launchUser, type Launch } from './launch.ts';
+import { onTerminal, terminalType } from './terminal.ts';
+
+export interface MachineOptions {
+  /** Addresses of the pods; undefined where pods share the host's. */
+  readonly addresses: AddressPool | undefined;
+  /** Address of the node: that of pods in the host's network. */
+  readonly hostAddress: string;
+}
+
+export function openMachine({ addresses, hostAddress }: MachineOptions): Isolation {
+  return {
+    name: 'process',
+    epoch: readBootId(),
+    // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
+    async openPod(_id, config) {
+      const network = config.linux?.security_context?.namespace_options?.network ?? 'POD';
+      const pool = network === 'POD' ? addresses : undefined;
+      return { address: pool ? pool.allocate() : hostAddress, ownAddress: pool !== undefined };
+    },
+    holdPod({ address, ownAddress }) {
+      if (ownAddress) addresses?.hold(address);
+    },
+    closePod({ address, ownAddress }) {
+      if (ownAddress) addresses?.release(address);
+      return Promise.resolve();
+    },
+    // eslint-disable-next-line typescript/require-await -- as above
+    async prepare({ config }) {
+      if (config.command.length > 0) return config;
+      throw new OperatingError(
+        'INVALID_CONTAINER',
+        'the process runtime has no images, so the container needs a "command" that is installed on the node',
+      );
+    },
+    firstProgram(place) {
+      const { command: words, args, mounts } = place.config;
+      const [command = '', ...more] = [...words, ...args];
+      const root = rootOf(place);
+      prepareRoot(root, mounts);
+      const launch = launchOf(place);
+      if (launch.uid !== undefined || launch.gid !== undefined) chownSync(root, launch.uid ?? 0, launch.gid ?? 0);
+      const program = isAbsolute(command) ? mountedCommand(place, command) : command;
+      return spawned({ words: [program, ...more], tty: place.config.tty === true }, launch);
+    },
+    spawned(pid, { linux }) {
+      const score = linux?.resources?.oom_score_adj;
+      if (score !== undefined) adjustOomScore(pid, score);
+    },
+    programBeside: (place, command) => spawned(command, launchOf(place)),
+    signal: signalGroup,
+  };
+}
+
+function spawned({ words, tty }: Command, launch: Launch): Program {
+  const [file = '', ...args] = tty ? onTerminal(words) : words;
+  return { file, args, launch: tty ? { ...launch, env: { TERM: terminalType, ...launch.env } } : launch };
+}
+
+function rootOf({ directory }: ContainerPlace): string {
+  return join(directory, 'root');
+}
+
+/** How each process of a container is started, its first one and the commands beside it. */
+function launchOf(place: ContainerPlace): Launch {
+  const { config, marker, pod } = place;
+  const root = rootOf(place);
+  const address = pod.ownAddress ? pod.address : undefined;
+  return {
+    cwd: prepareWorkingDirectory(root, config),
+    env: processEnvironment({ envs: config.envs, marker, address, hostname: pod.config.hostname, home: root }),
+    ...launchUser(config),
+  };
+}
+
+/** A program in a volume: `/app/run` with a mount at `/app` is found in the container's directory. */
+function mountedCommand(place: ContainerPlace, command: string): string {
+  const inside = place.config.mounts.some((mount) => command.startsWith(`${mount.container_path}/`));
+  return inside ? join(rootOf(place), command) : command;
+}

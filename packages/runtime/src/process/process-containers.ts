@@ -1,0 +1,464 @@
+/**
+ * Sandboxes and containers that are processes of this machine: a container is a process group with a directory and log
+ * files. An `Isolation` decides what they see of the machine and of each other.
+ *
+ * A new runtime finds every process that an earlier runtime on the same directory started, and adopts or ends it.
+ */
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  OperatingError,
+  createAsyncQueue,
+  endAfter,
+  messageOf,
+  type AsyncQueue,
+  type Clock,
+  type Logger,
+} from '@flotilla/base';
+import {
+  type CallOptions,
+  type Container,
+  type ContainerConfig,
+  type ContainerEventResponse,
+  type ContainerEventType,
+  type ContainerFilter,
+  type ContainerStatus,
+  defaultOutputLimits,
+  type ExecSyncResponse,
+  type LinuxContainerResources,
+  type OutputLimits,
+  type PodSandbox,
+  type PodSandboxConfig,
+  type PodSandboxFilter,
+  type PodSandboxMetadata,
+  type PodSandboxStatus,
+  type RuntimeService,
+} from '@flotilla/cri';
+import {
+  findMarked,
+  isRecord,
+  isRunning,
+  killMarked,
+  type MarkedProcess,
+  readJson,
+  removeTree,
+  writeJson,
+} from '@flotilla/linux';
+import { ContainerProcess } from './container-process.ts';
+import {
+  isContainerRecord,
+  isSandboxRecord,
+  openRecordStore,
+  type ContainerRecord,
+  type RecordStore,
+  type SandboxRecord,
+} from './container-record.ts';
+import { describeContainer, describeSandbox, matchesLabels, sandboxStatusOf, statusOfContainer } from './cri-view.ts';
+import { markerVariable } from './environment.ts';
+import { execSync } from './exec-sync.ts';
+import type { Isolation } from './isolation.ts';
+
+export interface ProcessContainersOptions {
+  readonly directory: string;
+  readonly isolation: Isolation;
+  readonly outputLimits?: OutputLimits;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A running process group, for code that inspects its processes. */
+export interface RunningContainer {
+  readonly record: ContainerRecord;
+  readonly pod: PodSandboxMetadata;
+  /** The pod has an address of its own. */
+  readonly ownAddress: boolean;
+  /** Output that came faster than it could be logged. */
+  readonly droppedBytes: number;
+}
+
+interface Sandbox {
+  record: SandboxRecord;
+  readonly containers: Set<ContainerProcess>;
+}
+
+/** Events that may wait for one reader. */
+const eventQueueCapacity = 4096;
+
+export class ProcessContainers implements RuntimeService {
+  readonly #options: ProcessContainersOptions;
+  readonly #runtimeId: string;
+  readonly #sandboxStore: RecordStore<SandboxRecord>;
+  readonly #containerStore: RecordStore<ContainerRecord>;
+  readonly #sandboxes = new Map<string, Sandbox>();
+  readonly #containers = new Map<string, ContainerProcess>();
+  readonly #readers = new Set<AsyncQueue<ContainerEventResponse>>();
+
+  constructor(options: ProcessContainersOptions) {
+    this.#options = options;
+    this.#runtimeId = readOrDrawId(join(options.directory, 'runtime.json'));
+    this.#sandboxStore = openRecordStore(join(options.directory, 'sandboxes'), isSandboxRecord);
+    this.#containerStore = openRecordStore(join(options.directory, 'containers'), isContainerRecord);
+    this.#restoreSandboxes();
+    this.#restoreContainers();
+  }
+
+  version() {
+    return Promise.resolve({
+      version: '0.1.0',
+      runtime_name: this.#options.isolation.name,
+      runtime_version: '0.1.0',
+      runtime_api_version: 'v1',
+    });
+  }
+
+  status() {
+    const ready = (type: 'RuntimeReady' | 'NetworkReady') => ({ type, status: true, reason: '', message: '' });
+    return Promise.resolve({ status: { conditions: [ready('RuntimeReady'), ready('NetworkReady')] } });
+  }
+
+  async runPodSandbox(request: { readonly config: PodSandboxConfig; readonly runtime_handler?: string }) {
+    const { config, runtime_handler: handler = '' } = request;
+    const { clock, isolation } = this.#options;
+    if (handler !== '' && handler !== isolation.name) {
+      const message = `no runtime for "${handler}" is configured: this node has "${isolation.name}"`;
+      throw new OperatingError('RUNTIME_HANDLER_UNKNOWN', message);
+    }
+    const id = drawId();
+    // A folder without a record tells the next runtime that this one was killed while it opened the sandbox.
+    const directory = this.#sandboxStore.directoryOf(id);
+    mkdirSync(directory);
+    const place = await isolation
+      .openPod(id, config)
+      .catch((error: unknown) => endAfter(error, [() => removeTree(directory)]));
+    const record: SandboxRecord = {
+      id,
+      createdAtMs: clock.wallMs(),
+      config,
+      ...place,
+      state: 'ready',
+      epoch: isolation.epoch,
+    };
+    this.#sandboxStore.write(record);
+    this.#sandboxes.set(record.id, { record, containers: new Set() });
+    return { pod_sandbox_id: record.id };
+  }
+
+  async stopPodSandbox({ pod_sandbox_id: id }: { readonly pod_sandbox_id: string }) {
+    const sandbox = this.#sandboxes.get(id);
+    if (!sandbox) return;
+    if (sandbox.record.state === 'ready') {
+      sandbox.record = { ...sandbox.record, state: 'stopped' };
+      this.#sandboxStore.write(sandbox.record);
+    }
+    await Promise.all([...sandbox.containers].map((container) => container.stop({ timeoutMs: 0 })));
+    // Nothing runs at the address any more; another call may have said so first.
+    if (sandbox.record.state === 'released') return;
+    sandbox.record = { ...sandbox.record, state: 'released' };
+    this.#sandboxStore.write(sandbox.record);
+    await this.#options.isolation.closePod(sandbox.record);
+  }
+
+  async removePodSandbox({ pod_sandbox_id: id }: { readonly pod_sandbox_id: string }) {
+    const sandbox = this.#sandboxes.get(id);
+    if (!sandbox) return;
+    await this.stopPodSandbox({ pod_sandbox_id: id });
+    for (const { record } of sandbox.containers) await this.removeContainer({ container_id: record.id });
+    // Another call may have removed it meanwhile.
+    if (!this.#sandboxes.delete(id)) return;
+    rmSync(this.#sandboxStore.directoryOf(id), { recursive: true, force: true });
+  }
+
+  async podSandboxStatus({ pod_sandbox_id: id }: { readonly pod_sandbox_id: string }): Promise<{
+    readonly status: PodSandboxStatus;
+  }> {
+    return Promise.resolve({ status: sandboxStatusOf(this.#sandbox(id).record) });
+  }
+
+  listPodSandbox({ filter }: { readonly filter?: PodSandboxFilter }) {
+    const items: PodSandbox[] = [];
+    for (const { record } of this.#sandboxes.values()) {
+      const item = describeSandbox(record);
+      if (filter?.id !== undefined && filter.id !== item.id) continue;
+      if (filter?.state !== undefined && filter.state !== item.state) continue;
+      if (matchesLabels(item.labels, filter?.label_selector)) items.push(item);
+    }
+    return Promise.resolve({ items });
+  }
+
+  async createContainer(request: { readonly pod_sandbox_id: string; readonly config: ContainerConfig }) {
+    const { pod_sandbox_id: sandboxId } = request;
+    const sandbox = this.#readySandbox(sandboxId);
+    const id = drawId();
+    const directory = this.#containerStore.directoryOf(id);
+    mkdirSync(directory);
+    try {
+      const config = await this.#options.isolation.prepare({ config: request.config, directory, pod: sandbox.record });
+      // The sandbox may have been stopped meanwhile.
+      this.#readySandbox(sandboxId);
+      const createdAtMs = this.#options.clock.wallMs();
+      const record: ContainerRecord = { id, sandboxId, createdAtMs, config, phase: { state: 'created' } };
+      this.#containerStore.write(record);
+      this.#announce(this.#addContainer(record, sandbox), 'CONTAINER_CREATED_EVENT');
+      return { container_id: id };
+    } catch (error) {
+      await removeTree(directory);
+      throw error;
+    }
+  }
+
+  async startContainer({ container_id: id }: { readonly container_id: string }) {
+    const container = this.#container(id);
+    const { state } = container.record.phase;
+    if (state !== 'created') {
+      throw new OperatingError('CONTAINER_START_FAILED', `the container ${id} was started before: it is ${state}`);
+    }
+    await container.start();
+  }
+
+  async stopContainer(request: { readonly container_id: string; readonly timeout: number }, options?: CallOptions) {
+    const container = this.#containers.get(request.container_id);
+    await container?.stop({ timeoutMs: request.timeout * 1000, signal: options?.signal });
+  }
+
+  // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
+  async updateContainerResources(request: { readonly container_id: string; readonly linux: LinuxContainerResources }) {
+    this.#container(request.container_id).limit(request.linux);
+  }
+
+  async removeContainer({ container_id: id }: { readonly container_id: string }) {
+    const container = this.#containers.get(id);
+    if (!container) return;
+    await container.stop({ timeoutMs: 0 });
+    if (!this.#containers.delete(id)) return;
+    container.detach();
+    this.#sandboxes.get(container.record.sandboxId)?.containers.delete(container);
+    await removeTree(this.#containerStore.directoryOf(id));
+    this.#announce(container, 'CONTAINER_DELETED_EVENT');
+  }
+
+  listContainers({ filter }: { readonly filter?: ContainerFilter }) {
+    const containers: Container[] = [];
+    for (const { record } of this.#containers.values()) {
+      const item = describeContainer(record);
+      if (filter?.id !== undefined && filter.id !== item.id) continue;
+      if (filter?.state !== undefined && filter.state !== item.state) continue;
+      if (filter?.pod_sandbox_id !== undefined && filter.pod_sandbox_id !== item.pod_sandbox_id) continue;
+      if (matchesLabels(item.labels, filter?.label_selector)) containers.push(item);
+    }
+    return Promise.resolve({ containers });
+  }
+
+  // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
+  async containerStatus({ container_id: id }: { readonly container_id: string }): Promise<{
+    readonly status: ContainerStatus;
+  }> {
+    const container = this.#container(id);
+    return { status: statusOfContainer(container.record, container.logPath) };
+  }
+
+  async execSync(
+    request: { readonly container_id: string; readonly cmd: readonly string[]; readonly timeout: number },
+    options?: CallOptions,
+  ): Promise<ExecSyncResponse> {
+    const container = this.#container(request.container_id);
+    return execSync({
+      cmd: request.cmd,
+      program: container.programBeside({ words: request.cmd, tty: false }),
+      timeoutMs: request.timeout * 1000,
+      clock: this.#options.clock,
+      signal: options?.signal,
+    });
+  }
+
+  getContainerEvents({ signal }: { readonly signal: AbortSignal }): AsyncIterable<ContainerEventResponse> {
+    const queue = createAsyncQueue<ContainerEventResponse>(eventQueueCapacity);
+    this.#readers.add(queue);
+    const end = (): void => {
+      this.#readers.delete(queue);
+      queue.end();
+    };
+    if (signal.aborted) end();
+    else signal.addEventListener('abort', end, { once: true });
+    return queue;
+  }
+
+  /** @throws OperatingError `CONTAINER_NOT_FOUND` */
+  find(id: string): ContainerProcess {
+    return this.#container(id);
+  }
+
+  /** Holds the files that a container wrote, volumes aside. */
+  directoryOf(id: string): string {
+    return this.#containerStore.directoryOf(id);
+  }
+
+  /** Value of the marker variable → the container whose processes carry it. */
+  running(): ReadonlyMap<string, RunningContainer> {
+    const running = new Map<string, RunningContainer>();
+    for (const { record, droppedBytes } of this.#containers.values()) {
+      const sandbox = this.#sandboxes.get(record.sandboxId);
+      if (record.phase.state !== 'running' || !sandbox) continue;
+      const { config, ownAddress } = sandbox.record;
+      running.set(this.#markerOf(record.id), { record, pod: config.metadata, ownAddress, droppedBytes });
+    }
+    return running;
+  }
+
+  /** The prefix of all containers' markers. */
+  get markerPrefix(): string {
+    return `${this.#runtimeId}/`;
+  }
+
+  /** Detaches from all processes. They keep running. */
+  detach(): void {
+    for (const container of this.#containers.values()) container.detach();
+    for (const reader of this.#readers) reader.end();
+    this.#readers.clear();
+  }
+
+  #restoreSandboxes(): void {
+    const { records, damaged } = this.#sandboxStore.readAll();
+    for (const id of damaged) {
+      this.#sweep(id);
+      this.#forget(this.#sandboxStore.directoryOf(id));
+    }
+    for (const record of records) {
+      const sandbox: Sandbox = { record, containers: new Set() };
+      if (record.state === 'ready' && record.epoch !== this.#options.isolation.epoch)
+        sandbox.record = { ...record, state: 'stopped' };
+      this.#sandboxes.set(record.id, sandbox);
+      if (record.state === 'released') this.#sweep(record.id);
+      else this.#options.isolation.holdPod(record);
+    }
+  }
+
+  #sweep(sandbox: string): void {
+    const { isolation, logger } = this.#options;
+    isolation.sweepPod?.(sandbox).catch((error: unknown) => {
+      logger.warn('parts of an ended sandbox stay', { sandbox, reason: messageOf(error) });
+    });
+  }
+
+  /** Each marked process belongs to a container that runs or just started; all others are ended here and now. */
+  #restoreContainers(): void {
+    const marked = this.#findMarked();
+    const { records, damaged } = this.#containerStore.readAll();
+    for (const id of damaged) this.#forget(this.#containerStore.directoryOf(id));
+    for (const record of records) {
+      const sandbox = this.#sandboxes.get(record.sandboxId);
+      if (!sandbox) {
+        this.#forget(this.#containerStore.directoryOf(record.id));
+        continue;
+      }
+      const container = this.#addContainer(record, sandbox);
+      const { state } = record.phase;
+      if (state !== 'starting' && state !== 'running') continue;
+      const marker = this.#markerOf(record.id);
+      const leader = leaderOf(record, marked.get(marker) ?? []);
+      if (leader) marked.delete(marker);
+      container.adopt(leader);
+      this.#options.logger.info(leader ? 'adopted a container' : 'a container ended while nobody watched', {
+        container: record.config.metadata.name,
+        pod: sandbox.record.config.metadata.name,
+        namespace: sandbox.record.config.metadata.namespace,
+        pid: leader?.pid,
+      });
+    }
+    for (const marker of marked.keys()) killMarked({ variable: markerVariable, prefix: marker });
+  }
+
+  #findMarked(): Map<string, MarkedProcess[]> {
+    const byMarker = new Map<string, MarkedProcess[]>();
+    for (const found of findMarked(markerVariable, this.markerPrefix)) {
+      const others = byMarker.get(found.marker);
+      if (others) others.push(found);
+      else byMarker.set(found.marker, [found]);
+    }
+    return byMarker;
+  }
+
+  #forget(directory: string): void {
+    this.#options.logger.warn('removed a damaged record', { directory });
+    removeTree(directory).catch((error: unknown) => {
+      this.#options.logger.warn('a damaged record stays', { directory, reason: messageOf(error) });
+    });
+  }
+
+  #addContainer(record: ContainerRecord, sandbox: Sandbox): ContainerProcess {
+    const { clock, logger, isolation, outputLimits = defaultOutputLimits } = this.#options;
+    const container = new ContainerProcess(record, {
+      clock,
+      logger,
+      limits: outputLimits,
+      directory: this.#containerStore.directoryOf(record.id),
+      marker: this.#markerOf(record.id),
+      isolation,
+      cgroup: isolation.cgroupOf?.(record.id),
+      pod: sandbox.record,
+      leaderOf: (id) => this.#container(id).leader,
+      save: (changed) => this.#containerStore.write(changed),
+      changed: (source, change) =>
+        this.#announce(source, change === 'started' ? 'CONTAINER_STARTED_EVENT' : 'CONTAINER_STOPPED_EVENT'),
+    });
+    this.#containers.set(record.id, container);
+    sandbox.containers.add(container);
+    return container;
+  }
+
+  #announce(container: ContainerProcess, type: ContainerEventType): void {
+    const sandbox = this.#sandboxes.get(container.record.sandboxId);
+    if (!sandbox) return;
+    const event: ContainerEventResponse = {
+      container_id: container.record.id,
+      container_event_type: type,
+      created_at: BigInt(this.#options.clock.wallMs()) * 1_000_000n,
+      pod_sandbox_status: sandboxStatusOf(sandbox.record),
+    };
+    for (const reader of this.#readers) {
+      if (!reader.push(event)) this.#options.logger.warn('a reader of container events is too slow', { type });
+    }
+  }
+
+  #markerOf(containerId: string): string {
+    return `${this.#runtimeId}/${containerId}`;
+  }
+
+  #sandbox(id: string): Sandbox {
+    const sandbox = this.#sandboxes.get(id);
+    if (!sandbox) throw new OperatingError('SANDBOX_NOT_FOUND', `there is no pod sandbox ${id}`);
+    return sandbox;
+  }
+
+  #readySandbox(id: string): Sandbox {
+    const sandbox = this.#sandbox(id);
+    if (sandbox.record.state === 'ready') return sandbox;
+    throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${id} is stopped; run a new one`);
+  }
+
+  #container(id: string): ContainerProcess {
+    const container = this.#containers.get(id);
+    if (!container) throw new OperatingError('CONTAINER_NOT_FOUND', `there is no container ${id}`);
+    return container;
+  }
+}
+
+/** The recorded process if it still runs; without a recorded one (a crash in the middle of a start) the marked session leader. */
+function leaderOf({ phase }: ContainerRecord, marked: readonly MarkedProcess[]) {
+  if (phase.state === 'running') return isRunning(phase.process) ? phase.process : undefined;
+  return marked.find((candidate) => candidate.leader)?.identity;
+}
+
+function readOrDrawId(path: string): string {
+  const known = readJson(
+    path,
+    (value): value is { readonly id: string } => isRecord(value) && typeof value['id'] === 'string',
+  );
+  const id = known?.id ?? drawId();
+  writeJson(path, { id });
+  return id;
+}
+
+function drawId(): string {
+  return randomBytes(16).toString('hex');
+}

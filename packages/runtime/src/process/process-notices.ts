@@ -1,0 +1,111 @@
+/** Looks at the pods' processes every few seconds, and yields what their owners should know, each thing once. */
+import { sleep, type Clock } from '@flotilla/base';
+import type { RuntimeNotice } from '@flotilla/cri';
+import { wildcardListeners } from '@flotilla/linux';
+import { markerVariable } from './environment.ts';
+import type { ProcessContainers, RunningContainer } from './process-containers.ts';
+
+const checkMs = 5_000;
+/**
+ * Finding listeners means reading the open files of all processes. So the pause doubles after each check, up to this
+ * limit.
+ */
+const longestPauseMs = 60_000;
+
+export interface NoticesOptions {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** Pods listen on the machine's ports, where one that listens on all addresses is in the way of others. */
+  readonly portsAreShared: boolean;
+  /** The kernel keeps the containers' limits of processor time. */
+  readonly limitsCpu: boolean;
+}
+
+export async function* processNotices(
+  containers: ProcessContainers,
+  { clock, signal, portsAreShared, limitsCpu }: NoticesOptions,
+): AsyncGenerator<RuntimeNotice> {
+  const listeners = portsAreShared ? new ListenersOnAllAddresses(containers, clock) : undefined;
+  let told = new Set<string>();
+  while (!signal.aborted) {
+    const found = new Map([
+      ...(listeners?.look() ?? []),
+      ...droppedOutput(containers),
+      ...(limitsCpu ? [] : unlimited(containers)),
+    ]);
+    for (const [key, notice] of found) if (!told.has(key)) yield notice;
+    told = new Set(found.keys());
+    await sleep(clock, checkMs, signal);
+  }
+}
+
+/** Findings by subject: the same thing has the same key at the next look. */
+type Findings = Iterable<readonly [string, RuntimeNotice]>;
+
+/**
+ * Finds programs that listen on all addresses. It checks soon after a container has started, then less and less often.
+ */
+class ListenersOnAllAddresses {
+  readonly #containers: ProcessContainers;
+  readonly #clock: Clock;
+  /** Markers of the containers that were looked at. */
+  #markers = '';
+  #pauseMs = 0;
+  #dueMs = 0;
+  #found: Findings = [];
+
+  constructor(containers: ProcessContainers, clock: Clock) {
+    this.#containers = containers;
+    this.#clock = clock;
+  }
+
+  /** Returns the findings of the last look, or of a new look if one is due. */
+  look(): Findings {
+    const nowMs = this.#clock.monotonicMs();
+    const running = new Map([...this.#containers.running()].filter(([, { ownAddress }]) => ownAddress));
+    const markers = [...running.keys()].join(' ');
+    if (markers !== this.#markers) {
+      this.#markers = markers;
+      this.#pauseMs = 0;
+      this.#dueMs = nowMs;
+    }
+    if (nowMs < this.#dueMs) return this.#found;
+    this.#pauseMs = Math.min(longestPauseMs, Math.max(checkMs, 2 * this.#pauseMs));
+    this.#dueMs = nowMs + this.#pauseMs;
+    this.#found = running.size === 0 ? [] : [...this.#find(running)];
+    return this.#found;
+  }
+
+  *#find(running: ReadonlyMap<string, RunningContainer>): Findings {
+    for (const { marker, port } of wildcardListeners(markerVariable, this.#containers.markerPrefix)) {
+      const container = running.get(marker);
+      if (!container) continue;
+      const message =
+        `container ${container.record.config.metadata.name} listens on port ${port} of all addresses of the machine: ` +
+        'no other pod can use that port; let it listen on the address in $POD_IP';
+      yield [`${marker} ${port}`, { pod: container.pod, type: 'Warning', reason: 'ListensOnAllAddresses', message }];
+    }
+  }
+}
+
+/** Only the first such container is reported, because the cause is the machine. */
+function* unlimited(containers: ProcessContainers): Findings {
+  for (const { record, pod } of containers.running().values()) {
+    if ((record.config.linux?.resources?.cpu_quota ?? 0) === 0) continue;
+    const message =
+      'limits of processor time are not enforced on this node: that takes the sandbox runtime and cgroup v2, as root or under ' +
+      '"systemd-run --user --scope -p Delegate=yes"; a container above its limit of memory is ended, as elsewhere';
+    yield ['processor limits', { pod, type: 'Warning', reason: 'CPULimitNotEnforced', message }];
+    return;
+  }
+}
+
+function* droppedOutput(containers: ProcessContainers): Findings {
+  for (const [marker, { record, pod, droppedBytes }] of containers.running()) {
+    if (droppedBytes === 0) continue;
+    const message =
+      `container ${record.config.metadata.name} writes faster than its log can take: a part of its output is not in the log; ` +
+      'let it write less';
+    yield [`${marker} output`, { pod, type: 'Warning', reason: 'OutputDropped', message }];
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * The process runtime: containers as plain processes, on Linux and macOS, without root and without images. Nothing is isolated and limits
+ * are not enforced: it runs programs that are trusted with the kubelet's own user. What it does not do: see the package's README.
+ */
+import { join } from 'node:path';
+import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
+import type { NodeRuntime, OutputLimits } from '@flotilla/cri';
+import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory } from '@flotilla/linux';
+import { fileOwners } from '../file-owners.ts';
+import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
+import { openAddressPool, parseCidr } from './address-pool.ts';
+import { startGuard } from './guard.ts';
+import { openMachine } from './machine.ts';
+import { ProcessContainers } from './process-containers.ts';
+import { processNotices } from './process-notices.ts';
+import { processStats } from './process-stats.ts';
+import { processStreaming } from './process-streaming.ts';
+
+export interface ProcessRuntimeOptions {
+  /** Everything the runtime keeps, logs aside. */
+  readonly directory: string;
+  /** The node whose containers these are. */
+  readonly owner: DirectoryOwner;
+  /** Range of the pods' addresses in 127.0.0.0/8, e.g. `127.20.1.0/24`. Without one, and outside of Linux, pods share the host's address. */
+  readonly podCidr: string | undefined;
+  /** Address of the node: that of pods in the host's network. */
+  readonly hostAddress: string;
+  /** Whether the containers end when this process is killed (on Linux). Default: they run on, and the next runtime adopts them. */
+  readonly endsWhenKilled?: boolean;
+  readonly outputLimits?: OutputLimits;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Adopts or ends every process that an earlier runtime on the directory started.
+ * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NOT_SUPPORTED`
+ */
+export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime {
+  if (process.platform === 'win32') {
+    const text = 'pods need process groups, `ps` and symbolic links, which Windows does not give: run Flotilla in WSL';
+    throw new OperatingError('NOT_SUPPORTED', text);
+  }
+  const { directory, owner, podCidr, hostAddress, clock } = options;
+  const range = podCidr === undefined || process.platform !== 'linux' ? undefined : parseCidr(podCidr);
+  claimDirectory(directory, owner);
+  const lock = lockDirectory(directory);
+  let containers: ProcessContainers;
+  try {
+    const addresses = range && openAddressPool({ range, path: join(directory, 'addresses.json') });
+    containers = new ProcessContainers({ ...options, isolation: openMachine({ addresses, hostAddress }) });
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+  const isGuarded = options.endsWhenKilled === true && process.platform === 'linux';
+  const guard = isGuarded ? startGuard(containers.markerPrefix) : undefined;
+  return {
+    containers,
+    images: undefined,
+    plainProcesses: { user: process.getuid?.() ?? 0 },
+    stats: processStats(containers, { clock, podsHaveNetworks: false }),
+    streaming: processStreaming({
+      containers,
+      clock,
+      async dialPod({ pod_sandbox_id: id, port }, options) {
+        const { status } = await containers.podSandboxStatus({ pod_sandbox_id: id });
+        return dialTcp({ host: status.network.ip, port }, options);
+      },
+    }),
+    fileOwners: isRootOfMachine() ? fileOwners((words) => words) : undefined,
+    podsHaveOwnPorts: false,
+    ignores: ignoredFieldsOf.process,
+    refuses: refusedFieldsOf.process,
+    dial: dialTcp,
+    notices: ({ signal }) => processNotices(containers, { clock, signal, portsAreShared: true, limitsCpu: false }),
+    async close() {
+      containers.detach();
+      lock.release();
+      await guard?.leave();
+    },
+  };
+}

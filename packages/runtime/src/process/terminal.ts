@@ -1,0 +1,55 @@
+/** Terminals for programs, made by the machine's `script`: Node has none of its own. */
+import { readlinkSync } from 'node:fs';
+import { sleep, type Clock } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import type { TerminalSize } from '@flotilla/cri';
+import { descendantsOf, toolEnvironment } from '@flotilla/linux';
+
+/** Returns the command that runs a program on a terminal. The command exits with the program's exit code. */
+export function onTerminal(words: readonly string[]): readonly string[] {
+  if (process.platform !== 'linux') return ['script', '-q', '/dev/null', ...words];
+  const command = `exec ${words.map(quote).join(' ')}`;
+  return ['script', '--quiet', '--flush', '--return', '--echo', 'always', '--command', command, '/dev/null'];
+}
+
+/** For a program on a terminal that brings no TERM: that of container runtimes. */
+export const terminalType = 'xterm';
+
+function quote(word: string): string {
+  return `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+const lookMs = 20;
+/** The longest wait for a terminal. Normally it appears at once, or never. */
+const patienceMs = 5_000;
+
+/** Tells the terminal below process `pid` its size, as soon as there is one. The kernel tells the program. */
+export async function resizeTerminal(
+  pid: number,
+  { width, height }: TerminalSize,
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<void> {
+  const untilMs = clock.monotonicMs() + patienceMs;
+  while (!signal.aborted && clock.monotonicMs() < untilMs) {
+    const terminal = descendantsOf(pid)
+      .map((child) => `/proc/${child}/fd/0`)
+      .find(isTerminal);
+    if (terminal !== undefined) {
+      const size = ['rows', String(height), 'cols', String(width)];
+      const child = spawn('stty', ['-F', terminal, ...size], { env: toolEnvironment(), stdio: 'ignore' });
+      // A terminal that has just ended needs no size.
+      child.on('error', () => undefined);
+      return;
+    }
+    await sleep(clock, lookMs, signal);
+  }
+}
+
+function isTerminal(path: string): boolean {
+  try {
+    return /^\/dev\/pts\/\d+$/.test(readlinkSync(path));
+  } catch {
+    // The process has ended.
+    return false;
+  }
+}

@@ -1,0 +1,252 @@
+/** The commands that start a container's first program in namespaces of its own, and others beside it. */
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import type { Mount } from '@flotilla/cri';
+import { readJson, toolEnvironment } from '@flotilla/linux';
+import { markerVariable } from '../process/environment.ts';
+import type { Command, ContainerPlace, Program } from '../process/isolation.ts';
+import { onTerminal, terminalType } from '../process/terminal.ts';
+import { defaultPath, prepareMachineRoot, readOnlyBind, type RootPlace } from './container-root.ts';
+import { completeImage, imageOf, mountImage, prepareImageRoot, type KeptImage } from './image-root.ts';
+import { mountImageVolumes } from './image-volumes.ts';
+import { sharesIpc } from './pod-ipc.ts';
+import { rightsOf } from './rights.ts';
+import { begin } from './starter.ts';
+import { prepareSubPathPins } from './sub-path-pins.ts';
+import { mountVolumes } from './volume-mounts.ts';
+
+/**
+ * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would
+ * wait for it too, but forgets the exit code of a child that was killed. What the shell itself says of that child
+ * ("Killed") is discarded. The first argument is a file for the exit code: a later kubelet is not the shell's parent,
+ * and finds the code there.
+ */
+const awaitFirst = 'exec 7>"$1" 5>&2 2>/dev/null; shift; "$@" 2>&5 5>&- 7>&-; code=$?; echo $code >&7; exit $code';
+
+/** Undefined for a container that runs, that ended with its world, or that shares its processes with others. */
+export function notedExitCode(place: ContainerPlace): number | undefined {
+  return readJson(exitCodeFile(place), (value): value is number => Number.isInteger(value));
+}
+
+function exitCodeFile({ directory }: ContainerPlace): string {
+  return join(directory, 'exit-code');
+}
+
+interface RootWishes {
+  readonly isReadOnly: boolean;
+  /** The container's mount namespace gets the later mounts of the machine. Only volumes that ask for those may show them. */
+  readonly follows: boolean;
+}
+
+/**
+ * Arguments: root, table of mounts, host name, number of volumes, and for each volume its source, target, kind and options. Volumes are
+ * mounted from inside, where a link that another container left in one of them leads to nothing of the machine.
+ */
+const makeContainer = (
+  image: KeptImage | undefined,
+  { isReadOnly, follows }: RootWishes,
+): string => `root=$1 table=$2 volumes=$4
+hostname "$3"
+shift 4
+mount -a -T "$table"
+${follows ? 'mount --make-rprivate "$root"' : ''}
+${image ? mountImage(image) : ''}cd "$root"
+pivot_root . old
+${completeImage}${mountVolumes}umount -l /old
+mount -o remount,bind,ro,nodev /
+${isReadOnly ? 'mount -o remount,bind,ro,nodev /image\n' : ''}`;
+
+/** Arguments: directory, PATH, and the program's words. */
+const findProgram = `directory=$1 search=$2:
+shift 2
+cd "$directory"
+case $1 in */*) found=$1 search= ;; *) found= ;; esac
+while [ -n "$search" ]; do
+  found=\${search%%:*}/$1
+  search=\${search#*:}
+  if [ -f "$found" ] && [ -x "$found" ]; then search=; fi
+done
+if ! { [ -f "$found" ] && [ -x "$found" ]; }; then echo "there is no program \\"$1\\" in the container" >&2; exit 127; fi
+`;
+
+export interface Doorway {
+  /** The arguments of `nsenter` that lead to the pod's network in the world, or to the container's first program. */
+  readonly enter: readonly string[];
+  /** Whether processes there can become other users. */
+  readonly hasOtherUsers: boolean;
+  /**
+   * Whether `enter` leads to a PID namespace that is shared with other containers. Default: the container gets its own.
+   */
+  readonly sharesProcesses?: boolean;
+}
+
+export function firstProgram(place: RootPlace, doorway: Doorway): Program {
+  const { enter, hasOtherUsers, sharesProcesses = false } = doorway;
+  const { config, pod } = place;
+  const image = imageOf(place);
+  const root = image ? prepareImageRoot(place, image) : prepareMachineRoot(place);
+  const { tty = false } = config;
+  const beginning = beginProgram(place, { hasOtherUsers, isFirst: true, tty });
+  const isReadOnly = config.linux?.security_context?.readonly_rootfs === true;
+  // Only the first process of a new PID namespace needs a parent that waits for it.
+  const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh', exitCodeFile(place)];
+  // Directories that the image wants are there as if they were its own. Later, none can be made in a file system that is read-only.
+  const own = (path: string): string[] => ['', path, 'own', ''];
+  const follows = config.mounts.some(followsMachine);
+  const pins = prepareSubPathPins(config.mounts, dirname(root.path));
+  const volumes = [
+    ...(image?.volumes ?? []).flatMap(own),
+    ...config.mounts.flatMap((mount) => volumeArguments(mount, pins.pinOf(mount))),
+    ...own(config.working_dir || '/'),
+  ];
+  const ofImages = mountImageVolumes(config.mounts);
+  const preparation = [root.path, root.mountTable, pod.config.hostname, String(volumes.length / 4), ...volumes];
+  const words = programArguments(place, [...config.command, ...config.args]);
+  // The terminal is the container's own, so it is made when the container is.
+  const onOwnTerminal = onTerminal(['sh', '-c', `set -e\nexec 4>&2 2>&3\n${beginning.script}`, 'sh', ...words]);
+  const parts = [...pins.args, ...ofImages.args, ...preparation, ...(tty ? onOwnTerminal : words)];
+  const making = `set -e\nexec 4>&2 2>&3\n${pins.script}${ofImages.script}${makeContainer(image, { isReadOnly, follows })}`;
+  const script = `${making}${tty ? 'exec "$@" 2>&4' : beginning.script}`;
+  return {
+    file: 'nsenter',
+    args: [
+      ...enter,
+      'unshare',
+      '--mount',
+      `--propagation=${follows ? 'slave' : 'private'}`,
+      '--uts',
+      ...(sharesIpc(pod.config) ? [] : ['--ipc']),
+      '--cgroup',
+      ...namespaces,
+      'sh',
+      '-c',
+      script,
+      'sh',
+      ...parts,
+    ],
+    launch: { cwd: '/', env: { ...environment(place, tty), ...beginning.env } },
+    reportsStart: true,
+  };
+}
+
+export function programBeside(
+  place: ContainerPlace,
+  { words, tty }: Command,
+  { enter, hasOtherUsers }: Doorway,
+): Program {
+  const { script, env } = beginProgram(place, { hasOtherUsers, isFirst: false, tty });
+  const shell = ['sh', '-c', `set -e\n${script}`, 'sh', ...programArguments(place, words)];
+  return {
+    file: 'nsenter',
+    args: [...enter, ...(tty ? onTerminal(shell) : shell)],
+    launch: { cwd: '/', env: { ...environment(place, tty), ...env } },
+  };
+}
+
+function programArguments({ config }: ContainerPlace, words: readonly string[]): string[] {
+  const path = config.envs.findLast(({ key }) => key === 'PATH')?.value ?? defaultPath;
+  return [config.working_dir || '/', path, ...words];
+}
+
+/**
+ * The program's variables are passed as `V0`, `V1` and so on, and get their real names at the last moment. So they
+ * cannot affect the machine's programs that prepare the container, and do not appear in a process list.
+ */
+function environment(place: ContainerPlace, tty: boolean): NodeJS.ProcessEnv {
+  const carriers = variablesOf(place, tty).map((variable, index) => [`V${index}`, variable] as const);
+  return { ...toolEnvironment(), [markerVariable]: place.marker, ...Object.fromEntries(carriers) };
+}
+
+function variablesOf({ config, marker, pod }: ContainerPlace, tty: boolean): string[] {
+  const variables = new Map([
+    ['PATH', defaultPath],
+    ...(tty ? [['TERM', terminalType] as const] : []),
+    ['HOME', (config.linux?.security_context?.run_as_user?.value ?? 0) === 0 ? '/root' : '/'],
+    ['HOSTNAME', pod.config.hostname],
+    ...config.envs.map(({ key, value }) => [key, value] as const),
+    [markerVariable, marker],
+  ]);
+  return [...variables].map(([name, value]) => `${name}=${value}`);
+}
+
+interface Beginning {
+  readonly hasOtherUsers: boolean;
+  /** Whether this is the container's first program, which reports its start. */
+  readonly isFirst: boolean;
+  readonly tty: boolean;
+}
+
+/** Shell text that replaces the shell by the program, as the container's user and with its rights; and variables that the text needs. */
+function beginProgram(place: ContainerPlace, { hasOtherUsers, isFirst, tty }: Beginning) {
+  const user = userOf(place);
+  const rights = rightsOf(place.config);
+  const variables = variablesOf(place, tty).map((_, index) => `"$V${index}"`);
+  const program = `-i ${variables.join(' ')} "$@"`;
+  const report = isFirst ? "printf '\\0' >&3\n" : '';
+  const restore = isFirst ? ' 2>&4 3>&- 4>&-' : '';
+  const tool: typeof begin = imageOf(place) ? begin : (name) => name;
+  const inside = `set -e\n${findProgram}${report}exec ${tool('env')} ${program}${restore}`;
+  const isRoot = user.uid === 0 && user.gid === 0;
+  // A user other than root has no rights to drop.
+  const last =
+    rights.mustDrop && (hasOtherUsers || isRoot)
+      ? `chroot /image ${tool('setpriv')} ${rights.final} ${hasOtherUsers ? changeUser(user) : ''}`
+      : changeRoot(user, hasOtherUsers);
+  const script = `${adjustOomScore(place)}exec setpriv ${rights.entering} ${last} ${tool('sh')} -c "$BEGIN" sh "$@"`;
+  return { script, env: { BEGIN: inside } };
+}
+
+/** Shell text. To lower the score takes `CAP_SYS_RESOURCE` on the machine; without that the container keeps the kubelet's score. */
+function adjustOomScore({ config }: ContainerPlace): string {
+  const score = config.linux?.resources?.oom_score_adj;
+  return score === undefined ? '' : `{ echo ${score} > /proc/self/oom_score_adj; } 2>/dev/null || :\n`;
+}
+
+interface User {
+  readonly uid: number;
+  readonly gid: number;
+  readonly groups: readonly number[];
+}
+
+function userOf({ config }: ContainerPlace): User {
+  const {
+    run_as_user: user,
+    run_as_group: group,
+    supplemental_groups: groups = [],
+  } = config.linux?.security_context ?? {};
+  return { uid: Number(user?.value ?? 0), gid: Number(group?.value ?? 0), groups: groups.map(Number) };
+}
+
+/** Further words for `setpriv`. */
+function changeUser({ uid, gid, groups }: User): string {
+  return `--reuid=${uid} --regid=${gid} ${groups.length > 0 ? `--groups=${groups.join(',')}` : '--clear-groups'}`;
+}
+
+/** The program that makes the image the root directory. Changing it needs rights that other users than root lack. */
+function changeRoot({ uid, gid, groups }: User, hasOtherUsers: boolean): string {
+  if (hasOtherUsers) return `chroot --userspec=${uid}:${gid} --groups=${groups.join(',')} /image`;
+  if (uid === 0 && gid === 0) return 'chroot /image';
+  // An ordinary user has only one uid, which a new user namespace can map to any number.
+  return `unshare --user --map-user=${uid} --map-group=${gid} --root=/image`;
+}
+
+/** Whether a volume is to show the later mounts of the machine. A container's own mounts never leave it. */
+export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): boolean {
+  return propagation !== 'PROPAGATION_PRIVATE';
+}
+
+function volumeArguments(mount: Mount, pin: string | undefined): string[] {
+  const { host_path: hostPath, container_path: containerPath, readonly } = mount;
+  if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} is not there`);
+  // From inside the container, a link of the machine would lead to the container's own files.
+  const source = realpathSync(hostPath);
+  const kind = statSync(source).isDirectory() ? 'directory' : 'file';
+  const options = readonly ? readOnlyBind(source) : writableBind(source);
+  return [pin ?? source, containerPath, kind, followsMachine(mount) ? options : `${options},rprivate`];
+}
+
+/** Root of a container may create devices but must not use them: nothing else protects the machine's disks. */
+function writableBind(source: string): string {
+  return source.startsWith('/dev/') && !source.startsWith('/dev/shm/') ? 'rbind' : 'rbind,nodev';
+}

@@ -1,0 +1,247 @@
+/**
+ * The two root directories of a container. The outer one has the machine's programs that prepare the container and
+ * start commands in it. They run with all rights, so the outer root is read-only and no volume is mounted there. The
+ * container sees `/image` in it as `/`.
+ *
+ * Without an image, that is a directory which the container may write to, with the machine's programs in it, read-only.
+ * Its /etc has only those files of the machine that programs need and that are no secret. Home directories, /var and
+ * the rest of the machine are not there.
+ */
+import { formatResolverFile } from '@flotilla/base';
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readlinkSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, isAbsolute, join, normalize } from 'node:path';
+import type { Mount } from '@flotilla/cri';
+import { lockedOptions } from '@flotilla/linux';
+import type { ContainerPlace } from '../process/isolation.ts';
+import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from './pod-ipc.ts';
+
+/** The directory in which containers find the running Node, unless it lies on their PATH anyway. */
+const nodeDirectory = '/node';
+/** The variable PATH of containers that bring none. */
+export const defaultPath = `/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${nodeDirectory}`;
+
+const programDirectories = ['/usr', '/opt'];
+/** Links into /usr, or on some systems directories of programs. */
+const programLinks = ['/bin', '/sbin', '/lib', '/lib32', '/lib64'];
+const publicSettings = [
+  'alternatives',
+  'fonts',
+  'ld.so.cache',
+  'localtime',
+  'mime.types',
+  'perl',
+  'protocols',
+  'services',
+  'ssl/certs',
+  'ssl/openssl.cnf',
+].map((name) => `/etc/${name}`);
+const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
+/** The files of the machine that the outer root has. */
+const toolFiles = ['/usr', '/etc/alternatives', '/etc/ld.so.cache'];
+const outerDirectories = ['/dev/pts', '/dev/shm', '/etc', '/image', '/old', '/proc', '/run'];
+const ownDirectories = ['/dev', '/etc', '/home', '/proc', '/run', '/var/lib', '/var/log'];
+const sharedDirectories = ['/tmp', '/var/tmp'];
+/** Parts of /proc that tell about the machine: the first are hidden, the others can't be written to. These are containerd's lists. */
+const hiddenOfProc = ['kcore', 'keys', 'latency_stats', 'sched_debug', 'timer_list'].map((name) => `/proc/${name}`);
+const fixedOfProc = ['bus', 'fs', 'irq', 'sys', 'sysrq-trigger'].map((name) => `/proc/${name}`);
+
+/** Containers see those files of the machine that are below its directories of programs. */
+export function isSeenByContainers(path: string): boolean {
+  return [...programDirectories, ...programLinks].some((directory) => normalize(path).startsWith(`${directory}/`));
+}
+
+export interface RootPlace extends ContainerPlace {
+  /** Files and directories among the machine's programs that the container sees as empty (`private-paths.ts`). */
+  readonly covered: readonly string[];
+}
+
+export interface ContainerRoot {
+  readonly path: string;
+  /** The mounts that complete the root, as a file for `mount -a`. */
+  readonly mountTable: string;
+}
+
+/** Makes the outer root of a container that was never started, with an empty `/image`. */
+export function prepareOuterRoot(place: RootPlace): ContainerRoot {
+  // A program that a container's root user marks as setuid must be out of reach for the machine's users.
+  const directory = join(place.directory, 'sandbox');
+  mkdirSync(directory, { mode: 0o700 });
+  const path = join(directory, 'root');
+  for (const name of outerDirectories) mkdirSync(join(path, name), { recursive: true });
+  linkStandardStreams(path);
+  writeSettings(path, place);
+  const mountTable = join(directory, 'fstab');
+  const tools = programMounts(toolFiles, { root: path, volumes: [], covered: place.covered });
+  const mounts = [...tools, ...kernelMounts(path, place)];
+  writeFileSync(mountTable, mounts.map(formatMount).join(''));
+  return { path, mountTable };
+}
+
+/** Makes both roots of a container without an image. */
+export function prepareMachineRoot(place: RootPlace): ContainerRoot {
+  const outer = prepareOuterRoot(place);
+  const root = join(outer.path, 'image');
+  for (const name of ownDirectories) mkdirSync(join(root, name), { recursive: true });
+  for (const name of sharedDirectories) {
+    mkdirSync(join(root, name), { recursive: true });
+    chmodSync(join(root, name), 0o1777);
+  }
+  mkdirSync(join(root, '/root'), { mode: 0o700 });
+  symlinkSync('../run', join(root, '/var/run'));
+  writeSettings(root, place);
+  const view = { root, volumes: place.config.mounts, covered: place.covered };
+  const programs = programMounts([...programDirectories, ...publicSettings], view);
+  appendFileSync(outer.mountTable, [...programs, ...runningNode(root)].map(formatMount).join(''));
+  return outer;
+}
+
+interface TableMount {
+  readonly source: string;
+  readonly target: string;
+  readonly type?: string;
+  readonly options: string;
+}
+
+/** The mounts that put files of the machine into a root, in the order in which they are done; makes what they are mounted on. */
+function programMounts(files: readonly string[], view: MachineView): TableMount[] {
+  const { root, covered } = view;
+  const links = programLinks.filter((link) => existsSync(link));
+  for (const link of links.filter(isLink)) symlinkSync(relativeLink(link), join(root, link));
+  const readOnly = [...files, ...links.filter((link) => !isLink(link))]
+    .filter((source) => existsSync(source))
+    .flatMap((source) => [
+      machineMount(source, view),
+      ...covered.filter((path) => path.startsWith(`${source}/`) && existsSync(path)).map((path) => cover(path, root)),
+    ]);
+  return [{ source: root, target: root, options: 'bind,nodev' }, ...readOnly];
+}
+
+function cover(path: string, root: string): TableMount {
+  const target = join(root, path);
+  if (!statSync(path).isDirectory()) return { source: '/dev/null', target, options: 'bind' };
+  return { source: 'empty', target, type: 'tmpfs', options: 'ro,mode=755' };
+}
+
+/** The same for /dev and /proc. */
+function kernelMounts(root: string, { config: { linux }, pod }: ContainerPlace): TableMount[] {
+  const isWhole = linux?.security_context?.unmasked_proc === true;
+  const proc = join(root, 'proc');
+  return [
+    ...devices.map((source) => ({ source, target: makeTarget(root, { source }), options: 'bind' })),
+    {
+      source: 'devpts',
+      target: join(root, '/dev/pts'),
+      type: 'devpts',
+      options: 'newinstance,ptmxmode=0666,mode=0620,nosuid,noexec',
+    },
+    sharesIpc(pod.config)
+      ? { source: sharedMemoryOf(pod.id), target: join(root, '/dev/shm'), options: 'bind' }
+      : { source: 'shm', target: join(root, '/dev/shm'), type: 'tmpfs', options: sharedMemoryOptions },
+    { source: 'proc', target: proc, type: 'proc', options: 'nosuid,nodev,noexec' },
+    ...(isWhole ? [] : hiddenOfProc).filter(existsSync).map((name) => ({
+      source: '/dev/null',
+      target: join(root, name),
+      options: 'bind',
+    })),
+    ...(isWhole ? [] : fixedOfProc).filter(existsSync).map((name) => ({
+      source: join(root, name),
+      target: join(root, name),
+      options: 'bind,ro,nosuid,nodev,noexec',
+    })),
+  ];
+}
+
+interface MachineView {
+  readonly root: string;
+  readonly volumes: readonly Mount[];
+  readonly covered: readonly string[];
+}
+
+/**
+ * A directory of the machine, read-only. A volume below it may need a directory that the machine lacks: that one lies in a layer over it.
+ */
+function machineMount(source: string, { root, volumes }: MachineView): TableMount {
+  const target = makeTarget(root, { source });
+  const missing = volumes
+    .map((mount) => ({ source: mount.host_path, path: normalize(mount.container_path) }))
+    .filter(({ path }) => path.startsWith(`${source}/`) && !existsSync(path));
+  if (missing.length === 0) return { source, target, options: readOnlyBind(source) };
+  for (const volume of missing) makeTarget(root, volume);
+  const layers = [target, source].map((layer) => layer.replace(/[\\:]/g, '\\$&')).join(':');
+  return { source: 'overlay', target, type: 'overlay', options: `ro,nosuid,nodev,lowerdir=${layers}` };
+}
+
+/** Mounts only the program file: its directory may be a user's home. */
+function runningNode(root: string): TableMount[] {
+  const source = process.execPath;
+  if (defaultPath.split(':').some((directory) => source === join(directory, 'node'))) return [];
+  const target = makeTarget(root, { source, path: join(nodeDirectory, 'node') });
+  return [{ source, target, options: readOnlyBind(source) }];
+}
+
+export function readOnlyBind(source: string): string {
+  return ['rbind', 'ro', 'nosuid', 'nodev', ...lockedOptions(source)].join(',');
+}
+
+function makeTarget(root: string, { source, path = source }: { readonly source: string; readonly path?: string }) {
+  const target = join(root, path);
+  mkdirSync(dirname(target), { recursive: true });
+  if (statSync(source).isDirectory()) mkdirSync(target, { recursive: true });
+  else writeFileSync(target, '');
+  return target;
+}
+
+function isLink(path: string): boolean {
+  return lstatSync(path).isSymbolicLink();
+}
+
+/** Links of a root directory may be absolute; in a container's directory they must not lead out of it while it is made. */
+function relativeLink(path: string): string {
+  const target = readlinkSync(path);
+  return isAbsolute(target) ? target.slice(1) : target;
+}
+
+function linkStandardStreams(root: string): void {
+  const links = { ptmx: 'pts/ptmx', fd: '/proc/self/fd', stdin: 'fd/0', stdout: 'fd/1', stderr: 'fd/2' };
+  for (const [name, target] of Object.entries(links)) symlinkSync(target, join(root, '/dev', name));
+}
+
+function writeSettings(root: string, { config, pod }: ContainerPlace): void {
+  const { run_as_user: user, run_as_group: group } = config.linux?.security_context ?? {};
+  const [uid, gid] = [user?.value ?? 0, group?.value ?? 0];
+  const { hostname } = pod.config;
+  const users = ['root:x:0:0:root:/root:/bin/sh', 'nobody:x:65534:65534:nobody:/:/bin/sh'];
+  const groups = ['root:x:0:', 'tty:x:5:', 'nogroup:x:65534:'];
+  if (uid !== 0 && uid !== 65_534) users.push(`user:x:${uid}:${gid}::/:/bin/sh`);
+  if (![0, 5, 65_534].includes(gid)) groups.push(`user:x:${gid}:`);
+  const settings: Readonly<Record<string, readonly string[]>> = {
+    passwd: users,
+    group: groups,
+    hostname: [hostname],
+    'nsswitch.conf': ['passwd: files', 'group: files', 'hosts: files dns'],
+  };
+  const { dns_config: dns } = pod.config;
+  if (dns) writeFileSync(join(root, '/etc/resolv.conf'), formatResolverFile(dns), { mode: 0o644 });
+  for (const [name, lines] of Object.entries(settings)) {
+    writeFileSync(join(root, '/etc', name), `${lines.join('\n')}\n`, { mode: 0o644 });
+  }
+}
+
+export function formatMount({ source, target, type = 'none', options }: TableMount): string {
+  return `${escapeField(source)} ${escapeField(target)} ${type} ${escapeField(options)} 0 0\n`;
+}
+
+/** Fields of the table end at a blank. */
+function escapeField(path: string): string {
+  return path.replace(/[\s\\#]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
+}

@@ -1,0 +1,59 @@
+/**
+ * Volumes that are made of images. Each has a directory in the container's own, in which the layers are put together as those of a container's
+ * image are. That happens in the container's mount namespace, so the mounts end with the container.
+ */
+import { chmodSync, mkdirSync, symlinkSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { assert } from '@flotilla/base';
+import type { ContainerConfig, Mount } from '@flotilla/cri';
+import type { Images } from '@flotilla/oci';
+import { imageOf, keepImage, mountImage } from './image-root.ts';
+
+/** Gives each such mount the `host_path` at which its files will be. @throws OperatingError `INVALID_CONTAINER` */
+export async function prepareImageVolumes(
+  config: ContainerConfig,
+  container: string,
+  images: Images,
+): Promise<ContainerConfig> {
+  const mounts = [...config.mounts];
+  for (const [index, mount] of mounts.entries()) {
+    if (!mount.image) continue;
+    const directory = join(container, `volume-${index}`);
+    // The image's setuid programs must be out of reach for the machine's users.
+    mkdirSync(directory, { mode: 0o700 });
+    const { layers, canOverlay } = await images.layersOf(mount.image.image, directory);
+    keepImage(directory, { layers, canOverlay, volumes: [], starter: '' });
+    for (const name of ['root/image', 'upper', 'work', 'files']) mkdirSync(join(directory, name), { recursive: true });
+    chmodSync(join(directory, 'upper'), 0o755);
+    for (const [number, layer] of layers.entries()) symlinkSync(layer, join(directory, String(number)));
+    mounts[index] = { ...mount, host_path: join(directory, 'files'), readonly: true };
+  }
+  return { ...config, mounts };
+}
+
+/** Shell text that mounts these volumes at their `host_path`, and the arguments that the text takes off the shell's list. */
+export function mountImageVolumes(mounts: readonly Mount[]): {
+  readonly script: string;
+  readonly args: readonly string[];
+} {
+  const ofImages = mounts.filter(({ image }) => image !== undefined);
+  return {
+    script: ofImages.map(scriptFor).join(''),
+    args: ofImages.flatMap(({ host_path: path, image_sub_path: subPath = '' }) => [dirname(path), subPath]),
+  };
+}
+
+/** A link in the image must not lead a sub-path to the machine's files. */
+function scriptFor({ host_path: path }: Mount): string {
+  const image = imageOf({ directory: dirname(path) });
+  assert(image !== undefined, 'a volume is prepared when its container is made');
+  return `(
+root=$1/root
+${mountImage(image)}whole=$(realpath root/image)
+if ! cd -P "$whole/$2" 2>/dev/null; then echo "the image of a volume has no directory $2" >&2; exit 1; fi
+case $PWD/ in "$whole"/*) ;; *) echo "the path $2 leads out of the volume by a link" >&2; exit 1 ;; esac
+mount --bind "$PWD" "$whole/../../files"
+)
+shift 2
+`;
+}

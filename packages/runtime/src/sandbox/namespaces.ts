@@ -1,0 +1,150 @@
+/** Containers in namespaces of a world: each pod has a network with an address, each container files, processes and a host name. */
+import { existsSync, realpathSync } from 'node:fs';
+import { containerCgroup } from '../process/container-cgroup.ts';
+import type { ContainerPlace, Isolation } from '../process/isolation.ts';
+import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
+import type { ContainerConfig, Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
+import { firstOfNamespace, mountOf, sendSignal, signalGroup, type UserSpace, userSpaceRemedy } from '@flotilla/linux';
+import type { Images } from '@flotilla/oci';
+import { firstProgram, followsMachine, notedExitCode, programBeside } from './container-program.ts';
+import { keepImage } from './image-root.ts';
+import { prepareImageVolumes } from './image-volumes.ts';
+import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
+import type { PodLinks } from './pod-links.ts';
+import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod-processes.ts';
+import { pathsToCover } from './private-paths.ts';
+import { enterContainer, enterWorld, podNetwork, type World } from './world.ts';
+
+export interface NamespacesOptions {
+  readonly world: World;
+  readonly links: PodLinks;
+  /** The node's own addresses in the world: those of pods in its network. */
+  readonly nodeAddresses: readonly [string, ...string[]];
+  readonly users: UserSpace;
+  readonly images: Images;
+  /** The directory of the programs that start the programs of images. */
+  readonly starter: string;
+  /** The paths of the machine that no container may see. */
+  readonly privatePaths: readonly string[];
+  /** Takes a notice that the owner of a pod should read. */
+  tell(notice: RuntimeNotice): void;
+}
+
+export function openNamespaces(options: NamespacesOptions): Isolation {
+  const { world, links, nodeAddresses, images, starter, tell } = options;
+  const { hasOtherUsers } = options.users;
+  /** The sandboxes whose owners were already warned that there is only one user. */
+  const warned = new Set<string>();
+  const { pid, startTime, bootId } = world.identity;
+  const epoch = `${bootId}/${pid}/${startTime}`;
+  /** The `nsenter` argument for a shared PID namespace; empty for a container that has its own. */
+  const processesOf = ({ pod, target }: ContainerPlace): readonly string[] => {
+    const first = target && firstOfNamespace(target);
+    if (first !== undefined) return [`--pid=/proc/${first}/ns/pid`];
+    return sharesProcesses(pod.config) ? [enterPodProcesses(world, pod.id)] : [];
+  };
+  return {
+    name: 'sandbox',
+    epoch,
+    async openPod(id, config) {
+      const endings: EndStep[] = [];
+      const ownAddress = config.linux?.security_context?.namespace_options?.network !== 'NODE';
+      try {
+        for (const { open, close } of sharedBy(config)) {
+          await open(world, id);
+          endings.unshift(() => close(world, id));
+        }
+        const [address, ...furtherAddresses] = ownAddress ? await links.add(id, config.metadata) : nodeAddresses;
+        return { address, furtherAddresses, ownAddress };
+      } catch (error) {
+        return await endAfter(error, endings);
+      }
+    },
+    holdPod({ address, ownAddress }) {
+      if (ownAddress) links.hold(address);
+    },
+    async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
+      warned.delete(id);
+      if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(world, id);
+      if (ownAddress) await links.remove({ id, address, isInWorld: openedIn === epoch });
+    },
+    async sweepPod(id) {
+      if (hasPodProcesses(world, id)) await closePodProcesses(world, id);
+      if (hasPodIpc(world, id)) await closePodIpc(world, id);
+      if (existsSync(podNetwork(world, id))) await links.discard(id);
+    },
+    async prepare({ config: asked, directory, pod }) {
+      const config = await prepareImageVolumes(asked, directory, images);
+      for (const mount of config.mounts.filter(cannotFollow)) tell(notSharedNotice(pod.config.metadata, mount));
+      const image = await images.prepare(config, directory);
+      if (image && !hasOtherUsers && isRoot(image.config) && !warned.has(pod.id)) {
+        warned.add(pod.id);
+        tell(oneUserNotice(pod.config.metadata, config.metadata.name));
+      }
+      if (image) keepImage(directory, { ...image, starter });
+      if (image || config.command.length > 0) return image?.config ?? config;
+      throw new OperatingError(
+        'INVALID_CONTAINER',
+        `the node has no image "${config.image.image}", and without one the container needs a "command" that the machine has`,
+      );
+    },
+    firstProgram(place) {
+      const network = place.pod.ownAddress ? podNetwork(world, place.pod.id) : world.network;
+      const ipc = sharesIpc(place.pod.config) ? [enterPodIpc(world, place.pod.id)] : [];
+      const enter = [...enterWorld({ ...world, network }), ...ipc];
+      const shared = processesOf(place);
+      // The last of several such arguments counts.
+      const doorway = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
+      return firstProgram({ ...place, covered: pathsToCover(options.privatePaths) }, doorway);
+    },
+    programBeside(place, command, leader) {
+      const first = firstOfNamespace(leader);
+      if (first === undefined) {
+        throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${place.config.metadata.name} does not run`);
+      }
+      return programBeside(place, command, { enter: enterContainer(world.identity, first), hasOtherUsers });
+    },
+    notedExitCode,
+    cgroupOf: (id) => (world.cgroup === undefined ? undefined : containerCgroup({ parent: world.cgroup, id })),
+    signal(leader, signal) {
+      // As in containerd, only the first program gets the signal. When it ends, the kernel ends the container's other
+      // processes. Only then do the programs end that started it and wait for its exit code.
+      const first = firstOfNamespace(leader);
+      if (first !== undefined) sendSignal(first, signal);
+      else if (signal === 'SIGKILL') signalGroup(leader, signal);
+    },
+  };
+}
+
+/** The namespaces, beside the network, that are the pod's and not each container's. */
+function sharedBy(config: PodSandboxConfig) {
+  return [
+    ...(sharesProcesses(config) ? [{ open: openPodProcesses, close: closePodProcesses }] : []),
+    ...(sharesIpc(config) ? [{ open: openPodIpc, close: closePodIpc }] : []),
+  ];
+}
+
+function sharesProcesses({ linux }: PodSandboxConfig): boolean {
+  return linux?.security_context?.namespace_options?.pid === 'POD';
+}
+
+function isRoot({ linux }: ContainerConfig): boolean {
+  return (linux?.security_context?.run_as_user?.value ?? 0) === 0;
+}
+
+function cannotFollow(mount: Mount): boolean {
+  return (
+    followsMachine(mount) && existsSync(mount.host_path) && mountOf(realpathSync(mount.host_path))?.isShared !== true
+  );
+}
+
+function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): RuntimeNotice {
+  const message = `mounts below ${path} do not propagate: run "mount --make-rshared /" on the machine before Flotilla starts`;
+  return { pod, type: 'Warning', reason: 'MountNotShared', message };
+}
+
+/** Many images start as root and become another user, as those of nginx and of databases do. Nothing in them says so beforehand. */
+function oneUserNotice(pod: PodSandboxMetadata, container: string): RuntimeNotice {
+  const message = `container ${container} can't change its user, and fails if its image wants that: ${userSpaceRemedy()}`;
+  return { pod, type: 'Warning', reason: 'OnlyOneUser', message };
+}

@@ -1,0 +1,59 @@
+/** Capabilities of a container's root user, as arguments of `setpriv`. */
+import { OperatingError } from '@flotilla/base';
+import type { ContainerConfig } from '@flotilla/cri';
+
+/** Those that containerd gives by default. */
+const defaults: readonly string[] = [
+  'audit_write',
+  'chown',
+  'dac_override',
+  'fowner',
+  'fsetid',
+  'kill',
+  'mknod',
+  'net_bind_service',
+  'net_raw',
+  'setfcap',
+  'setgid',
+  'setpcap',
+  'setuid',
+  'sys_chroot',
+];
+
+/** Capabilities with which the machine's programs make an image the root directory and change to the container's user. */
+const toEnter: readonly string[] = ['setgid', 'setpcap', 'setuid', 'sys_chroot'];
+
+/** Arguments of `setpriv`. */
+export interface Rights {
+  /** For the container's own program. */
+  readonly final: string;
+  /** The capabilities of the programs that enter an image, which need a few more. */
+  readonly entering: string;
+  /** Whether those extra capabilities must be dropped, because the container may not have them. */
+  readonly mustDrop: boolean;
+}
+
+/** @throws OperatingError `INVALID_CONTAINER` */
+export function rightsOf({ linux }: ContainerConfig): Rights {
+  const { privileged = false, capabilities, no_new_privs: isFixed = true } = linux?.security_context ?? {};
+  const added = (capabilities?.add_capabilities ?? []).map(plainName);
+  const dropped = (capabilities?.drop_capabilities ?? []).map(plainName);
+  const first = privileged || added.includes('all') ? ['all'] : dropped.includes('all') ? [] : defaults;
+  const given = new Set([...first, ...added]);
+  const taken = new Set(dropped.filter((name) => name !== 'all'));
+  const set = ['-all', ...[...given].map((name) => `+${name}`), ...[...taken].map((name) => `-${name}`)];
+  const argumentsOf = (names: readonly string[]): string =>
+    `${isFixed ? '--no-new-privs ' : ''}--inh-caps=-all --bounding-set=${names.join(',')}`;
+  return {
+    final: argumentsOf(set),
+    entering: argumentsOf([...set, ...toEnter.map((name) => `+${name}`)]),
+    mustDrop: toEnter.some((name) => taken.has(name) || !(given.has(name) || given.has('all'))),
+  };
+}
+
+/** Kubernetes has them in capitals, with and without `CAP_`. */
+function plainName(name: string): string {
+  // The API server takes any text as a name, and the name becomes part of a script that runs with all rights.
+  if (!/^\w+$/.test(name)) throw new OperatingError('INVALID_CONTAINER', `"${name}" is not the name of a capability`);
+  return name.toLowerCase().replace(/^cap_/, '');
+}

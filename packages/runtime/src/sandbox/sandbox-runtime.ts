@@ -1,0 +1,129 @@
+/**
+ * The sandbox runtime: pods with a network, files, processes and a host name of their own, for every user of a Linux machine, without a
+ * container engine. Containers run the machine's own programs. The pods end with their world, whose owner is the caller.
+ */
+import { join } from 'node:path';
+import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
+import type { NodeRuntime, OutputLimits } from '@flotilla/cri';
+import { claimDirectory, type DirectoryOwner, lockDirectory, userSpaceOf } from '@flotilla/linux';
+import { type CniSettings, type Ipv6Place, openCni } from '@flotilla/network';
+import { createImages, imageDirectoryFor, openImageLibrary, type RegistrySettings } from '@flotilla/oci';
+import { fileOwners } from '../file-owners.ts';
+import { groupFields, ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
+import { openAddressPool, parseCidr } from '../process/address-pool.ts';
+import { controllersBelow } from '../process/container-cgroup.ts';
+import { ProcessContainers } from '../process/process-containers.ts';
+import { processNotices } from '../process/process-notices.ts';
+import { processStats } from '../process/process-stats.ts';
+import { processStreaming } from '../process/process-streaming.ts';
+import { openNamespaces } from './namespaces.ts';
+import { podDialer } from './pod-dialer.ts';
+import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod-links.ts';
+import { openNodeNetwork } from './pod-network.ts';
+import { hasProgram } from './machine-programs.ts';
+import { makeStarter } from './starter.ts';
+import { createToldNotices } from '../told-notices.ts';
+import type { World } from './world.ts';
+
+export interface SandboxRuntimeOptions {
+  readonly world: World;
+  /** Everything the runtime keeps, logs aside. */
+  readonly directory: string;
+  /** The node whose containers these are. */
+  readonly owner: DirectoryOwner;
+  /** Range of the pods' addresses, e.g. `10.244.1.0/24`. The first one is the node's, unless the node has the machine's network. */
+  readonly podCidr: string;
+  /** Address of pods in the node's network. Default: that of the router. */
+  readonly nodeAddress?: string;
+  /** The IPv6 range and address, in a dual-stack cluster. Pods then have an address of each family. */
+  readonly ipv6?: Ipv6Place | undefined;
+  /** Plugins that connect the pods and give them addresses; for a world with the machine's network. Default: the runtime does both. */
+  readonly cni?: CniSettings | undefined;
+  /** Directory of the images; other nodes of the machine may share it. Default: the image directory of this process's user. */
+  readonly imageDirectory?: string | undefined;
+  readonly registries?: RegistrySettings | undefined;
+  /** Socket in the file system of a proxy that leads to registries. Default: registries are reached directly. */
+  readonly registryProxy?: string | undefined;
+  /** Files and directories that containers must not see, even below /usr or /opt. The home, `directory` and the images are private anyway. */
+  readonly privatePaths?: readonly string[];
+  readonly outputLimits?: OutputLimits;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Adopts every container that an earlier runtime on the directory started in this world.
+ * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `WORLD_COMMAND_FAILED`
+ */
+export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promise<NodeRuntime> {
+  const { world, directory, owner, podCidr, clock } = options;
+  const { imageDirectory = imageDirectoryFor(directory), registries, registryProxy, privatePaths = [] } = options;
+  const firstAddress = ipv4Text(parseCidr(podCidr).first);
+  const { nodeAddress = firstAddress } = options;
+  claimDirectory(directory, owner);
+  const lock = lockDirectory(directory);
+  const users = userSpaceOf(world.identity);
+  const notices = createToldNotices();
+  const library = openImageLibrary({ directory: imageDirectory, registries, registryProxy, clock });
+  const images = createImages({ library, users, clock });
+  let containers: ProcessContainers;
+  try {
+    const links = await openLinks(options, world.hasMachineNetwork ? nodeAddress : firstAddress);
+    containers = new ProcessContainers({
+      ...options,
+      isolation: openNamespaces({
+        world,
+        links,
+        nodeAddresses: options.ipv6 ? [nodeAddress, options.ipv6.nodeAddress] : [nodeAddress],
+        users,
+        images,
+        starter: makeStarter(directory),
+        privatePaths: [...privatePaths, directory, imageDirectory, process.env['HOME'] ?? '/'],
+        tell: notices.tell,
+      }),
+    });
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+  const limitsCpu = world.cgroup !== undefined && controllersBelow(world.cgroup).includes('cpu');
+  return {
+    containers,
+    images: images.service,
+    hasProgram,
+    mountsImages: true,
+    stats: processStats(containers, { clock, podsHaveNetworks: true }),
+    streaming: processStreaming({ containers, clock, dialPod: podDialer(world, containers) }),
+    fileOwners: users.hasOtherUsers ? fileOwners((words) => users.command(words)) : undefined,
+    podsHaveOwnPorts: true,
+    ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
+    refuses: refusedFieldsOf.sandbox,
+    dial: world.access.dial,
+    notices: ({ signal }) =>
+      notices.read(signal, processNotices(containers, { clock, signal, portsAreShared: false, limitsCpu })),
+    close() {
+      containers.detach();
+      lock.release();
+      return library.close();
+    },
+  };
+}
+
+async function openLinks(options: SandboxRuntimeOptions, router: string): Promise<PodLinks> {
+  const { world, directory, cni, logger } = options;
+  if (cni) return pluginLinks(world, await openCni({ ...cni, directory: join(directory, 'cni'), logger }));
+  const { first, count } = parseCidr(options.podCidr);
+  const ipv6 = options.ipv6 && ipv6Of(options.ipv6, first);
+  await openNodeNetwork(world, router, ipv6?.router);
+  const range = { first: first + 1, count: count - 1 };
+  const addresses = openAddressPool({ range, path: join(directory, 'addresses.json') });
+  return routedLinks(world, { addresses, router, ipv6 });
+}
+
+/** A pod has the same place in both ranges: 10.244.1.7 goes with fd00:10:244:1::7. @param router number of the router's address of IPv4 */
+function ipv6Of({ podCidr }: Ipv6Place, router: number): Ipv6Links {
+  return {
+    router: ipAddressIn(podCidr, 1),
+    addressFor: (address) => ipAddressIn(podCidr, 1 + (ipv4Number(address) ?? router) - router),
+  };
+}

@@ -1,0 +1,125 @@
+/**
+ * Checks whether this user can run sandboxed pods on this machine. It starts a trial pod, because no setting tells for
+ * sure.
+ */
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
+import { leaveLastWill, missingPackages } from '@flotilla/linux';
+import { openSandboxRuntime } from './sandbox-runtime.ts';
+import { type OwnWorld, openWorld } from './world.ts';
+
+/** Why sandboxed pods do not work here. Both fields are sentences without a full stop. */
+export interface SandboxRefusal {
+  readonly works: false;
+  readonly reason: string;
+  readonly remedy: string;
+}
+
+/** Starts a world and a pod in it, and ends them; some 100 ms. Leaves nothing, also when this process is killed meanwhile. */
+export async function trySandbox(): Promise<{ readonly works: true } | SandboxRefusal> {
+  const trial = await tryWorld();
+  if (trial.works) await trial.world.close();
+  return trial.works ? { works: true } : trial;
+}
+
+/** A world in which a pod was started and ended, and nothing else happened yet; or why there is none. */
+export async function tryWorld(): Promise<{ readonly works: true; readonly world: OwnWorld } | SandboxRefusal> {
+  if (process.platform !== 'linux') {
+    return { works: false, reason: 'only Linux has namespaces', remedy: 'use a Linux machine' };
+  }
+  const missing = missingPackages();
+  if (missing.length > 0) {
+    const reason = `programs of ${missing.join(', ')} are not installed`;
+    return { works: false, reason, remedy: `install the packages ${missing.join(', ')}` };
+  }
+  try {
+    return { works: true, world: await openTriedWorld() };
+  } catch (error) {
+    if (codeOf(error) === undefined) throw error;
+    return { works: false, reason: messageOf(error), remedy: remedyFor(readSetting) };
+  }
+}
+
+async function openTriedWorld(): Promise<OwnWorld> {
+  const world = await openWorld();
+  try {
+    await startTrialPod(world);
+    return world;
+  } catch (error) {
+    return await endAfter(error, [() => world.close()]);
+  }
+}
+
+/** The processes of the pod may write for a moment longer than their world's owner lives. */
+const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
+
+async function startTrialPod(world: OwnWorld): Promise<void> {
+  // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
+  const directory = join(tmpdir(), `flotilla-trial-${randomUUID()}`);
+  const will = leaveLastWill(removal, [directory]);
+  const endings: EndStep[] = [() => will.execute()];
+  try {
+    mkdirSync(directory, { mode: 0o700 });
+    const runtime = await openSandboxRuntime({
+      world,
+      directory: join(directory, 'runtime'),
+      owner: { clusterId: 'trial', nodeName: 'trial' },
+      podCidr: '10.244.0.0/24',
+      imageDirectory: join(directory, 'images'),
+      clock: systemClock,
+      logger: silentLogger,
+    });
+    endings.unshift(() => runtime.close());
+    await runTrue(runtime.containers, directory);
+  } finally {
+    await endAll(endings);
+  }
+}
+
+async function runTrue(containers: RuntimeService, directory: string): Promise<void> {
+  const metadata = { name: 'trial', uid: 'trial', namespace: 'default', attempt: 0 };
+  const common = { metadata, labels: {}, annotations: {} };
+  const sandbox = { ...common, hostname: 'trial', log_directory: directory, port_mappings: [] };
+  const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandbox });
+  const container = { image: { image: '' }, command: ['true'], args: [], working_dir: '', envs: [], mounts: [] };
+  const { container_id: containerId } = await containers.createContainer({
+    pod_sandbox_id: id,
+    config: { ...common, ...container, log_path: 'log' },
+    sandbox_config: sandbox,
+  });
+  await containers.startContainer({ container_id: containerId });
+  await containers.removePodSandbox({ pod_sandbox_id: id });
+}
+
+/** A setting of the kernel, by its path below /proc/sys; undefined where there is none. */
+export type ReadSetting = (path: string) => string | undefined;
+
+const readSetting: ReadSetting = (path) => {
+  try {
+    return readFileSync(join('/proc/sys', path), 'utf8').trim();
+  } catch {
+    // The kernel may lack the setting, or the system may hide it. Then it is not a known reason.
+    return undefined;
+  }
+};
+
+/** Settings that forbid user namespaces: path, the value that does, and the command that allows them. */
+const forbidding = [
+  ['kernel/apparmor_restrict_unprivileged_userns', '1', 'kernel.apparmor_restrict_unprivileged_userns=0'],
+  ['kernel/unprivileged_userns_clone', '0', 'kernel.unprivileged_userns_clone=1'],
+  ['user/max_user_namespaces', '0', 'user.max_user_namespaces=10000'],
+] as const;
+
+/** Returns the remedy for a failed trial pod, found in the settings that are known to forbid it. */
+export function remedyFor(read: ReadSetting): string {
+  const found = forbidding.find(([path, value]) => read(path) === value);
+  if (found) return `run: sudo sysctl -w ${found[2]}`;
+  return (
+    'if this is a container, start it with ' +
+    '--security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined'
+  );
+}

@@ -1,0 +1,131 @@
+/**
+ * The nodes of a cluster in one world: each a machine of its own, with a network, an address and a range for its pods. A bridge in the
+ * world's own network joins them, and each has a route to the pods of every other. The world's own network is their way out.
+ */
+import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
+import type { Ipv6Place } from '@flotilla/network';
+import type { OwnWorld } from './world.ts';
+import { nodeNetworkName } from './world.ts';
+
+export interface WorldNode {
+  readonly name: string;
+  readonly address: string;
+  /** Range of its pods, e.g. `10.244.1.0/24`. */
+  readonly podCidr: string;
+  /** Present in a dual-stack cluster. */
+  readonly ipv6?: Ipv6Place | undefined;
+}
+
+export interface WorldNodesOptions {
+  readonly nodes: readonly WorldNode[];
+  /** The world's own address on the bridge, and the length of the prefix that it shares with the nodes, e.g. `10.243.0.1/24`. */
+  readonly gateway: string;
+  /** The range of services. Each node delivers traffic for it locally, to its proxy. */
+  readonly serviceCidr: string;
+  /** The IPv6 gateway and range, in a dual-stack cluster. */
+  readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string } | undefined;
+}
+
+/**
+ * A proxy in userspace listens at the addresses of services. For IPv6 the route to them is not enough: binding must be allowed too.
+ *
+ * Arguments: commands for `ip` in the world's own network; for each node the name of its network, and its commands.
+ */
+const script = `set -e
+printf "%s" "$1" | ip -batch -
+shift
+number=0
+while [ $# -gt 0 ]; do
+  number=$((number + 1))
+  ip netns add "$1"
+  ip link add "node$number" master nodes up type veth peer name eth0 netns "$1"
+  nsenter --net="/run/netns/$1" sh -ec '
+printf "%s" "$1" | ip -batch -
+echo 1 > /proc/sys/net/ipv4/ip_forward
+if [ -e /proc/sys/net/ipv6 ]; then
+  echo 1 > /proc/sys/net/ipv6/conf/all/forwarding
+  echo 1 > /proc/sys/net/ipv6/ip_nonlocal_bind
+fi' sh "$2"
+  shift 2
+done`;
+
+export function openWorldNodes(world: OwnWorld, options: WorldNodesOptions): Promise<void> {
+  const { nodes, gateway, serviceCidr, ipv6 } = options;
+  const [router = '', prefixLength = ''] = gateway.split('/');
+  const programs = nodes.flatMap((node) => {
+    const others = nodes.filter(({ name }) => name !== node.name);
+    const commands = [
+      'link set lo up',
+      'link set eth0 up',
+      `address add ${node.address}/${prefixLength} dev eth0`,
+      `route add default via ${router}`,
+      `route add local ${serviceCidr} dev lo`,
+      ...others.map(({ podCidr, address }) => `route add ${podCidr} via ${address}`),
+      ...(ipv6 && node.ipv6
+        ? [
+            `address add ${node.ipv6.nodeAddress}/${ipv6.gateway.split('/')[1]} dev eth0 nodad`,
+            `route add default via ${ipv6.gateway.split('/')[0]}`,
+            `route add local ${ipv6.serviceCidr} dev lo`,
+            ...others.flatMap(ipv6Route),
+          ]
+        : []),
+    ];
+    return [nodeNetworkName(node.name), batch(commands)];
+  });
+  const own = [
+    'link add nodes type bridge',
+    `address add ${gateway} dev nodes`,
+    'link set nodes up',
+    ...nodes.map(({ podCidr, address }) => `route add ${podCidr} via ${address}`),
+    ...(ipv6 ? [`address add ${ipv6.gateway} dev nodes nodad`, ...nodes.flatMap(ipv6Route)] : []),
+  ];
+  return world.run(script, [batch(own), ...programs]);
+}
+
+/** Arguments: commands for `ip`; the names of the nodes' networks. */
+const onEachNode = `set -e
+commands=$1
+shift
+for network; do printf "%s" "$commands" | ip -n "$network" -batch -; done`;
+
+/**
+ * Makes the nodes deliver traffic for further service ranges locally, as they do for the first one. A range that
+ * overlaps the addresses of nodes or pods is left out, because its route would swallow their traffic.
+ * @returns a function that takes all ranges that there are; one call at a time
+ */
+export function serviceRangeRoutes(
+  world: OwnWorld,
+  { nodes, gateway, serviceCidr, ipv6 }: WorldNodesOptions,
+): (cidrs: readonly string[]) => Promise<void> {
+  const rangesOf = (cidrs: readonly (string | undefined)[]): readonly IpRange[] =>
+    cidrs.flatMap((cidr = '') => parseIpRange(cidr) ?? []);
+  const taken = rangesOf([gateway, ipv6?.gateway, ...nodes.flatMap((node) => [node.podCidr, node.ipv6?.podCidr])]);
+  const isFree = ({ family, first, last }: IpRange): boolean =>
+    !taken.some((other) => other.family === family && other.first <= last && first <= other.last);
+  const textOf = ({ family, first, prefixLength }: IpRange): string => `${ipText(first, family)}/${prefixLength}`;
+  const firstRanges = rangesOf([serviceCidr, ipv6?.serviceCidr]).map(textOf);
+  let present: readonly string[] = [];
+  return async (cidrs) => {
+    const usable = rangesOf(cidrs).filter((range) => isFree(range) && (range.family === 'IPv4' || ipv6));
+    const wanted = [...new Set(usable.map(textOf))].filter((range) => !firstRanges.includes(range));
+    const commands = [
+      ...wanted.filter((range) => !present.includes(range)).map((range) => `route replace local ${range} dev lo`),
+      // The route is made first, so that a change which failed halfway can be repeated.
+      ...present
+        .filter((range) => !wanted.includes(range))
+        .flatMap((range) => [`route replace local ${range} dev lo`, `route delete local ${range} dev lo`]),
+    ];
+    if (commands.length === 0) return;
+    await world.run(onEachNode, [batch(commands), ...nodes.map(({ name }) => nodeNetworkName(name))]);
+    present = wanted;
+  };
+}
+
+/** The way to the pods of a node. */
+function ipv6Route({ ipv6 }: WorldNode): readonly string[] {
+  return ipv6 ? [`route add ${ipv6.podCidr} via ${ipv6.nodeAddress}`] : [];
+}
+
+function batch(commands: readonly string[]): string {
+  return commands.map((command) => `${command}\n`).join('');
+}

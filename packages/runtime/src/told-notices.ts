@@ -1,0 +1,36 @@
+/** Notices that a runtime reports when something happens, in addition to those that it finds by polling. */
+import { createAsyncQueue, type AsyncQueue } from '@flotilla/base';
+import type { RuntimeNotice } from '@flotilla/cri';
+
+/** The most notices that may wait. A working kubelet never reaches this. */
+const mostWaiting = 1000;
+
+export interface ToldNotices {
+  tell(notice: RuntimeNotice): void;
+  /** Yields the notices that are reported from now on, and those of `found`. Ends when the signal is aborted. */
+  read(signal: AbortSignal, found?: AsyncIterable<RuntimeNotice>): AsyncIterable<RuntimeNotice>;
+}
+
+export function createToldNotices(): ToldNotices {
+  const readers = new Set<AsyncQueue<RuntimeNotice>>();
+  return {
+    tell(notice) {
+      for (const reader of readers) reader.push(notice);
+    },
+    read(signal, found) {
+      const reader = createAsyncQueue<RuntimeNotice>(mostWaiting);
+      const end = (error?: unknown): void => {
+        readers.delete(reader);
+        if (error instanceof Error) reader.fail(error);
+        else reader.end();
+      };
+      const pass = async (notices: AsyncIterable<RuntimeNotice>): Promise<void> => {
+        for await (const notice of notices) reader.push(notice);
+      };
+      readers.add(reader);
+      signal.addEventListener('abort', () => end(), { once: true });
+      if (found) pass(found).then(() => end(), end);
+      return reader;
+    },
+  };
+}

@@ -1,0 +1,100 @@
+/** A thousand starts of containers leave nothing: neither in a world that lives on, nor on the machine when the world is killed. */
+import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { sized } from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
+import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
+import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
+
+const [worlds, podsAWorld, startsAPod] = [sized({ small: 3, full: 25 }), 4, 10];
+/** A world holds itself open by a shell and its `cat`. */
+const ownProcesses = 2;
+/** Each container leaves an orphan in a session of its own. Every other container ends by itself. */
+const programs = ['setsid sleep 3600 & exit 1', 'setsid sleep 3600 & exec sleep 3600'] as const;
+
+async function startContainer({ node }: SandboxBench, pod: string, program: string): Promise<string> {
+  const id = await createContainer(node.containers, pod, containerConfig(['sh', '-c', program]));
+  await node.containers.startContainer({ container_id: id });
+  return id;
+}
+
+async function openPod(bench: SandboxBench, name: string): Promise<string> {
+  return (await bench.node.containers.runPodSandbox({ config: sandboxConfig(bench, name) })).pod_sandbox_id;
+}
+
+async function restartOften(bench: SandboxBench, name: string): Promise<void> {
+  const { containers } = bench.node;
+  const pod = await openPod(bench, name);
+  for (let start = 0; start < startsAPod; start++) {
+    const id = await startContainer(bench, pod, programs[start % 2 === 0 ? 0 : 1]);
+    await containers.removeContainer({ container_id: id });
+  }
+  await containers.removePodSandbox({ pod_sandbox_id: pod });
+}
+
+const pidsIn = (proc: string): readonly string[] => readdirSync(proc).filter((name) => /^\d+$/.test(name));
+
+function contentsOf({ world, directory }: SandboxBench) {
+  const holder = `/proc/${world.identity.pid}`;
+  const firstWords = (file: string) => readFileSync(join(holder, file), 'utf8').match(/^ *\S+/gm);
+  return {
+    processes: pidsIn(join(holder, 'root/proc')).length,
+    // Mounts of the machine come and go meanwhile; those of pods lie below /run.
+    mounts: readFileSync(join(holder, 'mounts'), 'utf8').match(/ \/run\/(netns|pids)\/\S+/g),
+    links: firstWords('net/dev'),
+    routes: firstWords('net/route'),
+    cgroups: world.cgroup && readdirSync(world.cgroup),
+    records: ['sandboxes', 'containers'].flatMap((name) => readdirSync(join(directory, 'runtime', name))),
+  };
+}
+
+/** The marker of a container is in the environment of all its processes. */
+function runsOnMachine(containerId: string): boolean {
+  return pidsIn('/proc').some((pid) => {
+    try {
+      return readFileSync(`/proc/${pid}/environ`, 'latin1').includes(containerId);
+    } catch {
+      // The process has ended, or is another user's.
+      return false;
+    }
+  });
+}
+
+/** Returns the files and directories below `directory` that this process has open. */
+function openFiles(directory: string): readonly string[] {
+  const links = readdirSync('/proc/self/fd').map((fd) => `/proc/self/fd/${fd}`);
+  return links
+    .flatMap((link) => (existsSync(link) ? [readlinkSync(link)] : []))
+    .filter((path) => path.startsWith(directory));
+}
+
+await t.test(
+  `${worlds * podsAWorld * startsAPod} restarts and ${worlds} killed worlds leave nothing`,
+  whereAllowed,
+  async (test) => {
+    const directory = temporaryDirectory(test);
+    for (let life = 0; life < worlds; life++) {
+      const bench = await openSandboxBench({ directory });
+      const { node, world } = bench;
+      // As a kubelet does, with the pod of the world that was killed.
+      for (const { id } of (await node.containers.listPodSandbox({})).items) {
+        await node.containers.removePodSandbox({ pod_sandbox_id: id });
+      }
+      const before = contentsOf(bench);
+      await Promise.all(Array.from({ length: podsAWorld }, (_, index) => restartOften(bench, `pod-${index}`)));
+      // The kernel ends a killed process a moment after the signal.
+      await until(() => contentsOf(bench).processes === ownProcesses);
+      test.strictSame(contentsOf(bench), { ...before, processes: ownProcesses, records: [] });
+
+      const id = await startContainer(bench, await openPod(bench, 'last'), programs[1]);
+      test.ok(runsOnMachine(id));
+      await node.close();
+      process.kill(world.identity.pid, 'SIGKILL');
+      await until(() => !runsOnMachine(id));
+      await world.close();
+      test.notOk(world.cgroup !== undefined && existsSync(world.cgroup));
+    }
+    test.same(openFiles(directory), []);
+  },
+);

@@ -1,0 +1,393 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import t, { type Test } from 'tap';
+import type { ContainerConfig } from '@flotilla/cri';
+import { descendantsOf } from '@flotilla/linux';
+import { findKeptWorld, keepWorld, openWorld, remedyFor } from '@flotilla/runtime';
+import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
+import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
+
+const server = (name: string): readonly string[] => [
+  'node',
+  '-e',
+  `require('net').createServer((socket) => socket.end('${name}')).listen(80)`,
+];
+
+async function startPod(bench: SandboxBench, name: string, config: ContainerConfig) {
+  const { containers } = bench.node;
+  const { pod_sandbox_id: sandboxId } = await containers.runPodSandbox({ config: sandboxConfig(bench, name) });
+  const id = await createContainer(containers, sandboxId, config);
+  await containers.startContainer({ container_id: id });
+  const { status } = await containers.podSandboxStatus({ pod_sandbox_id: sandboxId });
+  return { id, sandboxId, address: status.network.ip, logPath: join(bench.logDirectory, name, config.log_path) };
+}
+
+/** The output of a container, once it has ended. */
+async function outputOf(bench: SandboxBench, script: string, more: Partial<ContainerConfig> = {}): Promise<string[]> {
+  const { id, logPath } = await startPod(bench, 'pod', containerConfig(['/bin/sh', '-c', script], more));
+  await until(async () => {
+    const { status } = await bench.node.containers.containerStatus({ container_id: id });
+    return status.state === 'CONTAINER_EXITED';
+  });
+  return logTexts(logPath);
+}
+
+async function openFor(test: Test): Promise<SandboxBench> {
+  const bench = await openSandboxBench();
+  test.teardown(() => bench.close());
+  return bench;
+}
+
+await t.test(
+  'two pods listen on port 80 at once, and each reaches the other and itself',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const pods = [
+      await startPod(bench, 'one', containerConfig(server('one'))),
+      await startPod(bench, 'two', containerConfig(server('two'))),
+    ];
+    for (const { id } of pods) {
+      for (const [index, { address }] of pods.entries()) {
+        const ask = `require('net').connect(80, '${address}').on('error', () => process.exit(1)).pipe(process.stdout)`;
+        const answer = await until(async () => {
+          const request = { container_id: id, cmd: ['node', '-e', ask], timeout: 0 };
+          const { exit_code: code, stdout } = await bench.node.containers.execSync(request);
+          return code === 0 && Buffer.from(stdout).toString();
+        });
+        test.equal(answer, ['one', 'two'][index]);
+      }
+    }
+  },
+);
+
+await t.test(
+  'a volume is at its path, wherever that is, and read-only if the pod says so',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const volume = join(bench.directory, 'a volume');
+    mkdirSync(volume);
+    writeFileSync(join(volume, 'colour'), 'blue\n');
+    const mounts = ['/etc/myapp', '/opt/not there/settings', '/usr/share/flotilla-test', '/etc/myapp/colour'].map(
+      (path) => ({
+        container_path: path,
+        host_path: path.endsWith('colour') ? join(volume, 'colour') : volume,
+        readonly: path !== '/opt/not there/settings',
+      }),
+    );
+    const script = `cat /etc/myapp/colour "/opt/not there/settings/colour" /usr/share/flotilla-test/colour
+    echo red 2>/dev/null > /etc/myapp/colour || echo refused; echo red > "/opt/not there/settings/size"; ls /usr/share | wc -l`;
+    const lines = await outputOf(bench, script, { mounts });
+    test.same(lines.slice(0, 4), ['blue', 'blue', 'blue', 'refused']);
+    test.ok(Number(lines[4]) > 3, 'what the machine has beside the volume is still there');
+    test.equal(readFileSync(join(volume, 'size'), 'utf8'), 'red\n');
+  },
+);
+
+await t.test('a link in the place of a subPath, or on the way to it, fails the start', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const place = (name: string): string => join(bench.directory, name);
+  for (const name of ['volume/part', 'secret']) {
+    mkdirSync(place(name), { recursive: true });
+    writeFileSync(place(`${name}/word`), `${name}\n`);
+  }
+  symlinkSync(place('secret'), place('volume/link'));
+  symlinkSync(place('secret/word'), place('volume/word'));
+  const mountOf = (name: string) => ({
+    container_path: `/${name}`,
+    host_path: place(`volume/${name}`),
+    readonly: name === 'part/word',
+    is_sub_path: true,
+  });
+  const script = 'cat /part/word; echo new > /part/other; echo new 2>/dev/null > /part/word || echo refused';
+  const mounts = ['part', 'part/word'].map(mountOf);
+  test.same(await outputOf(bench, script, { mounts }), ['volume/part', 'refused']);
+  test.same(readdirSync(place('volume/part')), ['other', 'word']);
+  for (const name of ['link', 'link/word', 'word']) {
+    const config = containerConfig(['true'], { mounts: [mountOf(name)] });
+    await test.rejects(startPod(bench, 'pod', config), { message: /a link has taken its place/ }, name);
+  }
+});
+
+await t.test(
+  'orphans leave no zombies, in a pod that shares its processes and in the world',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const { containers } = bench.node;
+    const orphanGoes =
+      'orphan=$(sleep 1000 >/dev/null & echo $!); kill $orphan; while [ -e /proc/$orphan ]; do sleep 0.01; done';
+    const linux = { security_context: { namespace_options: { pid: 'POD' } } } as const;
+    const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
+    const id = await createContainer(containers, pod, containerConfig(['sleep', '3600']));
+    await containers.startContainer({ container_id: id });
+    test.match(await containers.execSync({ container_id: id, cmd: ['sh', '-c', orphanGoes], timeout: 30 }), {
+      exit_code: 0,
+    });
+    await test.resolves(bench.world.run('timeout 30 sh -c "$1"', [orphanGoes]));
+  },
+);
+
+await t.test(
+  'a link that comes and goes on the way to a mount point makes no file on the machine',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const place = (name: string): string => join(bench.directory, name);
+    for (const name of ['outer', 'inner', 'outside']) mkdirSync(place(name));
+    // The container may have made a directory in the link's place: that is moved away as the link is.
+    const swap = `const [way, target] = process.argv.slice(1);
+    console.log('swapping');
+    for (let n = 0; ; n++) {
+      try { fs.symlinkSync(target, way); fs.unlinkSync(way); } catch { fs.renameSync(way, way + n); }
+    }`;
+    const attacker = spawn(process.execPath, ['-e', swap, place('outer/way'), `/old${place('outside')}`]);
+    await once(attacker.stdout, 'data');
+    const mounts = [
+      { container_path: '/data', host_path: place('outer'), readonly: false },
+      ...Array.from({ length: 10 }, (_, n) => ({
+        container_path: `/data/way/${n}`,
+        host_path: place('inner'),
+        readonly: false,
+      })),
+    ];
+    // A start may fail or succeed, as the race goes.
+    await Promise.allSettled(
+      ['a', 'b', 'c', 'd'].map((name) => startPod(bench, name, containerConfig(['true'], { mounts }))),
+    );
+    attacker.kill();
+    await once(attacker, 'exit');
+    test.same(readdirSync(place('outside')), []);
+  },
+);
+
+await t.test(
+  'an adopted container ends with its own exit code, also while no kubelet runs',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const volume = join(bench.directory, 'signs');
+    mkdirSync(volume);
+    const mounts = [{ container_path: '/signs', host_path: volume, readonly: false }];
+    const start = (name: string, code: number) =>
+      startPod(
+        bench,
+        name,
+        containerConfig(['sh', '-c', `until [ -e /signs/${name} ]; do sleep 0.05; done; exit ${code}`], { mounts }),
+      );
+    const [early, late] = [await start('early', 0), await start('late', 3)];
+    await bench.node.close();
+    writeFileSync(join(volume, 'early'), '');
+    await until(() => readFileSync(join(bench.directory, 'runtime/containers', early.id, 'exit-code'), 'utf8') !== '');
+    const { containers } = await bench.reopen();
+    writeFileSync(join(volume, 'late'), '');
+    const endOf = (id: string) =>
+      until(async () => {
+        const { status } = await containers.containerStatus({ container_id: id });
+        return status.state === 'CONTAINER_EXITED' && status;
+      });
+    test.match(await endOf(early.id), { exit_code: 0, reason: 'Completed' });
+    test.match(await endOf(late.id), { exit_code: 3, reason: 'Error' });
+  },
+);
+
+await t.test(
+  'a container finds neither the state of its node nor a key, a home or a log of the machine',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    // `flotilla up` keeps such a key beside the runtime's directory.
+    writeFileSync(join(bench.directory, 'ca.key'), 'flotilla-test-secret');
+    const volume = join(bench.directory, 'volume');
+    mkdirSync(volume);
+    const script = `
+    find / \\( -path /proc -o -path /usr -o -path /opt \\) -prune -o \\( -name ca.key -o -name shadow -o -name owner.json -o -name runtime.json \\) -print 2>/dev/null
+    ls -A /home /root /var/log /var/lib
+    cat /proc/1/root/old/etc/hostname "${bench.directory}/ca.key" 2>/dev/null
+    echo searched`;
+    const lines = await outputOf(bench, script, {
+      mounts: [{ container_path: '/data', host_path: volume, readonly: false }],
+    });
+    test.same(
+      lines.filter((line) => line !== ''),
+      ['/home:', '/root:', '/var/lib:', '/var/log:', 'searched'],
+    );
+  },
+);
+
+await t.test(
+  'a container has the rights that containerd gives by default, and gets no others',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const lines = await outputOf(
+      bench,
+      "grep -E '^(Cap(Eff|Bnd)|NoNewPrivs)' /proc/self/status; mount -t tmpfs x /tmp 2>/dev/null || echo refused",
+    );
+    test.same(lines, ['CapEff:\t00000000a80425fb', 'CapBnd:\t00000000a80425fb', 'NoNewPrivs:\t1', 'refused']);
+  },
+);
+
+await t.test('files of a pod never run with the rights that prepare its containers', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const volume = join(bench.directory, 'tools');
+  mkdirSync(volume);
+  for (const name of ['umount', 'mount', 'setpriv', 'chroot']) {
+    writeFileSync(join(volume, name), '#!/bin/sh\necho planted\nexit 1\n', { mode: 0o755 });
+  }
+  const mounts = [{ container_path: '/usr/local/sbin', host_path: volume, readonly: true }];
+  const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d'], { mounts }));
+  const { stdout } = await bench.node.containers.execSync({ container_id: id, cmd: ['echo', 'own'], timeout: 0 });
+  test.equal(Buffer.from(stdout).toString(), 'own\n');
+});
+
+await t.test(
+  'variables of a pod do not act on the programs that prepare its containers',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const envs = [
+      { key: 'PATH', value: '/usr/bin:/nowhere' },
+      { key: 'LD_PRELOAD', value: '/nowhere/library.so' },
+      { key: 'with.dots and blanks', value: 'two\nlines' },
+    ];
+    const lines = await outputOf(bench, 'tr "\\n\\0" "/\\n" < /proc/1/environ | grep -E "^(PATH|LD_PRELOAD|with)"', {
+      envs,
+    });
+    test.same(lines.filter((line) => !line.startsWith('ERROR: ld.so')).sort(), [
+      'LD_PRELOAD=/nowhere/library.so',
+      'PATH=/usr/bin:/nowhere',
+      'with.dots and blanks=two/lines',
+    ]);
+  },
+);
+
+await t.test('the name of a capability is never run as a command', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const capabilities = { add_capabilities: [], drop_capabilities: ['$(echo kill)'] };
+  await test.rejects(
+    outputOf(bench, 'true', { linux: { security_context: { capabilities } } }),
+    /not the name of a capability/,
+  );
+});
+
+/** Undefined for a process that has ended. */
+function networkOf(pid: number): string | undefined {
+  try {
+    return readlinkSync(`/proc/${pid}/ns/net`);
+  } catch {
+    return undefined;
+  }
+}
+
+await t.test('nothing of a world is left when its owner is killed', whereAllowed, async (test) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
+  test.teardown(() => rmSync(directory, { recursive: true }));
+  const mountsBefore = readFileSync('/proc/self/mountinfo', 'utf8');
+  const owner = spawn(
+    process.execPath,
+    [fileURLToPath(new URL('support/sandbox-process.js', import.meta.url)), directory],
+    {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  );
+  await once(owner.stdout, 'data');
+  const ofWorld = descendantsOf(owner.pid ?? 0)
+    .map((pid) => ({ pid, network: networkOf(pid) }))
+    .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
+  test.ok(ofWorld.length >= 5, 'the world, two programs of a container, who waits for them, the way into the network');
+  owner.kill('SIGKILL');
+  await until(() => ofWorld.every(({ pid, network }) => networkOf(pid) !== network));
+  // Mounts and links belong to namespaces, which end with their last process.
+  test.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mountsBefore);
+});
+
+/** The namespaces of pods that a world keeps. */
+function namespacesOf({ world }: SandboxBench): readonly string[] {
+  const kept = readdirSync(`/proc/${world.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
+  return kept.filter((name) => /^(netns|pids)\//.test(name));
+}
+
+await t.test('the next runtime removes a pod that a killed one had half opened', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const [records, atKill] = [join(bench.directory, 'runtime/sandboxes'), join(bench.directory, 'at kill')];
+  const linux = { security_context: { namespace_options: { pid: 'POD' } } } as const;
+  const opening = bench.node.containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
+  cpSync(records, atKill, { recursive: true });
+  await opening;
+  await bench.node.close();
+  rmSync(records, { recursive: true });
+  cpSync(atKill, records, { recursive: true });
+  test.not(namespacesOf(bench).length, 0);
+  await bench.reopen();
+  await until(() => namespacesOf(bench).length === 0);
+});
+
+await t.test('the network of a pod that has deleted its link ends with the pod', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const { containers } = bench.node;
+  const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
+  await bench.world.run('nsenter --net="/run/netns/$1" ip link delete eth0', [id]);
+  await containers.removePodSandbox({ pod_sandbox_id: id });
+  test.same(namespacesOf(bench), []);
+});
+
+await t.test('no file is left of a process that is killed during its trial pod', whereAllowed, async (test) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
+  test.teardown(() => rmSync(directory, { recursive: true }));
+  const trial = new URL('../dist/sandbox/trial.js', import.meta.url).href;
+  const program = `import { watch } from 'node:fs';
+    import { trySandbox } from '${trial}';
+    watch(process.env.TMPDIR, () => process.kill(process.pid, 'SIGKILL'));
+    await trySandbox();`;
+  const owner = spawn(process.execPath, ['--input-type=module', '-e', program], {
+    env: { PATH: process.env['PATH'], TMPDIR: directory },
+    stdio: 'inherit',
+  });
+  test.same(await once(owner, 'exit'), [null, 'SIGKILL']);
+  await until(() => readdirSync(directory).length === 0);
+});
+
+await t.test('where a sandbox is forbidden, the setting that forbids it is named', (test) => {
+  const settings = new Map([
+    ['kernel/unprivileged_userns_clone', '1'],
+    ['user/max_user_namespaces', '0'],
+  ]);
+  test.match(
+    remedyFor((path) => settings.get(path)),
+    /sysctl -w user\.max_user_namespaces=/,
+  );
+  test.match(
+    remedyFor(() => undefined),
+    /--security-opt seccomp=unconfined/,
+  );
+  test.end();
+});
+
+await t.test('a kept world outlives its owner, and ends when its file is gone', whereAllowed, async (test) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));
+  const file = join(directory, 'world.json');
+  const world = await keepWorld({ world: await openWorld(), layout: 'plain' }, file);
+  await world.close();
+  const found = findKeptWorld(file);
+  test.match(found, { layout: 'plain', world: { identity: world.identity } });
+  await test.resolves(world.run('true', []));
+  rmSync(directory, { recursive: true });
+  await until(() => !existsSync(world.network));
+});

@@ -1,0 +1,173 @@
+/**
+ * A containerd of its own for tests: Debian's containerd, runc and CNI plugins, in a world of processes and mounts that ends with the
+ * test. Pods get addresses of a range that is routed on this machine for so long.
+ */
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger, systemClock } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import { removeTree } from '@flotilla/linux';
+import { openContainerdRuntime } from '@flotilla/runtime';
+import { type LayerEntry, buildImage, busyboxEntries, copyImage } from '@flotilla/oci/test/support/image-bench';
+
+const plugins = '/usr/lib/cni';
+const needed = ['/usr/bin/containerd', '/usr/sbin/runc', `${plugins}/ptp`, '/usr/bin/umoci', '/usr/bin/skopeo'];
+const missing = needed.filter((path) => !existsSync(path));
+
+/** For tests on machines that can't run containerd. CI's can. */
+export const withContainerd = { skip: whyNot() };
+
+function whyNot(): string | false {
+  if (process.getuid?.() !== 0) return 'containerd needs root';
+  return missing.length > 0 && process.env['CI'] !== 'true' && `needs ${missing.join(', ')}`;
+}
+
+/** It has a shell, and sleeps by default: pods' networks are held by a container of it, too. */
+export const testImage = 'localhost/busybox:test';
+
+/** Programs that `kubectl exec` and `kubectl cp` start without a shell, and a place to write. */
+const moreEntries: readonly LayerEntry[] = [
+  ...['grep', 'hostname', 'tar', 'test', 'true'].map((name): LayerEntry => ({
+    name: `bin/${name}`,
+    type: 'symlink',
+    linkname: 'busybox',
+  })),
+  { name: 'tmp/', mode: 0o1777 },
+];
+
+export interface Containerd {
+  readonly directory: string;
+  /** An archive of the image. */
+  readonly archive: string;
+  readonly endpoint: string;
+  readonly seccompDirectory: string;
+  /** containerd has mounts of its own, and sees later mounts of the machine only here: in the root directory `kubelet`. */
+  readonly subPathDirectory: string;
+  open(): Promise<NodeRuntime>;
+  /** Returns the name of a new image that runs as this user. The image knows `web`, whose number is 101. */
+  importImageOf(user: string): Promise<string>;
+  /** Ends containerd as a crash does, and starts it again. */
+  restart(): void;
+  /** Ends everything. */
+  close(): Promise<void>;
+}
+
+const forwarding = '/proc/sys/net/ipv4/ip_forward';
+
+/** Awaits orphans while it awaits the end of its input, and begins containerd anew when that ends. */
+const firstProcess = `exec 2>>"$1/log"
+mount -t tmpfs none /run
+while :; do sh -c 'echo $$ >"$1/pid"; exec containerd --config "$1/config.toml"' sh "$1"; done &
+cat
+exit`;
+
+export async function startContainerd(): Promise<Containerd> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
+  const couldForward = readFileSync(forwarding, 'utf8');
+  const archive = join(directory, 'image.tar');
+  const recipe = {
+    layers: [[...busyboxEntries(), ...moreEntries]],
+    config: [['entrypoint', '/bin/sleep'] as const, ['entrypoint', '1000000000'] as const],
+  };
+  await copyImage(await buildImage(directory, 'busybox', recipe), `oci-archive:${archive}:${testImage}`);
+  writeSettings(directory);
+  const subPathDirectory = join(directory, 'kubelet', 'sub-paths');
+  mkdirSync(subPathDirectory, { recursive: true });
+  execFileSync('mount', ['--bind', '--make-shared', subPathDirectory, subPathDirectory]);
+  const unmount = (): void => void spawnSync('umount', ['--lazy', subPathDirectory]);
+  process.once('exit', unmount);
+  const namespaces = ['--mount', '--propagation=slave', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const child = spawn('unshare', [...namespaces, 'sh', '-c', firstProcess, 'sh', directory], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  });
+  const ctr = ['--address', join(directory, 'containerd.sock'), '--namespace', 'k8s.io'];
+  while (spawnSync('ctr', [...ctr, 'images', 'import', archive]).status !== 0) {
+    if (child.exitCode !== null) throw new Error(readFileSync(join(directory, 'log'), 'utf8'));
+  }
+  const endpoint = `unix://${directory}/containerd.sock`;
+  const seccompDirectory = join(directory, 'seccomp');
+  return {
+    directory,
+    archive,
+    endpoint,
+    seccompDirectory,
+    subPathDirectory,
+    open: () =>
+      openContainerdRuntime({
+        endpoint,
+        seccompDirectory,
+        subPathDirectory,
+        nodeAddress: '127.0.0.1',
+        podCidr: undefined,
+        clock: systemClock,
+        logger: silentLogger,
+      }),
+    async importImageOf(user) {
+      const [name, file] = [`localhost/user:${user}`, join(directory, `user-${user}.tar`)];
+      const users = [{ name: 'etc/' }, { name: 'etc/passwd', text: 'web:x:101:102::/:/bin/sh\n' }];
+      const image = await buildImage(directory, `user-${user}`, {
+        layers: [...recipe.layers, users],
+        config: [['user', user]],
+      });
+      await copyImage(image, `oci-archive:${file}:${name}`);
+      execFileSync('ctr', [...ctr, 'images', 'import', file]);
+      return name;
+    },
+    restart() {
+      const pid = readFileSync(join(directory, 'pid'), 'utf8').trim();
+      spawnSync('nsenter', [`--pid=/proc/${child.pid}/ns/pid_for_children`, 'kill', '-9', pid]);
+    },
+    async close() {
+      child.stdin.end();
+      await once(child, 'exit');
+      process.off('exit', unmount);
+      unmount();
+      writeFileSync(forwarding, couldForward);
+      removeGroups();
+      await removeTree(directory);
+    },
+  };
+}
+
+function writeSettings(directory: string): void {
+  const settings = `version = 2
+root = "${directory}/root"
+state = "${directory}/state"
+[grpc]
+  address = "${directory}/containerd.sock"
+[plugins."io.containerd.internal.v1.opt"]
+  path = "${directory}/opt"
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = "${testImage}"
+  restrict_oom_score_adj = true
+  [plugins."io.containerd.grpc.v1.cri".cni]
+    bin_dir = "${plugins}"
+    conf_dir = "${directory}/net.d"
+`;
+  writeFileSync(join(directory, 'config.toml'), settings);
+  const subnet = `10.${64 + (process.pid % 64)}.${(process.pid >>> 6) % 256}.0/24`;
+  const ipam = {
+    type: 'host-local',
+    dataDir: join(directory, 'addresses'),
+    ranges: [[{ subnet }]],
+    routes: [{ dst: '0.0.0.0/0' }],
+  };
+  const network = { cniVersion: '1.0.0', name: 'test', plugins: [{ type: 'ptp', ipam }] };
+  mkdirSync(join(directory, 'net.d'));
+  writeFileSync(join(directory, 'net.d', 'test.conflist'), JSON.stringify(network));
+}
+
+/** containerd leaves the cgroup that held those of its pods. Only empty ones can be removed. */
+function removeGroups(): void {
+  const top = '/sys/fs/cgroup';
+  for (const place of [top, ...readdirSync(top).map((name) => join(top, name))]) {
+    const parent = join(place, 'k8s.io');
+    if (!existsSync(parent)) continue;
+    const below = readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    for (const group of [...below.map(({ name }) => join(parent, name)), parent]) spawnSync('rmdir', [group]);
+  }
+}

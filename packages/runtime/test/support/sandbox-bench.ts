@@ -1,0 +1,64 @@
+/** The tests of the sandbox runtime share this: a world, and a runtime in it on a directory of its own. */
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger, systemClock } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import { removeTree } from '@flotilla/linux';
+import { openSandboxRuntime, openWorld, type OwnWorld, trySandbox } from '@flotilla/runtime';
+
+const trial = await trySandbox();
+/** For tests on systems that allow no sandbox: why not. */
+export const whereAllowed = { skip: trial.works ? false : `${trial.reason}; ${trial.remedy}` };
+
+export interface SandboxBench {
+  readonly directory: string;
+  readonly logDirectory: string;
+  readonly world: OwnWorld;
+  readonly node: NodeRuntime;
+  /** A second runtime in the same world, as after a restart of the kubelet. */
+  reopen(): Promise<NodeRuntime>;
+  /** Ends everything. */
+  close(): Promise<void>;
+}
+
+interface BenchOptions {
+  readonly directory?: string | undefined;
+  readonly cgroupParent?: string | undefined;
+}
+
+/** The directory's name holds a blank, as a user's may. */
+export async function openSandboxBench({
+  directory = mkdtempSync(join(tmpdir(), 'flotilla sandbox-')),
+  cgroupParent,
+}: BenchOptions = {}): Promise<SandboxBench> {
+  const world = await openWorld({ cgroupParent });
+  const open = (): Promise<NodeRuntime> =>
+    openSandboxRuntime({
+      world,
+      directory: join(directory, 'runtime'),
+      owner: { clusterId: 'test', nodeName: 'node-1' },
+      podCidr: '10.244.1.0/24',
+      imageDirectory: join(directory, 'images'),
+      clock: systemClock,
+      logger: silentLogger,
+    });
+  let current = await open();
+  return {
+    directory,
+    logDirectory: join(directory, 'logs'),
+    world,
+    get node() {
+      return current;
+    },
+    async reopen() {
+      current = await open();
+      return current;
+    },
+    async close() {
+      await current.close();
+      await world.close();
+      await removeTree(directory);
+    },
+  };
+}
