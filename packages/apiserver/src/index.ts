@@ -1,5 +1,5 @@
 /** The API server: REST and gRPC over one registry. The only door of the package. */
-export { foreseeingKinds, foreseenPod } from './admission/foreseen-pod.ts';
+export { foreseeingKinds, foreseenPod } from './admission/plugins/foreseen-pod.ts';
 export type { ClusterDial } from './egress/dial.ts';
 export { type ApiServerFlags, apiServerOptionTable, apiServerOptions } from './options.ts';
 export type { ApiServerOptions } from './server-options.ts';

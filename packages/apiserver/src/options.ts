@@ -1,6 +1,6 @@
 /** The flags of the API server, under kube-apiserver's names, for the features that exist here. */
 import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
-import { readPluginSettings } from './admission/configuration.ts';
+import { readPluginSettings } from './admission/plugins/configuration.ts';
 import { readAuditPolicy } from './audit/policy.ts';
 import { accessOptionTable, accessOptions } from './auth/options.ts';
 import { readEgress } from './egress/configuration.ts';

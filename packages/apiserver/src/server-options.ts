@@ -2,8 +2,8 @@
 import type { LiveKinds } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { ChannelTls } from '@flotilla/wire';
-import type { PluginSettings } from './admission/configuration.ts';
-import type { PluginChoice } from './admission/order.ts';
+import type { PluginSettings } from './admission/plugins/configuration.ts';
+import type { PluginChoice } from './admission/plugins/order.ts';
 import type { TolerationDefaults } from './admission/plugins/default-toleration-seconds.ts';
 import type { AdvertisedAddress } from './advertise/kubernetes-service.ts';
 import type { ProxyCertificate } from './aggregation/server-access.ts';

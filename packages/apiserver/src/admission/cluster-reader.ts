@@ -8,7 +8,7 @@
 import { ApiError, type Kind, type KubeObject, type Resource, type Target } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, objectOf } from '../cache/version.ts';
-import type { Freshness } from '../registry/freshness.ts';
+import type { Freshness } from '../cache/freshness.ts';
 import { collectionPrefix, objectKey } from '../registry/request.ts';
 import type { ClusterReader } from './plugin.ts';
 

@@ -15,7 +15,7 @@ import {
   namespaces,
   notFound,
 } from '@flotilla/api';
-import type { User } from '../auth/user.ts';
+import type { User } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 import type { Operation } from '@flotilla/etcd-client';
 

@@ -27,7 +27,7 @@ import {
 } from '@flotilla/base';
 import { changesBelow } from '../cache/store-changes.ts';
 import type { StoreWatch } from '../cache/store-watch.ts';
-import type { PublishedElsewhere } from '../discovery/merged-openapi-v2.ts';
+import type { PublishedElsewhere } from './merged-openapi-v2.ts';
 import { patchOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';

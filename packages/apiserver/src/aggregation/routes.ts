@@ -3,12 +3,12 @@
  * connections that go on in another protocol pass through.
  */
 import { apiServiceName, serviceUnavailable } from '@flotilla/api';
-import type { Attributes } from '../auth/attributes.ts';
+import type { Attributes } from '../request/attributes.ts';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { isWatch } from '../http/query.ts';
 import { decodePart } from '../http/resource-path.ts';
-import { connections } from '../http/resources.ts';
-import type { Asked, Route } from '../http/router.ts';
+import { connections } from '../rest/resources.ts';
+import type { Asked, Route } from '../rest/router.ts';
 import { forward } from '../subresources/forward.ts';
 import type { AggregatedApi, AggregatedApis } from './aggregated-apis.ts';
 import { userHeaders } from './user-headers.ts';

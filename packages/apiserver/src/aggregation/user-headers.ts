@@ -1,6 +1,6 @@
 /** The headers in which a front proxy tells the server behind it who calls. */
 import type { FrontProxySettings } from '../auth/authentication/front-proxy/settings.ts';
-import type { User } from '../auth/user.ts';
+import type { User } from '../request/user.ts';
 
 /** Characters that the name of a header may have; `%` begins an escape. */
 const plain = /^[!#$&'*+.^_`|~0-9A-Za-z-]$/;

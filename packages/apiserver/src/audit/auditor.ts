@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { type Status, isObject, microTimestamp, parseJson } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import type { Attributes } from '../auth/attributes.ts';
-import type { User } from '../auth/user.ts';
+import type { Attributes } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
 import type { AuditLog } from './log-file.ts';
 import { type AuditPolicy, type AuditStage, auditDecision } from './policy.ts';
 

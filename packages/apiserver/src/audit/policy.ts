@@ -1,8 +1,8 @@
 /** The file of `--audit-policy-file`: which requests are in the audit log, at which stages, and with how much detail. */
 import { type Schema, boolean, list, oneOf, optional, record, text } from '@flotilla/base/schema';
-import { type Attributes, type ResourceAttributes } from '../auth/attributes.ts';
-import type { User } from '../auth/user.ts';
-import { readConfiguration } from '../configuration-file.ts';
+import { type Attributes, type ResourceAttributes } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
+import { readConfiguration } from '../config/files.ts';
 
 const levels = ['None', 'Metadata', 'Request', 'RequestResponse'] as const;
 export type AuditLevel = (typeof levels)[number];

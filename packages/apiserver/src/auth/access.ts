@@ -2,7 +2,7 @@
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
-import type { Freshness } from '../registry/freshness.ts';
+import type { Freshness } from '../cache/freshness.ts';
 import { type Authenticator, createAuthenticator, forThisServer } from './authentication/authenticator.ts';
 import { bootstrapTokens } from './authentication/bootstrap-tokens.ts';
 import { type FrontProxies, frontProxies } from './authentication/front-proxy/front-proxies.ts';
@@ -19,9 +19,9 @@ import {
 } from './authentication/service-accounts/settings.ts';
 import { type TokenFile, staticTokens } from './authentication/static-tokens.ts';
 import { type TokenWebhookSettings, reviewedTokens } from './authentication/webhook/reviewed-tokens.ts';
-import { type Authorizer, createAuthorizer } from './authorisation/authorizer.ts';
-import { type AuthorizerChoice, authorizationModes } from './authorisation/modes.ts';
-import { type KnownObjects, knownObjects } from './known-objects.ts';
+import { type Authorizer, createAuthorizer } from './authorization/authorizer.ts';
+import { type AuthorizerChoice, authorizationModes } from './authorization/modes.ts';
+import { type KnownObjects, knownObjects } from '../cache/known-objects.ts';
 
 export interface AccessOptions {
   /** PEM: the authorities of clients' certificates. Undefined: the server accepts none. */

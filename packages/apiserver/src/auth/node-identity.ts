@@ -1,5 +1,5 @@
 /** Kubelets as users: `system:node:NAME`, in the group of the nodes. */
-import type { User } from './user.ts';
+import type { User } from '../request/user.ts';
 
 const userPrefix = 'system:node:';
 export const nodesGroup = 'system:nodes';

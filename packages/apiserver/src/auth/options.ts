@@ -2,12 +2,12 @@
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { FlagFiles } from '../flag-files.ts';
 import type { AccessOptions } from './access.ts';
-import type { AuthenticationFile } from './authentication/configuration.ts';
+import type { AuthenticationFile } from './authentication/oidc/configuration.ts';
 import { frontProxyOptionTable, frontProxySettings } from './authentication/front-proxy/flags.ts';
 import { oidcOptionTable, oidcSettings } from './authentication/oidc/flags.ts';
 import { serviceAccountOptionTable, serviceAccountSettings } from './authentication/service-accounts/flags.ts';
 import { tokenWebhookOptionTable, tokenWebhookSettings } from './authentication/webhook/flags.ts';
-import { authorizationOptionTable, authorizerChoices } from './authorisation/flags.ts';
+import { authorizationOptionTable, authorizerChoices } from './authorization/flags.ts';
 
 export const accessOptionTable = {
   'client-ca-file': { kind: 'string', placeholder: 'FILE', help: 'Authorities of client certificates' },
@@ -73,7 +73,7 @@ async function providersOf(
   const file = flags['authentication-config'];
   if (file === undefined) return { oidc: byFlags ? [byFlags] : [], anonymous: undefined };
   if (byFlags) files.problems.push('authentication-config file and oidc-* flags are mutually exclusive');
-  const { readAuthentication } = await import('./authentication/configuration.ts');
+  const { readAuthentication } = await import('./authentication/oidc/configuration.ts');
   const read = await readAuthentication(file);
   if (read.anonymous && !flags['anonymous-auth']) {
     files.problems.push(

@@ -7,7 +7,7 @@ import {
   parseFieldSelector,
   parseLabelSelector,
 } from '@flotilla/api';
-import type { RequestAttributes, RequestVerb } from './attributes.ts';
+import type { RequestAttributes, RequestVerb } from '../request/attributes.ts';
 
 export interface AskedObjects {
   readonly target: Target;

@@ -6,7 +6,7 @@ import { type Kind, type OpenApiV2Document, loadDescriptions, notAcceptable, ope
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
 import { type Document, documentAnswer, documentOf, jsonDocument } from './document.ts';
-import { type PublishedElsewhere, mergedOpenApiV2 } from './merged-openapi-v2.ts';
+import { type PublishedElsewhere, mergedOpenApiV2 } from '../aggregation/merged-openapi-v2.ts';
 
 /** Clients ask with `@`, which is not valid in a media type, or with a dot; kube-apiserver answers both with a dot. */
 const askedProtobufTypes = [

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { type OperatingError, dialTcp, messageOf } from '@flotilla/base';
 import { type Schema, list, oneOf, optional, record, text } from '@flotilla/base/schema';
-import { invalidConfiguration, readConfiguration } from '../configuration-file.ts';
+import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type ClusterDial, type ProxyAddress, dialThrough } from './dial.ts';
 
 interface TlsFiles {

@@ -3,8 +3,8 @@
  * from others.
  */
 import type { FlowSchema, flowcontrolV1 } from '@flotilla/api';
-import { type Attributes, type ResourceAttributes, qualifiedResource } from '../auth/attributes.ts';
-import type { User } from '../auth/user.ts';
+import { type Attributes, type ResourceAttributes, qualifiedResource } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
 
 export interface Flow {
   readonly schema: FlowSchema;

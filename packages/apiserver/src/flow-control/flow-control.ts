@@ -8,8 +8,8 @@
  */
 import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import type { Attributes } from '../auth/attributes.ts';
-import type { User } from '../auth/user.ts';
+import type { Attributes } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
 import { type Classify, type Flow, classifier } from './classify.ts';
 import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
 import { PriorityLevel } from './priority-level.ts';

@@ -3,7 +3,7 @@
  * sender may never finish. Such a sender must not block others: nodes have their own places, and each user gets only a
  * part of the places.
  */
-import type { User } from '../auth/user.ts';
+import type { User } from '../request/user.ts';
 import { tooMany } from './seat.ts';
 
 export interface Receiving {

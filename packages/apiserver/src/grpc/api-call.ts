@@ -1,7 +1,7 @@
 /** Failures of the API over gRPC: the Status as JSON in a trailer, and the gRPC status nearest to its reason. */
 import type { StatusReason } from '@flotilla/api';
 import { RpcError, StatusCode, type Trailers } from '@flotilla/wire';
-import { failureOf } from '../http/errors.ts';
+import { failureOf } from '../request/failure.ts';
 
 const statusTrailer = 'flotilla-status-bin';
 

@@ -2,8 +2,8 @@
 import type { Kind } from '@flotilla/api';
 import type { CallContext, Method, flotilla } from '@flotilla/wire';
 import type { AuditedCall } from '../audit/auditor.ts';
-import type { RequestAttributes, RequestVerb } from '../auth/attributes.ts';
-import type { User } from '../auth/user.ts';
+import type { RequestAttributes, RequestVerb } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
 
 export type Ref = flotilla.v1.IResourceRef | null | undefined;
 

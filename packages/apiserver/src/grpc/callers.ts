@@ -1,12 +1,12 @@
 /** Identifies the caller of a gRPC call, and checks its permissions. */
 import { badRequest, unauthorized } from '@flotilla/api';
 import type { CallContext } from '@flotilla/wire';
-import { type Attributes, electionPath, electionsPath } from '../auth/attributes.ts';
+import { type Attributes, electionPath, electionsPath } from '../request/attributes.ts';
 import type { Authenticator } from '../auth/authentication/authenticator.ts';
 import { callCredentials } from '../auth/authentication/credentials.ts';
-import type { Authorizer } from '../auth/authorisation/authorizer.ts';
-import { authorize } from '../auth/authorisation/authorize.ts';
-import { type Identify, type IdentifyCandidate, type User, isAnonymous } from '../auth/user.ts';
+import type { Authorizer } from '../auth/authorization/authorizer.ts';
+import { authorize } from '../auth/authorization/authorize.ts';
+import { type Identify, type IdentifyCandidate, type User, isAnonymous } from '../request/user.ts';
 import { rpcErrorOf } from './api-call.ts';
 
 interface Allowed {

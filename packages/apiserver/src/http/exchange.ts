@@ -1,7 +1,7 @@
 /** One request as handlers see it, and what they answer. */
 import type { HttpRequest } from '@flotilla/wire';
 import type { AuditedRequest } from '../audit/auditor.ts';
-import type { User } from '../auth/user.ts';
+import type { User } from '../request/user.ts';
 
 export interface Exchange {
   readonly request: HttpRequest;

@@ -7,7 +7,7 @@ import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { objectOf } from '../cache/version.ts';
 import type { Guard } from '../store/guard.ts';
-import { type StoredObject, readStored, storedObject } from './stored-object.ts';
+import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
 
 export interface Life {
   /** The guard of the next attempt. @throws ApiError when nothing more may be created. */

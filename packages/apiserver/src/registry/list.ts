@@ -19,12 +19,12 @@ import type { Selects } from '../cache/cache-event.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, parseVersion, storedVersion } from '../cache/version.ts';
 import { type ContinueToken, anyRevision, decodeContinue, encodeContinue } from './continue-token.ts';
-import type { Freshness } from './freshness.ts';
+import type { Freshness } from '../cache/freshness.ts';
 import { type ListOptions, checkListOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, collectionPrefix } from './request.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
 import { type Selection, selection } from './selection.ts';
-import { servedVersions } from './served-versions.ts';
+import { servedVersions } from '../cache/served-versions.ts';
 
 export interface ListResult {
   readonly revision: number;

@@ -9,7 +9,7 @@ import {
   resourceOf,
 } from '@flotilla/api';
 import { type Holder, type Life, lifeOf } from './life-guard.ts';
-import type { StoredObject } from './stored-object.ts';
+import type { StoredObject } from '../cache/stored-object.ts';
 
 const namespaceResource = { group: '', resource: 'namespaces' };
 

@@ -28,15 +28,15 @@ import { parseVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import { definitionLife } from '../custom/definition-guard.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
-import type { Freshness } from './freshness.ts';
+import type { Freshness } from '../cache/freshness.ts';
 import { type ListResult, listObjects } from './list.ts';
 import type { Holder } from './life-guard.ts';
 import { namespaceLife } from './namespace-guard.ts';
 import { type ListOptions, type WatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, type Write, type WriteContext, collectionPrefix, objectKey } from './request.ts';
-import { servedObject } from './served-versions.ts';
+import { servedObject } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
-import { readCached, readStored } from './stored-object.ts';
+import { readCached, readStored } from '../cache/stored-object.ts';
 import { type Transacted, transact } from './transact.ts';
 import { watchObjects } from './watch.ts';
 import {

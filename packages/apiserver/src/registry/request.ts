@@ -1,6 +1,6 @@
 /** The registry's requests, the same for REST and gRPC, and the places of their objects in the store. */
 import type { FieldValidation, Target, WriteRequest } from '@flotilla/api';
-import type { User } from '../auth/user.ts';
+import type { User } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
 export interface RequestContext {

@@ -12,8 +12,8 @@ import { commit } from '../store/commit.ts';
 import type { Guard } from '../store/guard.ts';
 import { type WriteContext, objectKey } from './request.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
-import { objectToStore, reread, servedObject } from './served-versions.ts';
-import { type StoredObject, readStored, storedObject } from './stored-object.ts';
+import { objectToStore, reread, servedObject } from '../cache/served-versions.ts';
+import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
 
 /** The effect of a write on the stored object. */
 export interface Change {

@@ -3,11 +3,11 @@ import { type Clock } from '@flotilla/base';
 import { type Target, expired, resourceOf } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
 import type { WatchOutput, Watcher } from '../cache/watcher.ts';
-import type { Freshness } from './freshness.ts';
+import type { Freshness } from '../cache/freshness.ts';
 import { type WatchOptions, checkWatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, collectionPrefix } from './request.ts';
 import { selection } from './selection.ts';
-import { selectedOutputs, servedOutputs } from './served-versions.ts';
+import { selectedOutputs, servedOutputs } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 
 export interface WatchSources {

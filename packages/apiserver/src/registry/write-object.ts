@@ -16,10 +16,10 @@ import type { ClusterReaders } from '../admission/cluster-reader.ts';
 import type { AdmissionAttributes, Reservation } from '../admission/plugin.ts';
 import type { Behaviour } from './behaviour.ts';
 import type { Life } from './life-guard.ts';
-import { withConversions } from './served-versions.ts';
+import { withConversions } from '../cache/served-versions.ts';
 import { type Write, type WriteContext, objectKey } from './request.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { readCached } from './stored-object.ts';
+import { readCached } from '../cache/stored-object.ts';
 import type { Guard } from '../store/guard.ts';
 import { type Change, transact } from './transact.ts';
 

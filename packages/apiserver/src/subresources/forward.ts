@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream/promises';
 import { serviceUnavailable } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import type { Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
-import { isTakenOver } from '../http/taken-over.ts';
+import { isTakenOver } from '../http/upgrade.ts';
 
 export interface Destination extends Omit<RequestOptions, 'headers'> {
   readonly scheme: 'http' | 'https';

@@ -1,7 +1,7 @@
 /** `pods/exec`, `pods/attach` and `pods/portforward`: connections into a pod, which its kubelet answers. */
 import { type Pod, type Target, badRequest } from '@flotilla/api';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
-import { isTakenOver } from '../http/taken-over.ts';
+import { isTakenOver } from '../http/upgrade.ts';
 import type { Registry } from '../registry/registry.ts';
 import { admittedConnection } from './admitted-connection.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';

@@ -11,10 +11,10 @@ import {
   badRequest,
   decodeBody,
 } from '@flotilla/api';
-import type { Attributes } from '../auth/attributes.ts';
+import type { Attributes } from '../request/attributes.ts';
 import type { Authenticator } from '../auth/authentication/authenticator.ts';
-import type { Authorizer } from '../auth/authorisation/authorizer.ts';
-import type { User } from '../auth/user.ts';
+import type { Authorizer } from '../auth/authorization/authorizer.ts';
+import type { User } from '../request/user.ts';
 import type { RequestContext } from '../registry/request.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
 

@@ -1,6 +1,6 @@
 /** The Pod Security Standards: what each level says of a pod, by version, in Kubernetes' words. */
 import t from 'tap';
-import { readPluginSettings } from '../../dist/admission/configuration.js';
+import { readPluginSettings } from '../../dist/admission/plugins/configuration.js';
 import { startCluster } from '../support/cluster.ts';
 import { deployment, pod } from '../support/objects.ts';
 

@@ -8,10 +8,10 @@ import {
   roleBindings,
 } from '@flotilla/api';
 import t from 'tap';
-import type { Attributes } from '../../dist/auth/attributes.js';
-import { rbacMode } from '../../dist/auth/authorisation/rbac/index.js';
-import { ruleAllows } from '../../dist/auth/authorisation/rules.js';
-import { type RoleBook, createRoleBook } from '../../dist/auth/authorisation/rbac/role-book.js';
+import type { Attributes } from '../../dist/request/attributes.js';
+import { rbacMode } from '../../dist/auth/authorization/rbac.js';
+import { ruleAllows } from '../../dist/auth/authorization/rules.js';
+import { type RoleBook, createRoleBook } from '../../dist/auth/authorization/role-book.js';
 import type { KindCaches } from '../../dist/cache/kind-caches.js';
 import { type Version, versionOf } from '../../dist/cache/version.js';
 

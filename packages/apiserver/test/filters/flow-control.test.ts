@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { createManualClock } from '@flotilla/base';
 import * as fc from 'fast-check';
 import t from 'tap';
-import type { Attributes } from '../../dist/auth/attributes.js';
+import type { Attributes } from '../../dist/request/attributes.js';
 import { type FlowControl, type FlowRequest, createFlowControl } from '../../dist/flow-control/flow-control.js';
 import type { Seat } from '../../dist/flow-control/seat.js';
 

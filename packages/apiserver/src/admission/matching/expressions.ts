@@ -15,7 +15,7 @@ import {
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import { accountUser } from '../../auth/authentication/service-accounts/account-user.ts';
-import type { User } from '../../auth/user.ts';
+import type { User } from '../../request/user.ts';
 import type { AdmissionAttributes } from '../plugin.ts';
 import type { Allows } from '../plugins/permissions.ts';
 import { admissionRequest } from './request.ts';

@@ -1,7 +1,7 @@
 /** A request as webhooks and expressions see it (`AdmissionRequest`). */
 import { randomUUID } from 'node:crypto';
 import { type GroupVersionKind, type GroupVersionResource, type Kind, parseApiVersion } from '@flotilla/api';
-import type { User } from '../../auth/user.ts';
+import type { User } from '../../request/user.ts';
 import { type AdmissionAttributes, type ShownType, qualifiedName } from '../plugin.ts';
 import { type Shown, shownIn } from './shown.ts';
 

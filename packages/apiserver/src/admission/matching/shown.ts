@@ -12,7 +12,7 @@ import {
   isReason,
   servedPart,
 } from '@flotilla/api';
-import { servedObject } from '../../registry/served-versions.ts';
+import { servedObject } from '../../cache/served-versions.ts';
 import type { AdmissionAttributes, ShownType } from '../plugin.ts';
 
 export interface Shown {

@@ -4,7 +4,7 @@
  * `system:masters`, which may do everything.
  */
 import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
-import type { User } from '../../auth/user.ts';
+import type { User } from '../../request/user.ts';
 import { type AdmissionAttributes, type AdmissionPlugin, isCreation, refusal } from '../plugin.ts';
 import type { Allows } from './permissions.ts';
 

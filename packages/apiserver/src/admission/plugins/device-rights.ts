@@ -7,7 +7,7 @@
  */
 import { type FieldError, deepEqual, forbiddenField, invalidObject, type resourceV1 as v1 } from '@flotilla/api';
 import { accountOfUserName } from '../../auth/authentication/service-accounts/account-user.ts';
-import type { User } from '../../auth/user.ts';
+import type { User } from '../../request/user.ts';
 import {
   type AdmissionAttributes,
   type AdmissionPlugin,

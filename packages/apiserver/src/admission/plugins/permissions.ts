@@ -1,5 +1,5 @@
 /** A question that some plugins ask the authorizer: whether a user may also do something other than the request itself. */
-import type { User } from '../../auth/user.ts';
+import type { User } from '../../request/user.ts';
 
 export interface Action {
   readonly verb: string;

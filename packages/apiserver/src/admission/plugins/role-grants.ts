@@ -12,9 +12,9 @@ import {
   notFound,
   roles,
 } from '@flotilla/api';
-import { type UserRules, mastersGroup } from '../../auth/authorisation/authorizer.ts';
-import { type Rule, missingRules, quotedList, ruleTexts } from '../../auth/authorisation/rules.ts';
-import type { User } from '../../auth/user.ts';
+import { type UserRules, mastersGroup } from '../../auth/authorization/authorizer.ts';
+import { type Rule, missingRules, quotedList, ruleTexts } from '../../auth/authorization/rules.ts';
+import type { User } from '../../request/user.ts';
 import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, refusal } from '../plugin.ts';
 import type { Allows } from './permissions.ts';
 

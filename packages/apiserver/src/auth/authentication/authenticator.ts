@@ -5,8 +5,8 @@
  */
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, unauthorized } from '@flotilla/api';
-import type { User } from '../user.ts';
-import { anonymous, authenticated } from '../user.ts';
+import type { User } from '../../request/user.ts';
+import { anonymous, authenticated } from '../../request/user.ts';
 import type { Credentials } from './credentials.ts';
 
 /** The answer of an authenticator about a token of its own kind. */

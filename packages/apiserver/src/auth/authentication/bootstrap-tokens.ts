@@ -5,8 +5,8 @@
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
 import { type Secret, bootstrapTokenOf, secrets } from '@flotilla/api';
-import type { KnownObjects } from '../known-objects.ts';
-import { type User, authenticated } from '../user.ts';
+import type { KnownObjects } from '../../cache/known-objects.ts';
+import { type User, authenticated } from '../../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
 const tokenForm = /^([a-z0-9]{6})\.([a-z0-9]{16})$/;

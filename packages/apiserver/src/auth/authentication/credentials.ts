@@ -2,7 +2,7 @@
 import type { TLSSocket } from 'node:tls';
 import { unauthorized } from '@flotilla/api';
 import { type CallContext, type ClientCertificate, type HttpRequest, shownCertificate } from '@flotilla/wire';
-import type { User } from '../user.ts';
+import type { User } from '../../request/user.ts';
 import type { FrontProxies } from './front-proxy/front-proxies.ts';
 
 export interface Credentials {

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { OperatingError } from '@flotilla/base';
-import { type User, authenticated } from '../user.ts';
+import { type User, authenticated } from '../../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
 export interface TokenFile {

@@ -10,7 +10,7 @@ import { type ResourceQuota, isCounted, resourceQuotas } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Operation } from '@flotilla/etcd-client';
 import { encodeStored } from '../../../cache/version.ts';
-import { storedObject } from '../../../registry/stored-object.ts';
+import { storedObject } from '../../../cache/stored-object.ts';
 import type { Guard } from '../../../store/guard.ts';
 import {
   type AdmissionAttributes,

@@ -7,7 +7,7 @@ import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { OperatingError, messageOf } from '@flotilla/base';
 import type { HttpRequest } from '@flotilla/wire';
-import { type User, anonymous, authenticated } from '../../user.ts';
+import { type User, anonymous, authenticated } from '../../../request/user.ts';
 import { type DistinctHeaders, headerExtra } from '../header-extra.ts';
 import type { FrontProxySettings } from './settings.ts';
 

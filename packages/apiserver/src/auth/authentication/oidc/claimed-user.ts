@@ -1,6 +1,6 @@
 /** The user that the claims of an ID token describe. Messages are Kubernetes' own. */
 import type { JWTPayload } from 'jose';
-import { type User, authenticated } from '../../user.ts';
+import { type User, authenticated } from '../../../request/user.ts';
 import type { PlainClaims } from './settings.ts';
 
 /** @throws Error that says which claim is missing or wrong. */

@@ -2,7 +2,7 @@
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { JWTPayload } from 'jose';
 import type { FlagFiles } from '../../../flag-files.ts';
-import type { User } from '../../user.ts';
+import type { User } from '../../../request/user.ts';
 import { claimedUser } from './claimed-user.ts';
 import { type OidcSettings, type PlainClaims, issuerProblem, signingAlgorithms } from './settings.ts';
 

@@ -1,7 +1,7 @@
 /** The authenticator of ID tokens, which an OpenID provider signed. */
 import { type Clock, messageOf } from '@flotilla/base';
 import { type JWTPayload, type JWTVerifyOptions, decodeProtectedHeader, errors, jwtVerify } from 'jose';
-import { quotedList } from '../../authorisation/rules.ts';
+import { quotedList } from '../../authorization/rules.ts';
 import { claimedIssuer } from '../claimed-issuer.ts';
 import type { TokenAuthenticator } from '../authenticator.ts';
 import { type KeySet, type Provider, openIdProvider } from './provider.ts';

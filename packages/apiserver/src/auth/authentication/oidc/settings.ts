@@ -1,6 +1,6 @@
 /** The settings of one OpenID provider: which of its ID tokens are accepted, and how their claims become a user. */
 import type { JWTPayload } from 'jose';
-import type { User } from '../../user.ts';
+import type { User } from '../../../request/user.ts';
 
 export interface OidcSettings {
   /** The provider's URL, as its tokens name it. */

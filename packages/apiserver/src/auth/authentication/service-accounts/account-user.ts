@@ -1,5 +1,5 @@
 /** Service accounts as users: their names and groups. */
-import { type User, authenticated } from '../../user.ts';
+import { type User, authenticated } from '../../../request/user.ts';
 
 export interface AccountName {
   readonly namespace: string;

@@ -12,7 +12,7 @@ import {
   secrets,
   serviceAccounts,
 } from '@flotilla/api';
-import type { KnownObjects } from '../../known-objects.ts';
+import type { KnownObjects } from '../../../cache/known-objects.ts';
 import type { AccountClaims, LegacyClaims, ObjectClaim } from './claims.ts';
 
 /** Milliseconds after its deletion time in which an object still counts as existing: a pod that ends may need its token to do so. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { UserInfo } from '@flotilla/api';
 import { createTtlCache } from '@flotilla/base';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../../egress/review-webhook.ts';
-import { authenticated } from '../../user.ts';
+import { authenticated } from '../../../request/user.ts';
 import type { TokenAuthenticator, TokenVerdict } from '../authenticator.ts';
 
 export interface TokenWebhookSettings extends ReviewWebhookSettings {

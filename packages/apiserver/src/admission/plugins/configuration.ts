@@ -1,0 +1,48 @@
+/** The file of `--admission-control-config-file`: an AdmissionConfiguration with the settings of plugins, in it or in files that it names. */
+import { dirname, resolve } from 'node:path';
+import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
+import { checkedConfiguration, invalidConfiguration, readConfiguration } from '../../config/files.ts';
+import { type PodSecuritySettings, podSecuritySchema } from './pod-security/settings.ts';
+
+/** Settings of admission plugins. Absent: their defaults. */
+export interface PluginSettings {
+  readonly podSecurity?: PodSecuritySettings;
+}
+
+const anything: Schema<unknown> = (value) => value;
+
+const schema = record({
+  apiVersion: text(/^apiserver\.config\.k8s\.io\/v1$/u, 'apiserver.config.k8s.io/v1'),
+  kind: text(/^AdmissionConfiguration$/u, 'AdmissionConfiguration'),
+  plugins: optional(
+    list(
+      record({
+        name: text(/./u, 'the name of a plugin'),
+        path: optional(text(/^/u, 'a path'), ''),
+        configuration: optional(anything, undefined),
+      }),
+      { min: 0, max: 100 },
+    ),
+    [],
+  ),
+});
+
+/** @throws OperatingError `INVALID_OPTIONS`, also for a plugin that has no settings here: they would have no effect */
+export async function readPluginSettings(file: string): Promise<PluginSettings> {
+  let settings: PluginSettings = {};
+  for (const { name, path, configuration } of (await readConfiguration(file, schema)).plugins) {
+    if (name !== 'PodSecurity') {
+      throw invalidConfiguration(
+        file,
+        `the plugin ${JSON.stringify(name)} takes no configuration; only PodSecurity does`,
+      );
+    }
+    // As in Kubernetes, a path is relative to the file that names it, and an inline configuration wins over a path.
+    const podSecurity =
+      configuration === undefined && path !== ''
+        ? await readConfiguration(resolve(dirname(file), path), podSecuritySchema)
+        : checkedConfiguration(file, configuration, podSecuritySchema);
+    settings = { ...settings, podSecurity };
+  }
+  return settings;
+}

@@ -1,0 +1,122 @@
+/** The plugins in Kubernetes' order, and which of them run. */
+import { type KindRegistry } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
+import type { ClusterDial } from '../../egress/dial.ts';
+import type { PluginSettings } from './configuration.ts';
+import type { AdmissionPlugin } from '../plugin.ts';
+import {
+  certificateApproval,
+  certificateSigning,
+  certificateSubjectRestriction,
+} from './certificate-requests.ts';
+import { certificateRequester } from './certificate-requester.ts';
+import { creationRight } from './creation-right.ts';
+import { defaultIngressClass, defaultStorageClass } from './default-class.ts';
+import { type TolerationDefaults, defaultTolerationSeconds } from './default-toleration-seconds.ts';
+import { denyServiceExternalIPs } from './deny-service-external-ips.ts';
+import { deviceRights } from './device-rights.ts';
+import { limitRanger } from './limit-ranger.ts';
+import { namespaceLifecycle } from './namespace-lifecycle.ts';
+import { nodeRestriction } from './node-restriction.ts';
+import { ownerReferencesPermissionEnforcement } from './owner-references-permission-enforcement.ts';
+import { parameterRights } from './parameter-rights.ts';
+import { persistentVolumeClaimResize } from './persistent-volume-claim-resize.ts';
+import { podSecurity } from './pod-security/index.ts';
+import { plainSettings } from './pod-security/settings.ts';
+import { podTopologyLabels } from './pod-topology-labels.ts';
+import { priority } from './priority.ts';
+import { resourceQuota } from './resource-quota/index.ts';
+import { type RoleRights, roleGrants } from './role-grants.ts';
+import { runtimeClass } from './runtime-class.ts';
+import { type AccountSurroundings, serviceAccount } from './service-account.ts';
+import { storageObjectInUseProtection } from './storage-object-in-use-protection.ts';
+import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
+import { mutatingPolicies } from '../policy/mutating.ts';
+import { validatingPolicies } from '../policy/validating.ts';
+import { mutatingWebhooks } from '../webhook/mutating.ts';
+import { validatingWebhooks } from '../webhook/validating.ts';
+
+export interface PluginSurroundings extends AccountSurroundings {
+  readonly rights: RoleRights;
+  readonly kinds: () => KindRegistry;
+  readonly tolerations: TolerationDefaults;
+  readonly settings: PluginSettings;
+  /** Connects to webhooks in the cluster's network. */
+  readonly dial: ClusterDial;
+}
+
+/** Names of plugins, as kube-apiserver's flags of these names take them. */
+export interface PluginChoice {
+  readonly enabled: readonly string[];
+  readonly disabled: readonly string[];
+}
+
+const offByDefault = new Set(['DenyServiceExternalIPs', 'OwnerReferencesPermissionEnforcement']);
+
+function allPlugins({
+  clock,
+  dial,
+  givesTokens,
+  kinds,
+  randomness,
+  rights,
+  settings,
+  tolerations,
+}: PluginSurroundings): readonly AdmissionPlugin[] {
+  const { allows } = rights;
+  return [
+    namespaceLifecycle,
+    limitRanger,
+    serviceAccount({ clock, randomness, givesTokens }),
+    nodeRestriction(allows),
+    taintNodesByCondition,
+    podSecurity(settings.podSecurity ?? plainSettings),
+    priority,
+    defaultTolerationSeconds(tolerations),
+    defaultStorageClass,
+    storageObjectInUseProtection,
+    ownerReferencesPermissionEnforcement(allows, kinds),
+    persistentVolumeClaimResize,
+    runtimeClass,
+    certificateApproval(allows),
+    certificateSigning(allows),
+    certificateSubjectRestriction,
+    defaultIngressClass,
+    denyServiceExternalIPs,
+    podTopologyLabels,
+    mutatingPolicies(allows, kinds),
+    mutatingWebhooks(allows, dial),
+    validatingPolicies(allows, kinds),
+    validatingWebhooks(allows, dial),
+    resourceQuota(clock),
+  ];
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` for a name that is unknown, or both enabled and disabled. */
+export function chosenPlugins(
+  surroundings: PluginSurroundings,
+  { enabled, disabled }: PluginChoice,
+): readonly AdmissionPlugin[] {
+  const all = allPlugins(surroundings);
+  const names = new Set(all.map(({ name }) => name));
+  const unknown = [...enabled, ...disabled].filter((name) => !names.has(name));
+  const both = enabled.filter((name) => disabled.includes(name));
+  const problems = [
+    ...unknown.map((name) => `admission plugin ${JSON.stringify(name)} is unknown; known are ${[...names].join(', ')}`),
+    ...both.map((name) => `admission plugin ${JSON.stringify(name)} is both enabled and disabled`),
+  ];
+  if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
+  const isChosen = ({ name }: AdmissionPlugin): boolean =>
+    !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
+  const { rights, kinds } = surroundings;
+  // These five cannot be disabled: in Kubernetes they are not plugins. The requester is written after all other
+  // changes, so that no webhook or policy can name another one.
+  return [
+    creationRight(rights.allows),
+    roleGrants(rights),
+    parameterRights(rights.allows, kinds),
+    deviceRights(rights.allows),
+    ...all.filter(isChosen),
+    certificateRequester,
+  ];
+}

@@ -1,0 +1,40 @@
+/**
+ * Objects by name, for authentication and authorisation. A cache may grant access, but never refuse it: a missing
+ * object is looked up again once the caches are as new as the request.
+ */
+import type { Kind, KubeObject } from '@flotilla/api';
+import type { KindCaches } from './kind-caches.ts';
+import { objectOf } from './version.ts';
+import type { Freshness } from './freshness.ts';
+import { objectKey } from '../registry/request.ts';
+
+export interface ObjectPlace {
+  readonly kind: Kind;
+  /** Empty for cluster scope. */
+  readonly namespace: string;
+  readonly name: string;
+}
+
+export interface KnownObjects {
+  /** The object as its cache has it: perhaps a moment old. Undefined: the cache has none, or is not loaded yet. */
+  find(place: ObjectPlace): KubeObject | undefined;
+  /** Resolves when the caches show all that was written before this call. @throws ApiError ServerTimeout. */
+  renew(kinds: readonly Kind[], signal: AbortSignal): Promise<void>;
+}
+
+export function knownObjects(caches: KindCaches, freshness: Freshness): KnownObjects {
+  return {
+    find(place) {
+      const cache = caches.of(place.kind.resource);
+      const version = cache.isReady ? cache.get(objectKey(place)) : undefined;
+      return version && objectOf(version);
+    },
+    async renew(kinds, signal) {
+      await Promise.all(
+        kinds.map(({ resource }) =>
+          freshness.mustBeNewest(caches.of(resource), { group: resource.group, resource: resource.plural }, signal),
+        ),
+      );
+    },
+  };
+}

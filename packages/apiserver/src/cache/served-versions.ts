@@ -1,0 +1,91 @@
+/**
+ * Converts cached objects to the version of a request. Objects of built-in kinds are converted when they are encoded. Custom resources are
+ * converted here, because a webhook may have to do it: it is called once for a whole list, and once for all watchers.
+ */
+import type { Kind, KubeObject } from '@flotilla/api';
+import { CacheEvent, type Selects } from './cache-event.ts';
+import { type Version, parseVersion, translatedVersion } from './version.ts';
+import type { WatchOutput } from './watcher.ts';
+
+const translated = new WeakMap<Version, Map<string, Version>>();
+
+export async function servedVersions(kind: Kind, versions: readonly Version[]): Promise<readonly Version[]> {
+  const { conversion, apiVersion } = kind;
+  if (!conversion || versions.every((version) => version.apiVersion === apiVersion)) return versions;
+  const known = (version: Version): Version | undefined =>
+    version.apiVersion === apiVersion ? version : translated.get(version)?.get(apiVersion);
+  const missing = versions.filter((version) => !known(version));
+  const objects = await conversion.served(missing.map(parseVersion), kind);
+  for (const [index, version] of missing.entries()) {
+    const object = objects[index];
+    if (!object) continue;
+    const forms = translated.get(version) ?? new Map<string, Version>();
+    translated.set(version, forms.set(apiVersion, translatedVersion(kind.resource, version, object)));
+  }
+  return versions.map((version) => known(version) ?? version);
+}
+
+/** The events of a watch in the version of a kind. */
+export async function* servedOutputs(
+  kind: Kind,
+  batches: AsyncIterable<readonly WatchOutput[]>,
+): AsyncGenerator<readonly WatchOutput[], void> {
+  const isServed = (output: WatchOutput): boolean =>
+    output.type === 'BOOKMARK' || output.version.apiVersion === kind.apiVersion;
+  for await (const outputs of batches) yield outputs.every(isServed) ? outputs : convertedOutputs(kind, outputs);
+}
+
+async function convertedOutputs(kind: Kind, outputs: readonly WatchOutput[]): Promise<readonly WatchOutput[]> {
+  const versions = await servedVersions(
+    kind,
+    outputs.flatMap((output) => (output.type === 'BOOKMARK' ? [] : [output.version])),
+  );
+  const next = versions[Symbol.iterator]();
+  return outputs.map((output) => {
+    if (output.type === 'BOOKMARK') return output;
+    return { ...output, version: next.next().value ?? output.version };
+  });
+}
+
+/** The events of a watch in the version of a kind, for a selector that names fields of that version. */
+export async function* selectedOutputs(
+  kind: Kind,
+  batches: AsyncIterable<readonly WatchOutput[]>,
+  selects: Selects,
+): AsyncGenerator<readonly WatchOutput[], void> {
+  for await (const outputs of batches) {
+    const stored = outputs.flatMap((output) =>
+      output.type === 'BOOKMARK' ? [] : [output.previous ?? [], output.version].flat(),
+    );
+    const versions = await servedVersions(kind, stored);
+    const served = new Map(stored.map((version, index) => [version, versions[index]]));
+    const selected = outputs.flatMap((output): WatchOutput | readonly [] => {
+      if (output.type === 'BOOKMARK') return output;
+      const [previous, version] = [output.previous && served.get(output.previous), served.get(output.version)];
+      const [before, after] = output.type === 'DELETED' ? [version, undefined] : [previous, version];
+      return new CacheEvent(output.version.revision, before, after).seenBy(selects) ?? [];
+    });
+    if (selected.length > 0) yield selected;
+  }
+}
+
+/** A stored object in the version of a kind. */
+export async function servedObject(kind: Kind, object: KubeObject): Promise<KubeObject> {
+  if (!kind.conversion || object.apiVersion === kind.apiVersion) return object;
+  return (await kind.conversion.served([object], kind))[0] ?? object;
+}
+
+/** The object of a write in the version in which it is stored. */
+export async function objectToStore(kind: Kind, object: KubeObject): Promise<KubeObject> {
+  return kind.conversion ? kind.conversion.stored(object) : object;
+}
+
+/** A written custom resource as a reader will see it: a field that the write has cleared may have a default. */
+export async function reread(kind: Kind, stored: KubeObject): Promise<KubeObject> {
+  return servedObject(kind, kind.conversion?.read(stored) ?? stored);
+}
+
+/** Runs a function that can't wait for conversions. */
+export async function withConversions<T>({ conversion }: Kind, compute: () => T): Promise<T> {
+  return conversion ? conversion.during(compute) : compute();
+}

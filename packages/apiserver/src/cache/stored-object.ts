@@ -1,0 +1,43 @@
+/** Objects as writers see them: parsed, with their position in the store. */
+import { type KubeObject, type Resource, deepEqual } from '@flotilla/api';
+import type { EtcdClient } from '@flotilla/etcd-client';
+import type { KindCache } from './kind-cache.ts';
+import { currentObject, decodeStored, parseVersion, withRevision } from './version.ts';
+import type { OpenedKeyValue } from '../store/opened.ts';
+
+export interface StoredObject {
+  readonly object: KubeObject;
+  readonly revision: number;
+  /**
+   * Whether the stored value has another format or encryption than a write would use now; undefined if that is unknown.
+   */
+  readonly isOutdated: boolean | undefined;
+}
+
+export function storedObject(resource: Resource, kv: OpenedKeyValue): StoredObject {
+  const { value, modRevision: revision, isOutdated = false } = kv;
+  const object = currentObject(resource, value);
+  const isCustom = resource.versions[0]?.conversion !== undefined;
+  return {
+    object: withRevision(object, revision),
+    revision,
+    isOutdated: isOutdated || (isCustom && !deepEqual(object, decodeStored(value))),
+  };
+}
+
+/** Reads the newest version. */
+export async function readStored(
+  client: EtcdClient,
+  resource: Resource,
+  key: string,
+  signal: AbortSignal,
+): Promise<StoredObject | undefined> {
+  const { kvs } = await client.kv.range({ key }, { signal });
+  return kvs[0] && storedObject(resource, kvs[0]);
+}
+
+/** Returns the cached object, if the cache is loaded. It may be older than the stored one, which the write's compare finds out. */
+export function readCached(cache: KindCache, key: string): StoredObject | undefined {
+  const version = cache.isReady ? cache.get(key) : undefined;
+  return version && { object: parseVersion(version), revision: version.revision, isOutdated: version.isOutdated };
+}

@@ -1,0 +1,288 @@
+/** REST on resources: from method, path, query and body to the registry's verbs, and back to an answer. */
+import type { Clock } from '@flotilla/base';
+import {
+  ApiError,
+  type Codec,
+  type KubeObject,
+  type Status,
+  type Target,
+  isReason,
+  methodNotAllowed,
+  resourceOf,
+  servesVerb,
+} from '@flotilla/api';
+import type { WatchOutput } from '../cache/watcher.ts';
+import type { RequestAttributes, RequestVerb } from '../request/attributes.ts';
+import { requestAttributes } from '../auth/request-attributes.ts';
+import { parseDeleteOptions } from '../registry/delete-options.ts';
+import { listObject } from '../registry/list.ts';
+import type { Registry } from '../registry/registry.ts';
+import { type WriteContext, givenOptions } from '../registry/request.ts';
+import type { Dispatch } from '../subresources/dispatch.ts';
+import { readObject, readPatch } from '../http/body.ts';
+import type { Answer, Body, Exchange, StreamAnswer } from '../http/exchange.ts';
+import { fenceOf } from '../http/fence-headers.ts';
+import { negotiate } from '../http/negotiate.ts';
+import {
+  deleteOptionsOf,
+  dryRunOf,
+  fieldManagementOf,
+  fieldValidationOf,
+  includeObjectOf,
+  isWatch,
+  listOptionsOf,
+  watchOptionsOf,
+} from '../http/query.ts';
+import { type Rendering, renderList, renderObject, renderObjects, renderWatchOutput } from '../http/render.ts';
+import type { ResourcePath } from '../http/resource-path.ts';
+import { warningHeaders } from '../http/warnings.ts';
+
+export interface ResourcesOptions {
+  readonly registry: Registry;
+  readonly dispatch: Dispatch;
+  readonly clock: Clock;
+}
+
+/** Returns the attributes of a request by its method and path. @throws ApiError MethodNotAllowed. */
+export function resourceAttributes(path: ResourcePath, method: string, query: URLSearchParams): RequestAttributes {
+  return requestAttributes(verbOf(path, method, query), {
+    target: path,
+    subresource: path.subresource,
+    fieldSelector: query.get('fieldSelector') ?? '',
+    labelSelector: query.get('labelSelector') ?? '',
+  });
+}
+
+/** The subresources whose requests always count as `create`: clients that use a websocket must send GET. */
+const doneByAsking: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward']);
+
+function verbOf(path: ResourcePath, method: string, query: URLSearchParams): RequestVerb {
+  const { name, subresource, isOldWatch } = path;
+  if (doneByAsking.has(subresource)) return 'create';
+  if (isOldWatch && method !== 'GET') throw methodNotAllowed(resourceOf(path), method);
+  switch (method) {
+    case 'GET':
+    case 'HEAD':
+      if (isOldWatch || isWatch(query)) return 'watch';
+      return name === '' ? 'list' : 'get';
+    case 'POST':
+      return 'create';
+    case 'PUT':
+      return 'update';
+    case 'PATCH':
+      return 'patch';
+    case 'DELETE':
+      return name === '' ? 'deletecollection' : 'delete';
+    default:
+      throw methodNotAllowed(resourceOf(path), method);
+  }
+}
+
+/** Subresources that are connections into the cluster. */
+export const connections: ReadonlySet<string> = new Set(['attach', 'exec', 'log', 'portforward', 'proxy']);
+
+/** Whether the client decides how long the request lasts: a watch, or a connection into the cluster. */
+export function isLongRunning({ verb, subresource }: RequestAttributes): boolean {
+  return verb === 'watch' || connections.has(subresource);
+}
+
+/** Across all namespaces, objects can only be read. */
+function isServed({ kind, namespace, subresource }: ResourcePath, verb: RequestVerb): boolean {
+  if (kind.namespaced && namespace === '' && verb !== 'list' && verb !== 'watch') return false;
+  return servesVerb(kind, subresource, verb);
+}
+
+export function createResources(options: ResourcesOptions): {
+  answer(path: ResourcePath, attributes: RequestAttributes, exchange: Exchange): Promise<Answer | StreamAnswer>;
+} {
+  return {
+    answer(path, { verb }, exchange) {
+      const { kind, subresource } = path;
+      if (!isServed(path, verb)) throw methodNotAllowed(resourceOf(path), verb);
+      const connection = options.dispatch.connection(path, subresource);
+      if (connection) return connection({ kind, namespace: path.namespace, name: path.name }, exchange);
+      const request = new ResourceRequest(options, path, exchange);
+      switch (verb) {
+        case 'get':
+          return request.get();
+        case 'list':
+          return request.list();
+        case 'watch':
+          return request.watch();
+        case 'create':
+        case 'update':
+        case 'patch':
+          return request.write(verb);
+        case 'delete':
+          return request.delete();
+        case 'deletecollection':
+          return request.deleteCollection();
+      }
+    },
+  };
+}
+
+/** One request on its way to the registry. */
+class ResourceRequest {
+  readonly target: Target;
+  readonly #options: ResourcesOptions;
+  readonly #subresource: string;
+  readonly #exchange: Exchange;
+  readonly #rendering: Rendering;
+  readonly #warnings: string[] = [];
+
+  /** @throws ApiError NotAcceptable, before anything is written. */
+  constructor(options: ResourcesOptions, { kind, namespace, name, subresource }: ResourcePath, exchange: Exchange) {
+    this.#options = options;
+    this.#exchange = exchange;
+    this.#subresource = subresource;
+    this.target = { kind, namespace, name };
+    this.#rendering = {
+      kind,
+      subresource,
+      ...negotiate(exchange.request.headers.accept, kind),
+      includeObject: includeObjectOf(this.#query),
+      nowMs: () => options.clock.wallMs(),
+    };
+    if (kind.deprecation !== undefined) this.#warnings.push(kind.deprecation);
+  }
+
+  async get(): Promise<Answer> {
+    const { dispatch } = this.#options;
+    const resourceVersion = this.#query.get('resourceVersion') ?? '';
+    return this.#object(200, await dispatch.get(this.target, this.#subresource, resourceVersion, this.#exchange));
+  }
+
+  async list(): Promise<Answer> {
+    const list = await this.#options.dispatch.list(this.target, listOptionsOf(this.#query), this.#exchange);
+    const unreadable = this.#options.registry.countUnreadable(this.target);
+    if (unreadable > 0) {
+      const why =
+        "they can't be read from the store, as when a key of encryption is missing; the API server's log names them";
+      this.#warnings.push(`${unreadable} of the ${this.target.kind.plural} are left out: ${why}`);
+    }
+    this.#exchange.audited?.answered(() => listObject(this.target.kind, list));
+    return this.#answer(200, renderList(this.#rendering, list));
+  }
+
+  async watch(): Promise<StreamAnswer> {
+    const options = watchOptionsOf(this.#query, this.target.name);
+    const outputs = await this.#options.registry
+      .watch({ ...this.target, name: '' }, options, this.#exchange)
+      .catch(expiryInStream);
+    const headers = { 'content-type': this.#rendering.format.streamType, ...warningHeaders(this.#warnings) };
+    return { code: 200, headers, chunks: lines(outputs, this.#rendering) };
+  }
+
+  async write(operation: 'create' | 'update' | 'patch'): Promise<Answer> {
+    const contentType = this.#exchange.request.headers['content-type'] ?? '';
+    const body =
+      operation === 'patch'
+        ? await readPatch(contentType, this.#exchange)
+        : await this.#objectBody(this.target.kind.codec);
+    this.#exchange.audited?.sent(body);
+    const { target } = this;
+    const management = fieldManagementOf(this.#exchange);
+    const write = { operation, target, subresource: this.#subresource, body, contentType, ...management };
+    try {
+      const { answer, json, isNew } = await this.#options.dispatch.write(write, this.#write());
+      const code = isNew ? 201 : 200;
+      return isStatus(answer) ? this.#status(code, answer) : this.#object(code, answer, json);
+    } catch (error) {
+      // The warnings that came before a refusal are sent with it.
+      if (error instanceof ApiError && this.#warnings.length > 0) return this.#status(error.code, error.status);
+      throw error;
+    }
+  }
+
+  async delete(): Promise<Answer> {
+    const body = parseDeleteOptions(await this.#objectBody());
+    const left = await this.#options.registry.delete(this.target, deleteOptionsOf(this.#query, body), this.#write());
+    return isStatus(left) ? this.#status(200, left) : this.#object(200, left);
+  }
+
+  async deleteCollection(): Promise<Answer> {
+    const body = parseDeleteOptions(await this.#objectBody());
+    const items = await this.#options.registry.deleteCollection(
+      this.target,
+      listOptionsOf(this.#query),
+      deleteOptionsOf(this.#query, body),
+      this.#write(),
+    );
+    const { listKind, apiVersion } = this.target.kind;
+    this.#exchange.audited?.answered(() => ({ kind: listKind, apiVersion, metadata: {}, items }));
+    return this.#answer(200, renderObjects(this.#rendering, items, {}));
+  }
+
+  get #query(): URLSearchParams {
+    return this.#exchange.url.searchParams;
+  }
+
+  #write(): WriteContext {
+    const { request, user, signal, audited } = this.#exchange;
+    return {
+      user,
+      signal,
+      fence: fenceOf(request.headers),
+      dryRun: dryRunOf(this.#query),
+      fieldValidation: fieldValidationOf(this.#query.get('fieldValidation')),
+      options: givenOptions({
+        fieldManager: this.#query.get('fieldManager'),
+        fieldValidation: this.#query.get('fieldValidation'),
+      }),
+      warn: (text) => this.#warnings.push(text),
+      annotate: audited?.annotate,
+    };
+  }
+
+  /** @param codec of what is sent; DeleteOptions by default. */
+  #objectBody(codec?: Codec): Promise<string> {
+    return readObject(this.#exchange.request.headers['content-type'], () => this.#exchange.readBody(), codec);
+  }
+
+  #object(code: number, object: KubeObject, json?: Buffer): Answer {
+    this.#exchange.audited?.answered(() => object);
+    return this.#answer(code, renderObject(this.#rendering, object, json));
+  }
+
+  /** A Status has one shape only. */
+  #status(code: number, value: Status): Answer {
+    this.#exchange.audited?.answered(() => value);
+    return this.#answer(code, this.#rendering.format.encode(value));
+  }
+
+  #answer(code: number, body: Body): Answer {
+    const { contentType } = this.#rendering.format;
+    return { code, headers: { 'content-type': contentType, ...warningHeaders(this.#warnings) }, body };
+  }
+}
+
+function isStatus(value: KubeObject | Status): value is Status {
+  return value.kind === 'Status';
+}
+
+/**
+ * Kubernetes reports an expired version inside the stream, and some clients list again only when they read it there.
+ */
+function expiryInStream(error: unknown): AsyncIterable<never> {
+  if (!isReason(error, 'Expired')) throw error;
+  return { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(error) }) };
+}
+
+async function* lines(
+  batches: AsyncIterable<readonly WatchOutput[]>,
+  rendering: Rendering,
+): AsyncGenerator<readonly Buffer[], void> {
+  let isFirst = true;
+  try {
+    for await (const outputs of batches) {
+      const pieces = outputs.flatMap((output, index) => renderWatchOutput(rendering, output, isFirst && index === 0));
+      isFirst = false;
+      yield pieces;
+    }
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    // The head of the answer has left, as when a conversion webhook fails, so the last event tells the failure.
+    yield [rendering.format.frame('ERROR', error.status)];
+  }
+}

@@ -1,0 +1,112 @@
+/** Determines the target of a request before anything is done: a resource or another path, and whether the caller may use it. */
+import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
+import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed } from '@flotilla/api';
+import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
+import { aggregatedPath, aggregatedRoute } from '../aggregation/routes.ts';
+import type { Attributes } from '../request/attributes.ts';
+import { pageFile, pageRoot } from '../dashboard/page-files.ts';
+import type { Documents } from '../discovery/documents.ts';
+import type { Health } from '../discovery/health.ts';
+import { listWidth } from '../flow-control/width.ts';
+import { versionInfo } from '../discovery/version.ts';
+import { type Answer, type Exchange, type StreamAnswer, jsonAnswer } from '../http/exchange.ts';
+import { type ResourcePath, parseResourcePath } from '../http/resource-path.ts';
+import { type createResources, isLongRunning, resourceAttributes } from './resources.ts';
+
+/** A request that was understood; `answer` is called once it is allowed. */
+export interface Route {
+  readonly attributes: Attributes;
+  /** Such as `v1`; empty for a path that is no resource. */
+  readonly apiVersion: string;
+  readonly isLongRunning: boolean;
+  readonly isMutating: boolean;
+  /** The number of seats that the request takes. */
+  readonly width: number;
+  answer(exchange: Exchange): Promise<Answer | StreamAnswer>;
+}
+
+export interface Asked {
+  readonly method: string;
+  readonly url: URL;
+  /** Whether the connection is to go on in another protocol. */
+  readonly isUpgrade: boolean;
+}
+
+export interface RouterOptions {
+  readonly aggregated: AggregatedApis;
+  readonly kinds: LiveKinds;
+  /** How many objects of a kind there are. */
+  readonly count: (kind: Kind) => number;
+  /** The error of a request for a resource that is not served. */
+  missing(): Error;
+  readonly resources: ReturnType<typeof createResources>;
+  readonly documents: () => Documents;
+  readonly health: Health;
+  /** Answers requests for the discovery documents of service accounts' tokens; undefined for any other path. */
+  readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
+  readonly metrics: MetricsRegistry;
+  readonly dashboardDirectory: string | undefined;
+  readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
+}
+
+const readMethods = new Set(['GET', 'HEAD', 'OPTIONS']);
+
+export function createRouter(options: RouterOptions): (asked: Asked) => Route {
+  const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboardDirectory } = options;
+
+  const resourceRoute = (path: ResourcePath, method: string, url: URL): Route => {
+    const attributes = resourceAttributes(path, method, url.searchParams);
+    return {
+      attributes,
+      apiVersion: path.kind.version,
+      isLongRunning: isLongRunning(attributes),
+      isMutating: !readMethods.has(method),
+      width: attributes.verb === 'list' ? listWidth(count(path.kind), limitOf(url.searchParams)) : 1,
+      answer: (exchange) => resources.answer(path, attributes, exchange),
+    };
+  };
+
+  const metricsAnswer = async (): Promise<Answer> => {
+    return { code: 200, headers: { 'content-type': metrics.contentType }, body: await metrics.metrics() };
+  };
+
+  /** Undefined for a path that nothing is served at. */
+  const document = async (exchange: Exchange): Promise<Answer | undefined> => {
+    const { pathname } = exchange.url;
+    if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
+    if (pathname === '/metrics') return metricsAnswer();
+    if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
+    if (dashboardDirectory && pathname.startsWith(pageRoot)) return pageFile(dashboardDirectory, exchange);
+    return health.answer(exchange) ?? tokenDocuments(exchange) ?? documents().answer(exchange);
+  };
+
+  const pathAnswer = async (exchange: Exchange): Promise<Answer> => {
+    const answer = await document(exchange);
+    if (!answer) throw missing();
+    if (readMethods.has(exchange.method)) return answer;
+    throw methodNotAllowed({ group: '', resource: exchange.url.pathname }, exchange.method);
+  };
+
+  return (asked) => {
+    const { method, url } = asked;
+    const elsewhere = aggregatedPath(options.aggregated, url.pathname);
+    if (elsewhere) return aggregatedRoute(elsewhere, asked);
+    const path = parseResourcePath(kinds.current, withoutLastSlash(url.pathname, method));
+    if (path) return resourceRoute(path, method, url);
+    const attributes: Attributes = { type: 'path', verb: method.toLowerCase(), path: url.pathname };
+    return { attributes, apiVersion: '', isLongRunning: false, isMutating: false, width: 1, answer: pathAnswer };
+  };
+}
+
+/** The limit of a list; 0 without one. An invalid limit counts as 0 here, and the request is refused later. */
+function limitOf(query: URLSearchParams): number {
+  return Number(query.get('limit')) || 0;
+}
+
+/**
+ * A path may end with a slash, but not in a request that changes what is there. `DELETE …/pods/NAME` with an empty name, `.` or `..`
+ * would delete all pods, or their namespace.
+ */
+function withoutLastSlash(path: string, method: string): string {
+  return readMethods.has(method) || method === 'POST' ? path.replace(/\/$/u, '') : path;
+}

@@ -1,0 +1,118 @@
+/**
+ * Watches over a websocket, with one message for each change. Clients that cannot read a streamed response use this
+ * (Java's fabric8).
+ */
+import type { ServerResponse } from 'node:http';
+import { Writable } from 'node:stream';
+import { type HttpHandler, type HttpResponse, type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
+import { type WebSocket, WebSocketServer } from 'ws';
+import { protobuf } from '../http/format.ts';
+import { isWatch } from '../http/query.ts';
+import { type Upgrade, beginRefusal } from '../http/refusal.ts';
+
+/** Clients are not expected to send messages. */
+const maxPayload = 1024;
+const lengthBytes = 4;
+const oldWatchPath = /^\/(?:api|apis\/[^/]+)\/[^/]+\/watch\//u;
+
+export function watchesOverWebSockets(handler: HttpHandler): UpgradeListener {
+  const server = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload });
+  return (request, socket, head) => {
+    const [path = '', query] = (request.url ?? '').split('?');
+    const asksForWatch = oldWatchPath.test(path) || isWatch(new URLSearchParams(query));
+    if (!asksForWebSocket(request) || !asksForWatch) return false;
+    socket.on('error', () => socket.destroy());
+    handler(request, new WebSocketResponse(server, { request, socket, head }));
+    return true;
+  };
+}
+
+interface WebSocketUpgrade extends Upgrade {
+  readonly head: Buffer;
+}
+
+type Done = (error?: Error | null) => void;
+
+/** The websocket opens when the answer begins, so a refused request gets a plain HTTP answer. */
+class WebSocketResponse extends Writable implements HttpResponse {
+  readonly #server: WebSocketServer;
+  readonly #upgrade: WebSocketUpgrade;
+  #webSocket: WebSocket | undefined;
+  #refusal: ServerResponse | undefined;
+  #isBinary = false;
+  /** The start of a line whose end has not come. */
+  #line: Buffer[] = [];
+
+  constructor(server: WebSocketServer, upgrade: WebSocketUpgrade) {
+    super();
+    this.#server = server;
+    this.#upgrade = upgrade;
+    upgrade.socket.on('close', () => this.destroy());
+  }
+
+  writeHead(code: number, headers: Readonly<Record<string, string | number | string[]>>): this {
+    if (code === 200) {
+      this.#isBinary = headers['content-type'] === protobuf.streamType;
+      const { request, socket, head } = this.#upgrade;
+      this.#server.handleUpgrade(request, socket, head, (webSocket) => {
+        webSocket.on('error', () => webSocket.terminate());
+        this.#webSocket = webSocket;
+      });
+    } else {
+      this.#refusal = beginRefusal(this.#upgrade, code, headers);
+    }
+    return this;
+  }
+
+  flushHeaders(): void {
+    this.#refusal?.flushHeaders();
+  }
+
+  /** No client asks for a websocket with a body. */
+  writeContinue(): void {
+    this.destroy();
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: Done): void {
+    if (this.#refusal) return void this.#refusal.write(chunk, done);
+    if (this.#isBinary) this.#sendFrames(chunk);
+    else this.#sendLines(chunk);
+    // A client that does not read holds the watch up.
+    if ((this.#webSocket?.bufferedAmount ?? 0) < this.writableHighWaterMark) done();
+    else this.#upgrade.socket.once('drain', () => done());
+  }
+
+  #sendLines(chunk: Buffer): void {
+    let start = 0;
+    for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
+      this.#webSocket?.send(Buffer.concat([...this.#line, chunk.subarray(start, end)]), { binary: false });
+      this.#line = [];
+      start = end + 1;
+    }
+    if (start < chunk.length) this.#line.push(chunk.subarray(start));
+  }
+
+  /** A chunk holds whole frames, each behind its length. A message has its own length, so it goes without that one. */
+  #sendFrames(chunk: Buffer): void {
+    for (let start = 0; start < chunk.length;) {
+      const end = start + lengthBytes + chunk.readUInt32BE(start);
+      this.#webSocket?.send(chunk.subarray(start + lengthBytes, end), { binary: true });
+      start = end;
+    }
+  }
+
+  override _final(done: Done): void {
+    this.#webSocket?.close(1000);
+    if (!this.#refusal) return done();
+    this.#refusal.end(() => {
+      this.#upgrade.socket.end();
+      done();
+    });
+  }
+
+  override _destroy(error: Error | null, done: Done): void {
+    // After a clean close, wait for the client to confirm it.
+    if (!this.writableFinished) this.#upgrade.socket.destroy();
+    done(error);
+  }
+}
