@@ -131,7 +131,6 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
 const knownProblems: Readonly<Record<string, number>> = {
   api: 11,
   'api-client': 1,
-  apiserver: 25,
   brain: 7,
   cli: 7,
   controllers: 46,

@@ -1,7 +1,7 @@
 /** The API server: REST and gRPC over one registry. The only door of the package. */
 export { foreseeingKinds, foreseenPod } from './admission/plugins/foreseen-pod.ts';
 export type { ClusterDial } from './egress/dial.ts';
-export { type ApiServerFlags, apiServerOptionTable, apiServerOptions } from './options.ts';
-export type { ApiServerOptions } from './server-options.ts';
-export { type RunningApiServer, startApiServer } from './start.ts';
+export { type ApiServerFlags, apiServerOptionTable, apiServerOptions } from './server/flags.ts';
+export type { ApiServerOptions } from './server/options.ts';
+export { type RunningApiServer, startApiServer } from './server/start.ts';
 export type { KubeletTls } from './subresources/kubelet-access.ts';

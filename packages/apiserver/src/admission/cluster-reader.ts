@@ -9,7 +9,7 @@ import { ApiError, type Kind, type KubeObject, type Resource, type Target } from
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, objectOf } from '../cache/version.ts';
 import type { Freshness } from '../cache/freshness.ts';
-import { collectionPrefix, objectKey } from '../registry/request.ts';
+import { collectionPrefix, objectKey } from '../store/keys.ts';
 import type { ClusterReader } from './plugin.ts';
 
 export interface ClusterReaders {

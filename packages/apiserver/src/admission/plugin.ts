@@ -15,9 +15,9 @@ import {
   namespaces,
   notFound,
 } from '@flotilla/api';
+import type { Operation } from '@flotilla/etcd-client';
 import type { User } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
-import type { Operation } from '@flotilla/etcd-client';
 
 /** The type of an object that webhooks and policies see. The options of a connection have no metadata. */
 export type ShownType = BodyType<Partial<KubeObject>>;
@@ -149,3 +149,18 @@ export function isCreation({ operation, subresource }: AdmissionAttributes): boo
 export function refusal({ resource, name }: AdmissionAttributes, detail: string): ApiError {
   return forbidden(resource, name, detail);
 }
+
+/** A question that some plugins ask the authorizer: whether a user may also do something other than the request itself. */
+export interface Action {
+  readonly verb: string;
+  readonly group: string;
+  readonly resource: string;
+  readonly subresource?: string;
+  /** Empty for cluster scope. */
+  readonly namespace: string;
+  readonly name: string;
+  /** The path, for an action on a path that is no resource; then all other fields except the verb are empty. */
+  readonly path?: string;
+}
+
+export type Allows = (user: User, action: Action) => boolean | Promise<boolean>;

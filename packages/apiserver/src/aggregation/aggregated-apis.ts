@@ -25,8 +25,7 @@ import {
   createTtlCache,
   sleep,
 } from '@flotilla/base';
-import { changesBelow } from '../cache/store-changes.ts';
-import type { StoreWatch } from '../cache/store-watch.ts';
+import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import type { PublishedElsewhere } from './merged-openapi-v2.ts';
 import { patchOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';

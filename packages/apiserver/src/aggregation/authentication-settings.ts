@@ -3,11 +3,11 @@
  * name the user. Several API servers add to it what each of them accepts; certificates that have expired go.
  */
 import { X509Certificate } from 'node:crypto';
-import type { AccessOptions } from '../auth/access.ts';
+import type { FrontProxySettings } from '../authentication/front-proxy/front-proxies.ts';
 import { type Data, type Keeping, keepSystemConfigMap } from '../registry/system-config-map.ts';
 
 export interface AuthenticationSettingsOptions extends Keeping {
-  readonly settings: Pick<AccessOptions, 'clientCa' | 'frontProxy'>;
+  readonly settings: { readonly clientCa?: string | undefined; readonly frontProxy?: FrontProxySettings | undefined };
 }
 
 /** Runs until the context's signal is aborted. */

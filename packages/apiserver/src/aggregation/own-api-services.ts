@@ -14,8 +14,7 @@ import {
   timestamp,
 } from '@flotilla/api';
 import { type Logger, messageOf, sleep } from '@flotilla/base';
-import { changesBelow } from '../cache/store-changes.ts';
-import type { StoreWatch } from '../cache/store-watch.ts';
+import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import { type Creating, createTogether } from '../registry/create-together.ts';
 import { patchOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';

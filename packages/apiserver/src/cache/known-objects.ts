@@ -6,7 +6,7 @@ import type { Kind, KubeObject } from '@flotilla/api';
 import type { KindCaches } from './kind-caches.ts';
 import { objectOf } from './version.ts';
 import type { Freshness } from './freshness.ts';
-import { objectKey } from '../registry/request.ts';
+import { objectKey } from '../store/keys.ts';
 
 export interface ObjectPlace {
   readonly kind: Kind;

@@ -3,11 +3,10 @@
  * begins before the window, older events are read from the store, as far as the store has them and the window has room.
  * So a server that has just started can continue the watches of its predecessor.
  */
-import { type Clock, type Logger, messageOf, timeoutSignal } from '@flotilla/base';
-import { CompactedError, type EtcdClient, type KeyValue } from '@flotilla/etcd-client';
+import { type Clock, type Logger, OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { CompactedError, type EtcdClient, type KeyValue, type WatchEvent, allKeys } from '@flotilla/etcd-client';
 import { CacheEvent } from './cache-event.ts';
 import { type EventWindow, type WindowLimits, createEventWindow } from './event-window.ts';
-import { changesBetween } from './store-history.ts';
 import type { Version } from './version.ts';
 
 export interface RecentEventsOptions {
@@ -115,4 +114,39 @@ export class RecentEvents {
     }
     return window;
   }
+}
+
+export interface HistoryRange {
+  /** Ends with a slash. */
+  readonly prefix: string;
+  /** Changes after this revision, */
+  readonly after: number;
+  /** and up to this one. */
+  readonly upTo: number;
+}
+
+/**
+ * Changes that were made before a cache was loaded, from the store's own history. All keys are watched, whatever prefix is
+ * asked for: each revision of the store then shows itself by an event, so the reader knows when it has everything. (A progress
+ * report would tell as much on new versions of etcd only.)
+ * Each with what the key held before, in order.
+ * @throws CompactedError when the store has forgotten some of them, OperatingError `ETCD_TIMEOUT` when the signal was aborted.
+ */
+async function* changesBetween(
+  client: EtcdClient,
+  { prefix, after, upTo }: HistoryRange,
+  signal: AbortSignal,
+): AsyncGenerator<WatchEvent, void> {
+  const prefixBytes = Buffer.from(prefix);
+  const isWanted = ({ kv: { key, modRevision } }: WatchEvent): boolean => {
+    return modRevision > after && modRevision <= upTo && prefixBytes.equals(key.subarray(0, prefixBytes.length));
+  };
+  // Start at `after` itself: a compaction at the next revision may have removed a deletion there without causing an
+  // error.
+  for await (const batch of client.watch({ ...allKeys, startRevision: after, prevKv: true, signal })) {
+    if (batch.type !== 'events') continue;
+    for (const event of batch.events) if (isWanted(event)) yield event;
+    if ((batch.events.at(-1)?.kv.modRevision ?? 0) >= upTo) return;
+  }
+  throw new OperatingError('ETCD_TIMEOUT', 'the store did not give its history in time');
 }

@@ -32,3 +32,29 @@ export function checkedConfiguration<T>(path: string, document: unknown, schema:
 export function invalidConfiguration(path: string, message: string): OperatingError {
   return new OperatingError('INVALID_OPTIONS', `${path}: ${message}`);
 }
+
+export interface FlagFiles {
+  readonly problems: string[];
+  /**
+   * Returns undefined when the flag is not given. Also returns undefined when the file cannot be read, and records that
+   * problem.
+   */
+  read(flag: string, path: string | undefined): Promise<string | undefined>;
+}
+
+/** Reads the files that flags name, as text. Errors are collected, so that all can be reported at once. */
+export function flagFiles(): FlagFiles {
+  const problems: string[] = [];
+  return {
+    problems,
+    async read(flag, path) {
+      if (path === undefined) return undefined;
+      try {
+        return await readFile(path, 'utf8');
+      } catch (error) {
+        problems.push(`--${flag}: ${messageOf(error)}`);
+        return undefined;
+      }
+    },
+  };
+}

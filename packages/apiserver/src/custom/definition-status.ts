@@ -21,8 +21,7 @@ import {
 import { parseVersion } from '../cache/version.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
-import { overlapsBuiltIn } from './built-in-overlap.ts';
-import { type Definitions, everyDefinition, wholeWatch } from './definitions.ts';
+import { type Definitions, everyDefinition, overlapsBuiltIn, wholeWatch } from './definitions.ts';
 
 export interface StatusOptions {
   readonly registry: Registry;

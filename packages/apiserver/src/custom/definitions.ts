@@ -21,7 +21,6 @@ import { type Version, parseVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { RequestContext } from '../registry/request.ts';
-import { overlapsBuiltIn } from './built-in-overlap.ts';
 
 /** A definition as it was last seen, and the kinds that follow from it. */
 export interface Known extends DefinitionSource {
@@ -193,4 +192,14 @@ function withoutClashes(builtin: readonly Kind[], custom: readonly Kind[]): read
     for (const place of places) taken.add(place);
     return true;
   });
+}
+
+/**
+ * A definition can name the group and plural of a built-in resource, and with them that resource's keys in the store.
+ * Such a definition is not served, and deleting it deletes no objects: the objects under its keys are not its own.
+ */
+export function overlapsBuiltIn({ spec }: CustomResourceDefinition, kinds: readonly Kind[]): boolean {
+  return kinds.some(
+    ({ conversion, group, plural }) => !conversion && group === spec.group && plural === spec.names.plural,
+  );
 }

@@ -1,5 +1,7 @@
 /** A published document: its body, and the ETag with which clients cache it. */
 import { createHash } from 'node:crypto';
+import process from 'node:process';
+import { gitVersion, kubernetesVersion } from '@flotilla/api';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 
 export interface Document {
@@ -20,3 +22,16 @@ export function documentAnswer({ body, etag }: Document, { request }: Exchange, 
   if (request.headers['if-none-match'] === etag) return { code: 304, headers, body: '' };
   return { code: 200, headers, body };
 }
+
+/** `/version`: the Kubernetes version that this server reports to clients. */
+export const versionInfo = {
+  major: String(kubernetesVersion.major),
+  minor: String(kubernetesVersion.minor),
+  gitVersion,
+  gitCommit: '',
+  gitTreeState: 'clean',
+  buildDate: '1970-01-01T00:00:00Z',
+  goVersion: `node ${process.version}`,
+  compiler: 'tsc',
+  platform: `${process.platform}/${process.arch}`,
+} as const;

@@ -1,6 +1,6 @@
 /** A webhook outside of the cluster that answers reviews. A kubeconfig names it. Temporary failures are retried. */
-import { type Clock, type Randomness, codeOf, createBackoff, sleep } from '@flotilla/base';
-import type { KubeconfigOptions } from '@flotilla/base/kubeconfig';
+import { type Clock, type Randomness, codeOf, createBackoff, messageOf, sleep } from '@flotilla/base';
+import { type KubeconfigOptions, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { askJson } from './ask-json.ts';
 
 export const reviewVersions = ['v1', 'v1beta1'] as const;
@@ -64,4 +64,39 @@ function statusOf(answer: unknown, expected: string): Readonly<Record<string, un
   const got = `${String(apiVersion)}, Kind=${String(kind)}`;
   if (got !== expected) throw new Error(`the webhook answered with ${got} instead of ${expected}`);
   return (status ?? {}) as Readonly<Record<string, unknown>>;
+}
+
+export interface WebhookFlags {
+  /** The path of the kubeconfig. */
+  readonly file: string;
+  readonly version: string;
+  /** For messages, such as `authentication webhook`. */
+  readonly role: string;
+}
+
+/**
+ * The settings that the flags of both webhooks share: a kubeconfig, and the version of reviews.
+ * Returns undefined when the flags are wrong, and adds the error to the problems.
+ */
+export async function webhookSettings(
+  { file, version, role }: WebhookFlags,
+  problems: string[],
+): Promise<ReviewWebhookSettings | undefined> {
+  if (!isVersion(version)) {
+    const known = reviewVersions.map((one) => JSON.stringify(one)).join(', ');
+    problems.push(`unsupported ${role} version ${JSON.stringify(version)}, supported versions are ${known}`);
+    return undefined;
+  }
+  try {
+    const server = await loadKubeconfig(file);
+    if (!URL.canParse(server.server)) throw new Error(`kubeconfig ${file}: its server must be a URL`);
+    return { server, version };
+  } catch (error) {
+    problems.push(messageOf(error));
+    return undefined;
+  }
+}
+
+function isVersion(version: string): version is ReviewVersion {
+  return reviewVersions.some((known) => known === version);
 }

@@ -2,11 +2,10 @@
 import { badRequest } from '@flotilla/api';
 import type { HttpRequest } from '@flotilla/wire';
 import type { ResourceAttributes } from '../request/attributes.ts';
-import type { Authorizer } from '../auth/authorization/authorizer.ts';
-import { authorize } from '../auth/authorization/authorize.ts';
-import { type User, anonymous } from '../request/user.ts';
-import { type DistinctHeaders, headerExtra } from '../auth/authentication/header-extra.ts';
-import { accountGroups, accountOfUserName } from '../auth/authentication/service-accounts/account-user.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
+import { authorize } from '../authorization/authorize.ts';
+import { type User, accountGroups, accountOfUserName, anonymous } from '../request/user.ts';
+import { type DistinctHeaders, headerExtra } from '../request/header-extra.ts';
 
 const authenticatedGroup = 'system:authenticated';
 const unauthenticatedGroup = 'system:unauthenticated';

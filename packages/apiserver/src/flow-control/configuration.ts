@@ -15,8 +15,7 @@ import {
 } from '@flotilla/api';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
-import { changesBelow } from '../cache/store-changes.ts';
-import type { StoreWatch } from '../cache/store-watch.ts';
+import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import { parseVersion } from '../cache/version.ts';
 import { creationOf, patchOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';

@@ -2,10 +2,10 @@
 import { badRequest, unauthorized } from '@flotilla/api';
 import type { CallContext } from '@flotilla/wire';
 import { type Attributes, electionPath, electionsPath } from '../request/attributes.ts';
-import type { Authenticator } from '../auth/authentication/authenticator.ts';
-import { callCredentials } from '../auth/authentication/credentials.ts';
-import type { Authorizer } from '../auth/authorization/authorizer.ts';
-import { authorize } from '../auth/authorization/authorize.ts';
+import type { Authenticator } from '../authentication/authenticator.ts';
+import { callCredentials } from '../authentication/credentials.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
+import { authorize } from '../authorization/authorize.ts';
 import { type Identify, type IdentifyCandidate, type User, isAnonymous } from '../request/user.ts';
 import { rpcErrorOf } from './api-call.ts';
 

@@ -19,9 +19,7 @@ import type { Identify, IdentifyCandidate } from '../request/user.ts';
 import type { StoreWatch } from '../cache/store-watch.ts';
 import type { StandingWatches } from '../registry/standing-watches.ts';
 import { campaignKey, candidateKey, electionName, electionPrefix } from '../elections/keys.ts';
-import { checkOwner, headerOf, limitsOf } from './lease-service.ts';
-import { prefixChanges } from '../elections/prefix-changes.ts';
-import { storeCall } from '../elections/store-call.ts';
+import { checkOwner, headerOf, limitsOf, storeCall } from './lease-service.ts';
 
 interface Candidate {
   readonly identity: string;
@@ -210,4 +208,36 @@ function wireKeyValue(kv: KeyValue): NonNullable<v3electionpb.ILeaderResponse['k
     version: kv.version,
     lease: fromId(kv.lease),
   };
+}
+
+/**
+ * Notifies a reader of changes below a prefix: once at the start, then after each change.
+ * Yields at once, and again whenever something below the prefix changed since the last yield; ends with the signal.
+ * A reader that reads the store at each turn misses no state, because the subscription stands before the first read.
+ */
+async function* prefixChanges(storeWatch: StoreWatch, prefix: string, signal: AbortSignal): AsyncGenerator<void, void> {
+  let changed = true;
+  let wake: () => void = () => undefined;
+  const mark = (): void => {
+    changed = true;
+    wake();
+  };
+  const unsubscribe = storeWatch.subscribe(prefix, { onChanges: mark, onLost: mark });
+  const abort = (): void => wake();
+  signal.addEventListener('abort', abort, { once: true });
+  try {
+    while (!signal.aborted) {
+      if (changed) {
+        changed = false;
+        yield;
+        continue;
+      }
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+    }
+  } finally {
+    unsubscribe();
+    signal.removeEventListener('abort', abort);
+  }
 }

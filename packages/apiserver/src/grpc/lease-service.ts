@@ -8,16 +8,16 @@ import {
   type Handlers,
   RpcError,
   StatusCode,
+  clampInteger,
   type etcdserverpb,
   type flotillaLeaseService,
   fromId,
   fromUnsignedId,
   toId,
-  clampInteger,
 } from '@flotilla/wire';
+import { OperatingError } from '@flotilla/base';
 import type { Identify } from '../request/user.ts';
 import { leaseHex, leaseOwnerKey } from '../elections/keys.ts';
-import { storeCall } from '../elections/store-call.ts';
 
 export function leaseHandlers(client: EtcdClient, leaseHolder: Identify): Handlers<typeof flotillaLeaseService> {
   return {
@@ -114,4 +114,23 @@ export function headerOf(header: ResponseHeader): etcdserverpb.IResponseHeader {
     revision: header.revision,
     raft_term: header.raftTerm,
   };
+}
+
+/**
+ * Failures of the store, as the caller of a gRPC service sees them: with the store's own status and text.
+ * Runs a call on the store; its failures become RpcErrors.
+ */
+export async function storeCall<T>(call: () => Promise<T>): Promise<T> {
+  try {
+    return await call();
+  } catch (error) {
+    throw rpcErrorOf(error);
+  }
+}
+
+function rpcErrorOf(error: unknown): unknown {
+  if (!(error instanceof OperatingError)) return error;
+  const status = error.cause instanceof RpcError ? error.cause.status : StatusCode.UNAVAILABLE;
+  const message = error.cause instanceof RpcError ? error.cause.message : error.message;
+  return new RpcError(status, message, { cause: error });
 }

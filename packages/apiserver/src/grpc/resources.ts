@@ -26,23 +26,20 @@ import {
   type resourcesService,
   clampInteger,
 } from '@flotilla/wire';
-import type { RequestAttributes, RequestVerb } from '../request/attributes.ts';
-import { requestAttributes } from '../auth/request-attributes.ts';
+import { type RequestAttributes, type RequestVerb, requestAttributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import type { Fence } from '../elections/fence.ts';
 import type { AuditedRequest, Auditor } from '../audit/auditor.ts';
 import type { FlowControl, FlowRequest } from '../flow-control/flow-control.ts';
-import { creationsWidth, listWidth } from '../flow-control/width.ts';
-import type { Seat } from '../flow-control/seat.ts';
+import { type Seat, creationsWidth, listWidth } from '../flow-control/seat.ts';
 import { failureOf } from '../request/failure.ts';
 import { fieldValidationOf } from '../http/query.ts';
 import { bookmarkObject, bytesIn } from '../http/render.ts';
-import { parseDeleteOptions } from '../registry/delete-options.ts';
+import { type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import { listObject } from '../registry/list.ts';
 import type { Registry } from '../registry/registry.ts';
-import { type WriteContext, givenOptions } from '../registry/request.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { rpcErrorOf } from './api-call.ts';
 import type { Admission } from './calls.ts';

@@ -2,8 +2,7 @@
 import { type IncludeObject, type Kind, type KubeObject, type ListMeta, servedColumns, tableOf } from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
-import type { Version } from '../cache/version.ts';
-import { parseVersion } from '../cache/version.ts';
+import { type Version, parseVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import type { ListResult } from '../registry/list.ts';
 import type { Body } from './exchange.ts';

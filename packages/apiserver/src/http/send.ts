@@ -2,6 +2,8 @@
  * Sends answers in pieces, as fast as the client reads them, so that a socket buffers only one piece. A client that
  * reads nothing for a while is disconnected.
  */
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
 import type { Clock } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
@@ -127,4 +129,17 @@ function waiter(response: HttpResponse, clock: Clock): (event: 'drain' | 'finish
       response.on('close', finish);
       if (response.destroyed) finish();
     });
+}
+
+/** Below this, it is not worth the time. */
+const minBytes = 128 * 1024;
+const compress = promisify(gzip);
+
+/** Compresses large answers for clients that accept it, as kube-apiserver does. */
+export async function compressed({ headers }: HttpRequest, answer: Answer): Promise<Answer> {
+  const accepts = /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '');
+  if (!accepts || answer.code !== 200 || sizeOf(answer.body) < minBytes) return answer;
+  const body = await compress(bytesOf(answer.body), { level: 1 });
+  const vary = [answer.headers['vary'] ?? [], 'Accept-Encoding'].flat().join(', ');
+  return { ...answer, headers: { ...answer.headers, 'content-encoding': 'gzip', vary }, body };
 }

@@ -3,10 +3,30 @@
  * request goes through the usual steps. An answer of 101 is the head of what follows, and its chunks are whatever the
  * other server sends; what the client sends is read from the request's socket.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type IncomingMessage, ServerResponse } from 'node:http';
 import { type Duplex, Writable } from 'node:stream';
+import type { Socket } from 'node:net';
 import type { HttpHandler, HttpResponse, UpgradeListener } from '@flotilla/wire';
-import { type Upgrade, beginRefusal } from './refusal.ts';
+
+export interface Upgrade {
+  readonly request: IncomingMessage;
+  readonly socket: Duplex;
+}
+
+/**
+ * Refuses a protocol upgrade with a plain HTTP answer.
+ * The answer, whose head is sent; the connection ends with it.
+ */
+export function beginRefusal(
+  { request, socket }: Upgrade,
+  code: number,
+  headers: Readonly<Record<string, string | number | string[]>>,
+): ServerResponse {
+  const refusal = new ServerResponse(request);
+  refusal.assignSocket(socket as Socket);
+  refusal.writeHead(code, { ...headers, connection: 'close' });
+  return refusal;
+}
 
 /** Paths whose requests may ask for another protocol. */
 const places =

@@ -2,7 +2,17 @@
  * A condition for creating an object: another object, such as its namespace, must exist and not be terminating. The
  * creating transaction compares that object's version, so nothing can be created after its deletion has begun.
  */
-import type { Resource, Target } from '@flotilla/api';
+import {
+  type KubeObject,
+  type Resource,
+  type StatusDetails,
+  type Target,
+  forbidden,
+  isTerminating,
+  notFound,
+  resourceOf,
+  unknownResource,
+} from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { objectOf } from '../cache/version.ts';
@@ -50,4 +60,45 @@ export function lifeOf({ client, resource, cache, key, check }: Holder): Life {
       };
     },
   };
+}
+
+/**
+ * Refuses to create an object of a custom resource whose definition is deleted or being deleted. That deletion removes
+ * all objects.
+ */
+export function definitionLife(definitions: Omit<Holder, 'key' | 'check'>, { kind }: Target): Life {
+  const { group, plural } = kind.resource;
+  return lifeOf({
+    ...definitions,
+    key: `${definitions.resource.storagePrefix}${plural}.${group}`,
+    check(stored, target) {
+      if (!stored) throw unknownResource();
+      if (!isTerminating(stored.object)) return stored;
+      const detail = 'create not allowed while custom resource definition is terminating';
+      throw forbidden(resourceOf(target), target.name, detail);
+    },
+  });
+}
+
+const namespaceResource = { group: '', resource: 'namespaces' };
+
+/** Refuses to create objects in a namespace that is absent or terminating. */
+export function namespaceLife(namespaces: Omit<Holder, 'key' | 'check'>, namespace: string): Life {
+  return lifeOf({
+    ...namespaces,
+    key: `/registry/namespaces/${namespace}`,
+    check: (stored, target) => checkAlive(stored, namespace, target),
+  });
+}
+
+function checkAlive(stored: StoredObject | undefined, namespace: string, target: Target): StoredObject {
+  if (!stored) throw notFound(namespaceResource, namespace);
+  if (!isTerminating(stored.object)) return stored;
+  const detail = `unable to create new content in namespace ${namespace} because it is being terminated`;
+  throw forbidden(resourceOf(target), target.name, detail, terminatingCauses(stored.object));
+}
+
+function terminatingCauses({ metadata }: KubeObject): StatusDetails['causes'] {
+  const message = `namespace ${metadata.name} is being terminated`;
+  return [{ reason: 'NamespaceTerminating', message, field: 'metadata.namespace' }];
 }

@@ -12,19 +12,19 @@
  *
  * A first page that the cache cuts off goes on in the store: the cache at revision N is the store at N.
  */
-import { ApiError, type Target, expired, resourceVersionTooLarge } from '@flotilla/api';
+import { ApiError, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
 import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Selects } from '../cache/cache-event.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, parseVersion, storedVersion } from '../cache/version.ts';
-import { type ContinueToken, anyRevision, decodeContinue, encodeContinue } from './continue-token.ts';
 import type { Freshness } from '../cache/freshness.ts';
-import { type ListOptions, checkListOptions, parseResourceVersion } from './read-options.ts';
-import { type RequestContext, collectionPrefix } from './request.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
-import { type Selection, selection } from './selection.ts';
 import { servedVersions } from '../cache/served-versions.ts';
+import { type ListOptions, checkListOptions, parseResourceVersion } from './read-options.ts';
+import { type RequestContext } from './request.ts';
+import { collectionPrefix } from '../store/keys.ts';
+import { type Selection, selection } from './selection.ts';
 
 export interface ListResult {
   readonly revision: number;
@@ -188,4 +188,35 @@ async function readPage<T>(read: () => Promise<T>, revisions: { requested: numbe
 /** A list as one object. That parses each of its items, which no answer needs: it is for the audit log. */
 export function listObject({ apiVersion, listKind: kind }: Target['kind'], { revision, versions }: ListResult): object {
   return { apiVersion, kind, metadata: { resourceVersion: String(revision) }, items: versions.map(parseVersion) };
+}
+
+// The token of a paged list's next page: where to go on, and in which snapshot. Kubernetes' own form.
+
+/** The revision of a token that continues with the present state. */
+const anyRevision = -1;
+
+export interface ContinueToken {
+  readonly revision: number;
+  /** The first key of the next page, relative to the collection's prefix. */
+  readonly start: string;
+}
+
+function encodeContinue({ revision, start }: ContinueToken): string {
+  return Buffer.from(JSON.stringify({ v: 'meta.k8s.io/v1', rv: revision, start })).toString('base64url');
+}
+
+/** @throws ApiError BadRequest for anything that this server did not make. */
+function decodeContinue(token: string): ContinueToken {
+  try {
+    const { v, rv, start } = JSON.parse(Buffer.from(token, 'base64url').toString()) as Readonly<
+      Record<string, unknown>
+    >;
+    if (v === 'meta.k8s.io/v1' && typeof rv === 'number' && Number.isSafeInteger(rv) && typeof start === 'string') {
+      // Keys go up from the prefix: a token must not lead out of its collection.
+      if (rv !== 0 && rv >= anyRevision && start !== '') return { revision: rv, start };
+    }
+  } catch (error) {
+    throw badRequest('continue key is not valid', error);
+  }
+  throw badRequest('continue key is not valid');
 }

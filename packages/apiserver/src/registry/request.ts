@@ -1,5 +1,13 @@
-/** The registry's requests, the same for REST and gRPC, and the places of their objects in the store. */
-import type { FieldValidation, Target, WriteRequest } from '@flotilla/api';
+/** The registry's requests, the same for REST and gRPC. */
+import {
+  type DeleteOptions,
+  type FieldValidation,
+  type WriteRequest,
+  badRequest,
+  decode,
+  deleteOptionsModel,
+} from '@flotilla/api';
+import { messageOf } from '@flotilla/base';
 import type { User } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
@@ -37,12 +45,15 @@ export type Write = Pick<
   'operation' | 'target' | 'subresource' | 'body' | 'decoded' | 'contentType' | 'fieldManager' | 'force'
 >;
 
-/** The prefix of a collection's keys. */
-export function collectionPrefix({ kind, namespace }: Pick<Target, 'kind' | 'namespace'>): string {
-  const { namespaced, storagePrefix } = kind.resource;
-  return namespaced && namespace !== '' ? `${storagePrefix}${namespace}/` : storagePrefix;
-}
-
-export function objectKey(target: Target): string {
-  return collectionPrefix(target) + target.name;
+/**
+ * The options of a DELETE: its body, completed by its query.
+ * @param body JSON, or empty for no options. @throws ApiError BadRequest.
+ */
+export function parseDeleteOptions(body: string): DeleteOptions {
+  if (body.trim() === '') return {};
+  try {
+    return decode(deleteOptionsModel, JSON.parse(body)).object;
+  } catch (error) {
+    throw badRequest(`the body of a delete must be DeleteOptions: ${messageOf(error)}`, error);
+  }
 }

@@ -2,8 +2,7 @@
 import { type ConfigMap, type Kind, configMaps, deepEqual, isReason } from '@flotilla/api';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import type { ClusterReader } from '../admission/plugin.ts';
-import { changesBelow } from '../cache/store-changes.ts';
-import type { StoreWatch } from '../cache/store-watch.ts';
+import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import { creationOf, patchOf } from './own-writes.ts';
 import type { Registry } from './registry.ts';
 import type { WriteContext } from './request.ts';

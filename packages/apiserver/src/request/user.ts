@@ -28,3 +28,47 @@ export type Identify = (context: CallContext) => Promise<string>;
 
 /** As `Identify`, for what concerns one election. */
 export type IdentifyCandidate = (context: CallContext, election: Uint8Array) => Promise<string>;
+
+// Kubelets as users: `system:node:NAME`, in the group of the nodes.
+
+const nodeUserPrefix = 'system:node:';
+const nodesGroup = 'system:nodes';
+
+/** The node that a user speaks for. */
+export function nodeNameOf({ name, groups }: User): string | undefined {
+  if (!groups.includes(nodesGroup) || !name.startsWith(nodeUserPrefix)) return undefined;
+  return name.slice(nodeUserPrefix.length) || undefined;
+}
+
+/** Whether this is a kubelet's credential without a node name. The rules for single nodes could not restrict it. */
+export function isNamelessNode({ name, groups }: User): boolean {
+  return name === nodeUserPrefix && groups.includes(nodesGroup);
+}
+
+// Service accounts as users: their names and groups.
+
+export interface AccountName {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+const accountUserPrefix = 'system:serviceaccount:';
+const allAccounts = 'system:serviceaccounts';
+
+export function accountUserName({ namespace, name }: AccountName): string {
+  return `${accountUserPrefix}${namespace}:${name}`;
+}
+
+/** The account that a user name stands for; undefined for any other user. */
+export function accountOfUserName(userName: string): AccountName | undefined {
+  const match = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(userName);
+  return match?.[1] === undefined || match[2] === undefined ? undefined : { namespace: match[1], name: match[2] };
+}
+
+export function accountGroups(namespace: string): readonly string[] {
+  return [allAccounts, `${allAccounts}:${namespace}`];
+}
+
+export function accountUser(account: AccountName, more: Pick<User, 'uid' | 'extra'>): User {
+  return authenticated(accountUserName(account), accountGroups(account.namespace), more);
+}

@@ -5,18 +5,18 @@
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, type Status, timeout } from '@flotilla/api';
 import type { HttpHandler, HttpRequest, HttpResponse } from '@flotilla/wire';
-import type { Authenticator } from '../auth/authentication/authenticator.ts';
-import { requestCredentials } from '../auth/authentication/credentials.ts';
-import type { FrontProxies } from '../auth/authentication/front-proxy/front-proxies.ts';
+import type { Authenticator } from '../authentication/authenticator.ts';
+import { requestCredentials } from '../authentication/credentials.ts';
+import type { FrontProxies } from '../authentication/front-proxy/front-proxies.ts';
 import { actingUser } from '../filters/impersonation.ts';
-import type { Authorizer } from '../auth/authorization/authorizer.ts';
-import { authorize } from '../auth/authorization/authorize.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
+import { authorize } from '../authorization/authorize.ts';
 import type { User } from '../request/user.ts';
 import type { AuditedCall, AuditedRequest, Auditor } from '../audit/auditor.ts';
 import type { FlowControl } from '../flow-control/flow-control.ts';
 import type { Seat } from '../flow-control/seat.ts';
 import { readBody } from '../http/body.ts';
-import { compressed } from '../http/compress.ts';
+import { compressed, ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { failureOf, plainFailure } from '../request/failure.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import type { KnownHosts } from './known-hosts.ts';
@@ -24,7 +24,6 @@ import type { RequestMetrics } from '../filters/metrics.ts';
 import { failureFormat } from '../http/negotiate.ts';
 import { timeoutMsOf } from '../http/query.ts';
 import type { Asked, Route } from './router.ts';
-import { ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 
 export interface ListenerOptions {

@@ -1,4 +1,5 @@
 /** REST on resources: from method, path, query and body to the registry's verbs, and back to an answer. */
+import type { IncomingHttpHeaders } from 'node:http';
 import type { Clock } from '@flotilla/base';
 import {
   ApiError,
@@ -6,22 +7,20 @@ import {
   type KubeObject,
   type Status,
   type Target,
+  badRequest,
   isReason,
   methodNotAllowed,
   resourceOf,
   servesVerb,
 } from '@flotilla/api';
 import type { WatchOutput } from '../cache/watcher.ts';
-import type { RequestAttributes, RequestVerb } from '../request/attributes.ts';
-import { requestAttributes } from '../auth/request-attributes.ts';
-import { parseDeleteOptions } from '../registry/delete-options.ts';
+import { type RequestAttributes, type RequestVerb, requestAttributes } from '../request/attributes.ts';
+import { type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import { listObject } from '../registry/list.ts';
 import type { Registry } from '../registry/registry.ts';
-import { type WriteContext, givenOptions } from '../registry/request.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { readObject, readPatch } from '../http/body.ts';
 import type { Answer, Body, Exchange, StreamAnswer } from '../http/exchange.ts';
-import { fenceOf } from '../http/fence-headers.ts';
 import { negotiate } from '../http/negotiate.ts';
 import {
   deleteOptionsOf,
@@ -36,6 +35,7 @@ import {
 import { type Rendering, renderList, renderObject, renderObjects, renderWatchOutput } from '../http/render.ts';
 import type { ResourcePath } from '../http/resource-path.ts';
 import { warningHeaders } from '../http/warnings.ts';
+import type { Fence } from '../elections/fence.ts';
 
 export interface ResourcesOptions {
   readonly registry: Registry;
@@ -285,4 +285,21 @@ async function* lines(
     // The head of the answer has left, as when a conversion webhook fails, so the last event tells the failure.
     yield [rendering.format.frame('ERROR', error.status)];
   }
+}
+
+/**
+ * The fence of a write over REST: `Flotilla-Fence-Key` (base64) and `Flotilla-Fence-Revision`.
+ * @throws ApiError BadRequest for half a fence, or one that can't be read.
+ */
+function fenceOf(headers: IncomingHttpHeaders): Fence | undefined {
+  const key = headers['flotilla-fence-key'];
+  const revision = headers['flotilla-fence-revision'];
+  if (key === undefined && revision === undefined) return undefined;
+  const createRevision = Number(revision);
+  if (typeof key !== 'string' || !Number.isSafeInteger(createRevision) || createRevision <= 0) {
+    throw badRequest(
+      'a fence needs the headers Flotilla-Fence-Key (base64) and Flotilla-Fence-Revision (a positive number)',
+    );
+  }
+  return { key: Buffer.from(key, 'base64').toString(), createRevision };
 }

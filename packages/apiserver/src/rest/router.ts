@@ -2,13 +2,13 @@
 import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
 import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
-import { aggregatedPath, aggregatedRoute } from '../aggregation/routes.ts';
+import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
 import type { Attributes } from '../request/attributes.ts';
 import { pageFile, pageRoot } from '../dashboard/page-files.ts';
 import type { Documents } from '../discovery/documents.ts';
 import type { Health } from '../discovery/health.ts';
-import { listWidth } from '../flow-control/width.ts';
-import { versionInfo } from '../discovery/version.ts';
+import { listWidth } from '../flow-control/seat.ts';
+import { versionInfo } from '../discovery/document.ts';
 import { type Answer, type Exchange, type StreamAnswer, jsonAnswer } from '../http/exchange.ts';
 import { type ResourcePath, parseResourcePath } from '../http/resource-path.ts';
 import { type createResources, isLongRunning, resourceAttributes } from './resources.ts';

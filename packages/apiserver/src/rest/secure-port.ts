@@ -1,5 +1,5 @@
 /** The one TLS port. REST comes by HTTP/2 or HTTP/1.1, as the client likes; gRPC by HTTP/2. */
-import type { Server as HttpServer } from 'node:http';
+import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -11,7 +11,6 @@ import {
   listenForUpgrades,
   oneHandshake,
 } from '@flotilla/wire';
-import { moveProtocolToken } from '../http/protocol-token.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import { watchesOverWebSockets } from './websocket.ts';
 
@@ -122,4 +121,20 @@ function listen(server: Server, { bindAddress, port }: FrontOptions): Promise<vo
       resolve();
     });
   });
+}
+
+const prefix = 'base64url.bearer.authorization.k8s.io.';
+
+/**
+ * A browser can't give a websocket an `Authorization` header, so its client names the token as one of the websocket's protocols.
+ * Moves the token to `authorization`. Among the protocols it would be forwarded to pods, and sent back in the answer.
+ */
+function moveProtocolToken(headers: IncomingHttpHeaders): void {
+  const protocols = (headers['sec-websocket-protocol'] ?? '').split(',').map((protocol) => protocol.trim());
+  const encoded = protocols.find((protocol) => protocol.startsWith(prefix))?.slice(prefix.length);
+  if (encoded === undefined) return;
+  headers.authorization ??= `Bearer ${Buffer.from(encoded, 'base64url').toString()}`;
+  const others = protocols.filter((protocol) => !protocol.startsWith(prefix));
+  if (others.length > 0) headers['sec-websocket-protocol'] = others.join(', ');
+  else delete headers['sec-websocket-protocol'];
 }

@@ -8,7 +8,7 @@ import { type HttpHandler, type HttpResponse, type UpgradeListener, asksForWebSo
 import { type WebSocket, WebSocketServer } from 'ws';
 import { protobuf } from '../http/format.ts';
 import { isWatch } from '../http/query.ts';
-import { type Upgrade, beginRefusal } from '../http/refusal.ts';
+import { type Upgrade, beginRefusal } from '../http/upgrade.ts';
 
 /** Clients are not expected to send messages. */
 const maxPayload = 1024;

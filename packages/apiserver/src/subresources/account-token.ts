@@ -20,9 +20,9 @@ import {
   timestamp,
   tokenRequestModel,
 } from '@flotilla/api';
-import { type AccountClaims, claimOf } from '../auth/authentication/service-accounts/claims.ts';
-import { issueToken } from '../auth/authentication/service-accounts/issue-token.ts';
-import type { AccountKeys, ServiceAccountSettings } from '../auth/authentication/service-accounts/settings.ts';
+import { type AccountClaims, claimOf } from '../authentication/service-accounts/claims.ts';
+import { issueToken } from '../authentication/service-accounts/issue-token.ts';
+import type { AccountKeys, ServiceAccountSettings } from '../authentication/service-accounts/settings.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { RequestContext, WriteContext } from '../registry/request.ts';
 import type { SubresourceHandler } from './dispatch.ts';

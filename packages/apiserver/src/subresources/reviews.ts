@@ -12,8 +12,8 @@ import {
   decodeBody,
 } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
-import type { Authenticator } from '../auth/authentication/authenticator.ts';
-import type { Authorizer } from '../auth/authorization/authorizer.ts';
+import type { Authenticator } from '../authentication/authenticator.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
 import type { User } from '../request/user.ts';
 import type { RequestContext } from '../registry/request.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';

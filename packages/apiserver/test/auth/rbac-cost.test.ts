@@ -9,9 +9,9 @@ import {
 } from '@flotilla/api';
 import t from 'tap';
 import type { Attributes } from '../../dist/request/attributes.js';
-import { rbacMode } from '../../dist/auth/authorization/rbac.js';
-import { ruleAllows } from '../../dist/auth/authorization/rules.js';
-import { type RoleBook, createRoleBook } from '../../dist/auth/authorization/role-book.js';
+import { rbacMode } from '../../dist/authorization/rbac.js';
+import { ruleAllows } from '../../dist/authorization/rules.js';
+import { type RoleBook, createRoleBook } from '../../dist/authorization/role-book.js';
 import type { KindCaches } from '../../dist/cache/kind-caches.js';
 import { type Version, versionOf } from '../../dist/cache/version.js';
 

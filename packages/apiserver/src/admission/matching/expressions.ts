@@ -14,10 +14,8 @@ import {
   type Value,
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
-import { accountUser } from '../../auth/authentication/service-accounts/account-user.ts';
-import type { User } from '../../request/user.ts';
-import type { AdmissionAttributes } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
+import { type User, accountUser } from '../../request/user.ts';
+import type { AdmissionAttributes, Allows } from '../plugin.ts';
 import { admissionRequest } from './request.ts';
 
 /** The cost that is left for a set of expressions about one request. */

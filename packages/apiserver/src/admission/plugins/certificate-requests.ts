@@ -5,8 +5,7 @@
  */
 import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
 import type { User } from '../../request/user.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, isCreation, refusal } from '../plugin.ts';
-import type { Allows } from './permissions.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, isCreation, refusal } from '../plugin.ts';
 
 const requests = 'certificatesigningrequests.certificates.k8s.io';
 const clientSigner = 'kubernetes.io/kube-apiserver-client';
@@ -59,3 +58,18 @@ async function checkSigner(allows: Allows, attributes: AdmissionAttributes, verb
   if ((await mayUse(attributes.user, signerName)) || (await mayUse(attributes.user, wildcard))) return;
   throw refusal(attributes, `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`);
 }
+
+/**
+ * Writes the user who requests a certificate into the request: signers rely on it, so clients can't set it. Kubernetes does so where it
+ * prepares the object, and has no plugin for it.
+ */
+export const certificateRequester: AdmissionPlugin = {
+  name: 'CertificateRequester',
+  resources: ['certificatesigningrequests.certificates.k8s.io'],
+  mutate({ current, object, user }) {
+    if (current) return object;
+    const { uid: _uid, extra: _extra, ...spec } = (object as CertificateSigningRequest).spec;
+    const { name: username, ...others } = user;
+    return { ...object, spec: { ...spec, username, ...others } };
+  },
+};

@@ -2,8 +2,7 @@
  * An apply, and an update of some kinds, creates an object that is absent. Such a request was authorised for `patch` or `update`, and needs
  * the verb `create` too. Kubernetes checks this in its handlers, and has no plugin for it.
  */
-import { type AdmissionPlugin, refusal } from '../plugin.ts';
-import type { Allows } from './permissions.ts';
+import { type AdmissionPlugin, type Allows, refusal } from '../plugin.ts';
 
 export function creationRight(allows: Allows): AdmissionPlugin {
   return {

@@ -6,16 +6,16 @@
  * plugin for it.
  */
 import { type FieldError, deepEqual, forbiddenField, invalidObject, type resourceV1 as v1 } from '@flotilla/api';
-import { accountOfUserName } from '../../auth/authentication/service-accounts/account-user.ts';
-import type { User } from '../../request/user.ts';
+import { type User, accountOfUserName } from '../../request/user.ts';
 import {
+  type Action,
   type AdmissionAttributes,
   type AdmissionPlugin,
+  type Allows,
   type ClusterReader,
   existingNamespace,
   isCreation,
 } from '../plugin.ts';
-import type { Action, Allows } from './permissions.ts';
 
 const adminLabel = 'resource.kubernetes.io/admin-access';
 /** Admission does not know which of these verbs the request has, so the right to either counts. */

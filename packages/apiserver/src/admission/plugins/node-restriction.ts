@@ -6,21 +6,20 @@
  */
 import {
   type CertificateSigningRequest,
+  type KubeObject,
   type Node,
   type PersistentVolumeClaim,
   type Pod,
   type ResourceSlice,
   deepEqual,
   forbidden,
+  mirrorPodAnnotation,
   nodes,
   requestedCertificate,
-  mirrorPodAnnotation,
 } from '@flotilla/api';
-import { isNamelessNode, nodeNameOf } from '../../auth/node-identity.ts';
-import type { AdmissionAttributes, AdmissionPlugin, ClusterReader } from '../plugin.ts';
-import { changedLabels, isForbiddenToNodes } from './node-labels.ts';
+import { isNamelessNode, nodeNameOf } from '../../request/user.ts';
+import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
 import { refusedToken } from './node-tokens.ts';
-import type { Allows } from './permissions.ts';
 import { apiReferenceOf } from './pod-references.ts';
 
 /** @returns why the request is refused; undefined when it is allowed. */
@@ -224,4 +223,37 @@ function differ(next: readonly unknown[] | undefined, old: readonly unknown[] | 
 
 function quoted(text: string): string {
   return JSON.stringify(text);
+}
+
+// Labels of a Node object that its kubelet may set. Labels decide where pods run. So only an administrator may set
+// labels in Kubernetes' own domains, except for a few that a kubelet reports. A node can never set a label below
+// `node-restriction.kubernetes.io/`.
+
+const reported = new Set([
+  'kubernetes.io/hostname',
+  'kubernetes.io/os',
+  'kubernetes.io/arch',
+  'beta.kubernetes.io/os',
+  'beta.kubernetes.io/arch',
+  'node.kubernetes.io/instance-type',
+  'beta.kubernetes.io/instance-type',
+  'topology.kubernetes.io/zone',
+  'topology.kubernetes.io/region',
+  'failure-domain.beta.kubernetes.io/zone',
+  'failure-domain.beta.kubernetes.io/region',
+]);
+
+/** Returns the sorted keys of the labels that were added, removed or changed. */
+function changedLabels(next: KubeObject, old: KubeObject | undefined): string[] {
+  const [after, before] = [next.metadata.labels ?? {}, old?.metadata.labels ?? {}];
+  const keys = new Set([...Object.keys(after), ...Object.keys(before)]);
+  return [...keys].filter((key) => after[key] !== before[key]).sort();
+}
+
+function isForbiddenToNodes(label: string): boolean {
+  const domain = label.includes('/') ? label.slice(0, label.indexOf('/')) : '';
+  const lies = (parent: string): boolean => domain === parent || domain.endsWith(`.${parent}`);
+  if (lies('node-restriction.kubernetes.io')) return true;
+  if (!lies('kubernetes.io') && !lies('k8s.io')) return false;
+  return !reported.has(label) && !lies('kubelet.kubernetes.io') && !lies('node.kubernetes.io');
 }

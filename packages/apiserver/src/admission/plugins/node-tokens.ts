@@ -8,8 +8,7 @@ import {
   persistentVolumes,
   pods,
 } from '@flotilla/api';
-import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
-import type { Allows } from './permissions.ts';
+import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 
 type Volume = NonNullable<Pod['spec']['volumes']>[number];
 

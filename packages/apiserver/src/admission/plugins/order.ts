@@ -6,10 +6,10 @@ import type { PluginSettings } from './configuration.ts';
 import type { AdmissionPlugin } from '../plugin.ts';
 import {
   certificateApproval,
+  certificateRequester,
   certificateSigning,
   certificateSubjectRestriction,
 } from './certificate-requests.ts';
-import { certificateRequester } from './certificate-requester.ts';
 import { creationRight } from './creation-right.ts';
 import { defaultIngressClass, defaultStorageClass } from './default-class.ts';
 import { type TolerationDefaults, defaultTolerationSeconds } from './default-toleration-seconds.ts';

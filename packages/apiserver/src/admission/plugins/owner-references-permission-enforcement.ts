@@ -3,8 +3,7 @@
  * must be allowed to delete the object, and to set finalizers on an owner whose deletion waits for the object.
  */
 import { type KindRegistry, type KubeObject, type OwnerReference, deepEqual } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, refusal } from '../plugin.ts';
-import type { Allows } from './permissions.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, refusal } from '../plugin.ts';
 
 export function ownerReferencesPermissionEnforcement(allows: Allows, kinds: () => KindRegistry): AdmissionPlugin {
   return {

@@ -9,9 +9,8 @@ import {
   mutatingAdmissionPolicies,
   validatingAdmissionPolicies,
 } from '@flotilla/api';
-import { type AdmissionPlugin, type ClusterReader, refusal } from '../plugin.ts';
+import { type AdmissionPlugin, type Allows, type ClusterReader, refusal } from '../plugin.ts';
 import type { Binding, Policy } from '../policy/invocations.ts';
-import type { Allows } from './permissions.ts';
 
 /** The fields of a policy or a binding that choose parameters. */
 function choiceOf(object: KubeObject) {

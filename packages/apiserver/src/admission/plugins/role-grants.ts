@@ -12,11 +12,10 @@ import {
   notFound,
   roles,
 } from '@flotilla/api';
-import { type UserRules, mastersGroup } from '../../auth/authorization/authorizer.ts';
-import { type Rule, missingRules, quotedList, ruleTexts } from '../../auth/authorization/rules.ts';
+import { type UserRules, mastersGroup } from '../../authorization/authorizer.ts';
+import { type Rule, missingRules, quotedList, ruleTexts } from '../../authorization/rules.ts';
 import type { User } from '../../request/user.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, refusal } from '../plugin.ts';
-import type { Allows } from './permissions.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, refusal } from '../plugin.ts';
 
 export interface RoleRights {
   readonly allows: Allows;

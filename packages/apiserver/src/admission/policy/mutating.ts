@@ -16,8 +16,14 @@ import {
 import { assert, messageOf } from '@flotilla/base';
 import type { Evaluation } from '../matching/expressions.ts';
 import { shownIn, withChange } from '../matching/shown.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, isDue, refusal } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type Allows,
+  type ClusterReader,
+  isDue,
+  refusal,
+} from '../plugin.ts';
 import { type Invocation, invocationsOf } from './invocations.ts';
 import { evaluationOfPolicy, isWanted, policyBudget, programsOf } from './programs.ts';
 

@@ -15,8 +15,7 @@ import {
 } from '@flotilla/api';
 import { conditionsHold } from '../matching/conditions.ts';
 import { type Evaluation, evaluationOf } from '../matching/expressions.ts';
-import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
+import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 import type { Binding, Invocation, Policy } from './invocations.ts';
 
 /** The highest cost of all expressions of a policy together, for one parameter. */

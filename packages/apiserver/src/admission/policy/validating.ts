@@ -6,18 +6,16 @@ import {
   ApiError,
   type KindRegistry,
   type KubeObject,
-  statusCodes,
   type ValidatingAdmissionPolicy,
   type ValidatingAdmissionPolicyBinding,
+  type Validation,
+  statusCodes,
   validatingAdmissionPolicies,
   validatingAdmissionPolicyBindings,
-  type Validation,
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import { type Budget, type Evaluation, OutOfBudget } from '../matching/expressions.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, refusal } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
-import { publishAnnotations } from './annotations.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, refusal } from '../plugin.ts';
 import { type Invocation, invocationsOf } from './invocations.ts';
 import { evaluationOfPolicy, isWanted, policyBudget, programsOf } from './programs.ts';
 
@@ -143,4 +141,29 @@ export function validatingPolicies(allows: Allows, registry: () => KindRegistry)
       if (denials[0]) throw denials[0];
     },
   };
+}
+
+const valueMaxLength = 10 * 1024;
+
+/**
+ * Computes a policy's audit annotations, whether or not the object breaks one of its rules.
+ * @throws Error when an annotation cannot be computed and the policy's failures may not be ignored.
+ */
+async function publishAnnotations(
+  policy: ValidatingAdmissionPolicy,
+  evaluation: Evaluation,
+  { annotate }: AdmissionAttributes,
+): Promise<void> {
+  const { auditAnnotations = [], failurePolicy } = policy.spec;
+  const programs = programsOf(policy);
+  const budget = { left: policyBudget };
+  for (const { key, valueExpression } of auditAnnotations) {
+    try {
+      const value = await evaluation.run(programs.of(valueExpression, programs.scope), budget);
+      const text = typeof value === 'string' ? value.trim() : '';
+      if (text !== '') annotate(`${policy.metadata.name}/${key}`, text.slice(0, valueMaxLength));
+    } catch (error) {
+      if (failurePolicy !== 'Ignore') throw error;
+    }
+  }
 }

@@ -10,8 +10,7 @@ import {
 } from '@flotilla/api';
 import type { ClusterDial } from '../../egress/dial.ts';
 import { shownIn, withChange } from '../matching/shown.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, isDue } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, isDue } from '../plugin.ts';
 import { type Answer, askWebhook, denial, unanswered } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 

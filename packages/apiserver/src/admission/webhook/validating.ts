@@ -4,8 +4,7 @@
  */
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
 import type { ClusterDial } from '../../egress/dial.ts';
-import type { AdmissionAttributes, AdmissionPlugin, ClusterReader } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
+import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
 import { tell } from './mutating.ts';
 import { type Answer, askWebhook, denial, unanswered } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';

@@ -13,8 +13,7 @@ import { conditionsHold } from '../matching/conditions.ts';
 import { evaluationOf } from '../matching/expressions.ts';
 import { matchedVersion } from '../matching/rules.ts';
 import { shownIn } from '../matching/shown.ts';
-import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
-import type { Allows } from '../plugins/permissions.ts';
+import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 
 interface Configuration<W> extends KubeObject {
   readonly webhooks?: readonly W[] | undefined;

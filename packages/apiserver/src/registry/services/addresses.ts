@@ -18,7 +18,7 @@ import type { EtcdClient } from '@flotilla/etcd-client';
 import { encodeStored } from '../../cache/version.ts';
 import type { Plan } from '../behaviour.ts';
 import type { AddressRange } from './address-range.ts';
-import type { Allotment } from './behaviour.ts';
+import type { Allotment } from './allocator.ts';
 import { withFamilies } from './families.ts';
 import { type ServiceRange, serviceRanges } from './ranges.ts';
 import { reservations } from './reservations.ts';

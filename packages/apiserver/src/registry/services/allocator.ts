@@ -1,13 +1,13 @@
 /** All that an API server does for the addresses and node ports of services. */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient, Operation } from '@flotilla/etcd-client';
+import type { KubeObject, Service } from '@flotilla/api';
 import type { StoreWatch } from '../../cache/store-watch.ts';
-import type { Behaviour } from '../behaviour.ts';
+import { type Behaviour, type Plan, plainBehaviour } from '../behaviour.ts';
 import type { Registry } from '../registry.ts';
 import type { WriteContext } from '../request.ts';
 import type { AddressRange } from './address-range.ts';
 import { serviceAddresses } from './addresses.ts';
-import { serviceBehaviour } from './behaviour.ts';
 import { ensureOwnRange, keepRanges } from './keep-ranges.ts';
 import { portRange, serviceNodePorts } from './node-ports.ts';
 import { moveServicesIntoRanges, nodePortsPrefix } from './repair.ts';
@@ -52,5 +52,34 @@ export function serviceAllotment(options: ServiceAllotmentOptions): ServiceAllot
       await moveServicesIntoRanges({ ...options, registry, context });
     },
     keep: (registry, context) => keepRanges({ ...options, registry, context }),
+  };
+}
+
+/** Allocates one kind of thing to services. */
+export interface Allotment {
+  allot(service: Service, old: Service | undefined, signal: AbortSignal): Promise<Plan>;
+  release(service: Service): readonly Operation[];
+}
+
+/**
+ * Allocates addresses in the cluster and ports of the nodes to services. The write that needs an address or a port also takes it, and the
+ * write that ends the need (deletion, or a change of the type) gives it back.
+ */
+function serviceBehaviour(allotments: readonly Allotment[]): Behaviour {
+  return {
+    ...plainBehaviour,
+    async plan(object, old, signal) {
+      let plan: Plan = { object, guards: [], operations: [] };
+      for (const one of allotments) {
+        const next = await one.allot(plan.object as Service, old as Service | undefined, signal);
+        plan = {
+          object: next.object,
+          guards: [...plan.guards, ...next.guards],
+          operations: [...plan.operations, ...next.operations],
+        };
+      }
+      return plan;
+    },
+    release: (object: KubeObject) => allotments.flatMap((one) => one.release(object as Service)),
   };
 }

@@ -14,7 +14,7 @@ import {
   services,
 } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { Allotment } from './behaviour.ts';
+import type { Allotment } from './allocator.ts';
 import type { Candidates, Reservations } from './reservations.ts';
 
 export interface PortRange extends Candidates {

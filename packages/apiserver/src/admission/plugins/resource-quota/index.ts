@@ -20,7 +20,6 @@ import {
   refusal,
 } from '../../plugin.ts';
 import { type ObjectChange, chargeOf, charged, obstacle } from './charge.ts';
-import { createTurns } from './turns.ts';
 
 interface Stored {
   readonly quota: ResourceQuota;
@@ -120,6 +119,34 @@ function unchanged({ quota, revision }: Stored, learn: (now: Learned) => void): 
           : { quota: undefined, revision },
       );
       return 'retry';
+    },
+  };
+}
+
+export interface Turns {
+  /** Waits for all earlier holders of the key. @returns a function that releases the key; it must be called. */
+  enter(key: string): Promise<() => void>;
+}
+
+/**
+ * A lock for each key: writers of the same key run one after another. A compare then fails only because of other
+ * servers.
+ */
+function createTurns(): Turns {
+  const last = new Map<string, Promise<void>>();
+  return {
+    async enter(key) {
+      const before = last.get(key);
+      let leave: () => void = () => undefined;
+      const own = new Promise<void>((resolve) => {
+        leave = resolve;
+      });
+      last.set(key, own);
+      await before;
+      return () => {
+        if (last.get(key) === own) last.delete(key);
+        leave();
+      };
     },
   };
 }

@@ -1,0 +1,65 @@
+/** The user that the claims of an ID token describe. Messages are Kubernetes' own. */
+import type { JWTPayload } from 'jose';
+import { type User, authenticated } from '../../request/user.ts';
+import type { PlainClaims } from './settings.ts';
+
+/** @throws Error that says which claim is missing or wrong. */
+export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
+  const name = userName(claims, settings);
+  const groups = groupsOf(claims, settings);
+  checkClaims(claims, settings.requiredClaims);
+  return authenticated(name, groups);
+}
+
+/** @throws Error for a claim that is missing or has another value. */
+export function checkClaims(claims: JWTPayload, required: PlainClaims['requiredClaims']): void {
+  for (const [claim, wanted] of Object.entries(required)) {
+    if (!(claim in claims)) throw new Error(`oidc: required claim ${claim} not present in ID token`);
+    const value = textOf(claims[claim], `oidc: parse claim ${claim}`);
+    if (value !== wanted) {
+      throw new Error(`oidc: required claim ${claim} value does not match. Got = ${value}, want = ${wanted}`);
+    }
+  }
+}
+
+export function userName(
+  claims: JWTPayload,
+  { usernameClaim, usernamePrefix }: Pick<PlainClaims, 'usernameClaim' | 'usernamePrefix'>,
+): string {
+  const problem = `oidc: parse username claims ${JSON.stringify(usernameClaim)}`;
+  if (!(usernameClaim in claims)) throw new Error(`${problem}: claim not present`);
+  const name = textOf(claims[usernameClaim], problem);
+  const { email_verified: isVerified = true } = claims;
+  if (usernameClaim === 'email' && isVerified !== true) {
+    if (isVerified === false) throw new Error('oidc: email not verified');
+    throw new Error(`oidc: parse 'email_verified' claim: ${misfit(isVerified, 'bool')}`);
+  }
+  return usernamePrefix + name;
+}
+
+/** One group may stand without a list around it. */
+export function groupsOf(
+  claims: JWTPayload,
+  { groupsClaim, groupsPrefix }: Pick<PlainClaims, 'groupsClaim' | 'groupsPrefix'>,
+): readonly string[] {
+  if (groupsClaim === '') return [];
+  if (!(groupsClaim in claims)) {
+    const elsewhere = claims['_claim_names'] as Readonly<Record<string, unknown>> | undefined;
+    if (elsewhere?.[groupsClaim] === undefined) return [];
+    throw new Error(`oidc: could not expand distributed claims: ${JSON.stringify(groupsClaim)} is kept elsewhere`);
+  }
+  const value = claims[groupsClaim];
+  const problem = `oidc: parse groups claim ${JSON.stringify(groupsClaim)}`;
+  const groups = Array.isArray(value) ? value.map((one) => textOf(one, problem)) : [textOf(value, problem)];
+  return groups.map((group) => groupsPrefix + group);
+}
+
+function textOf(value: unknown, problem: string): string {
+  if (typeof value === 'string') return value;
+  throw new Error(`${problem}: ${misfit(value, 'string')}`);
+}
+
+function misfit(value: unknown, wanted: string): string {
+  const type = Array.isArray(value) ? 'array' : typeof value === 'boolean' ? 'bool' : typeof value;
+  return `json: cannot unmarshal ${type} into Go value of type ${wanted}`;
+}

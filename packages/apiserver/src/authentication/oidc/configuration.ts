@@ -1,0 +1,192 @@
+/** The file of `--authentication-config`: an AuthenticationConfiguration with providers of tokens, and what is open to clients without any. */
+import { type Program, type Value, claimsScope, readAny, readUser, userScope } from '@flotilla/api';
+import { type Schema, boolean, list, optional, record, text } from '@flotilla/base/schema';
+import type { JWTPayload } from 'jose';
+import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
+import { evaluated, expression } from '../../config/expressions.ts';
+import { type User, authenticated } from '../../request/user.ts';
+import { checkClaims, groupsOf, userName } from './claimed-user.ts';
+import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.ts';
+
+export interface AuthenticationFile {
+  readonly oidc: readonly OidcSettings[];
+  /** Undefined: the flag decides. */
+  readonly anonymous: { readonly enabled: boolean; readonly paths: readonly string[] | undefined } | undefined;
+}
+
+const word = text(/\S/u, 'a text that is not empty');
+const anyText = text(/^/u, 'a text');
+const perhapsEmpty = optional<string | undefined>(anyText, undefined);
+const many = { min: 0, max: 64 };
+const url: Schema<string> = (value, path, report) => {
+  const given = word(value, path, report);
+  const problem = given === '' ? undefined : issuerProblem(given);
+  if (problem !== undefined) report(path, problem);
+  return given;
+};
+const someClaims = (...kinds: readonly string[]) =>
+  optional<Program | undefined>(expression(claimsScope, kinds), undefined);
+const prefixed = (...kinds: readonly string[]) =>
+  record({ claim: optional(word, ''), prefix: perhapsEmpty, expression: someClaims(...kinds) });
+
+const provider = record({
+  issuer: record({
+    url,
+    discoveryURL: optional<string | undefined>(url, undefined),
+    certificateAuthority: perhapsEmpty,
+    audiences: list(word, { min: 1, max: 64 }),
+    audienceMatchPolicy: optional(text(/^(MatchAny)?$/u, 'MatchAny'), 'MatchAny'),
+  }),
+  claimValidationRules: optional(
+    list(
+      record({
+        claim: optional(word, ''),
+        requiredValue: optional(anyText, ''),
+        expression: someClaims('bool'),
+        message: optional(anyText, ''),
+      }),
+      many,
+    ),
+    [],
+  ),
+  claimMappings: record({
+    username: prefixed('string'),
+    groups: optional<Mapping | undefined>(prefixed('string', 'list'), undefined),
+    uid: optional<Omit<Mapping, 'prefix'> | undefined>(
+      record({ claim: optional(word, ''), expression: someClaims('string') }),
+      undefined,
+    ),
+    extra: optional(
+      list(
+        record({
+          key: text(/^[a-z0-9.-]+\/[^A-Z]+$/u, 'a path of small letters in a domain, such as example.com/team'),
+          valueExpression: expression(claimsScope, ['string', 'list']),
+        }),
+        many,
+      ),
+      [],
+    ),
+  }),
+  userValidationRules: optional(
+    list(record({ expression: expression(userScope, ['bool']), message: optional(anyText, '') }), many),
+    [],
+  ),
+});
+type ProviderWords = ReturnType<typeof provider>;
+
+/** A part of a user comes from a claim, or from an expression. */
+interface Mapping {
+  readonly claim: string;
+  readonly prefix: string | undefined;
+  readonly expression: Program | undefined;
+}
+
+const schema = record({
+  apiVersion: text(/^apiserver\.config\.k8s\.io\/v1(alpha1|beta1)?$/u, 'apiserver.config.k8s.io/v1'),
+  kind: text(/^AuthenticationConfiguration$/u, 'AuthenticationConfiguration'),
+  jwt: optional(list(provider, many), []),
+  anonymous: optional(
+    record({
+      enabled: boolean,
+      conditions: optional<readonly { readonly path: string }[] | undefined>(
+        list(record({ path: text(/^\//u, 'a path that begins with /') }), many),
+        undefined,
+      ),
+    }),
+    undefined,
+  ),
+});
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+export async function readAuthentication(file: string): Promise<AuthenticationFile> {
+  const { jwt, anonymous } = await readConfiguration(file, schema);
+  const problems = jwt.flatMap((words, i) => problemsOf(words).map((problem) => `jwt[${i}].${problem}`));
+  const issuers = jwt.map(({ issuer }) => issuer.url);
+  if (new Set(issuers).size < issuers.length) problems.push('jwt: each issuer can be there once');
+  if (problems.length > 0) throw invalidConfiguration(file, problems.join('; '));
+  const paths = anonymous?.conditions?.map(({ path }) => path);
+  return {
+    oidc: jwt.map((words) => ({
+      issuer: words.issuer.url,
+      discoveryUrl: words.issuer.discoveryURL,
+      audiences: words.issuer.audiences,
+      ca: words.issuer.certificateAuthority || undefined,
+      algorithms: signingAlgorithms,
+      userOf: (claims) => userOf(claims, words),
+    })),
+    anonymous: anonymous && { enabled: anonymous.enabled, paths },
+  };
+}
+
+/** Returns the problems that involve more than one field. */
+function problemsOf({ claimMappings, claimValidationRules }: ProviderWords): readonly string[] {
+  const { username, groups, uid, extra } = claimMappings;
+  const problems = Object.entries({ username, groups, uid }).flatMap(([name, mapping]) => {
+    if (!mapping) return [];
+    const field = `claimMappings.${name}`;
+    if ((mapping.claim === '') === (mapping.expression === undefined))
+      return [`${field}: claim or expression is required`];
+    const needsPrefix = 'prefix' in mapping && mapping.claim !== '' && mapping.prefix === undefined;
+    return needsPrefix ? [`${field}.prefix: required when claim is set; it may be empty`] : [];
+  });
+  // A user who can choose their email address at the provider could otherwise pose as anybody.
+  const sources = [
+    username.expression,
+    ...extra.map(({ valueExpression }) => valueExpression),
+    ...claimValidationRules.map((rule) => rule.expression),
+  ].map((program) => program?.source ?? '');
+  const usesEmail = /\bclaims\.email\b/u.test(username.expression?.source ?? '');
+  if (usesEmail && !sources.some((source) => source.includes('claims.email_verified'))) {
+    problems.push(
+      'claimMappings.username.expression: claims.email_verified must be used in it, in an extra valueExpression or in a claimValidationRule',
+    );
+  }
+  return problems;
+}
+
+function userOf(payload: JWTPayload, words: ProviderWords): User {
+  const { username, groups, uid, extra } = words.claimMappings;
+  const claims = readAny(payload);
+  const ask = (program: Program | undefined): Value => (program ? evaluated(program, 'claims', claims) : null);
+  for (const { claim, requiredValue, expression: rule, message } of words.claimValidationRules) {
+    if (rule) check(ask(rule), rule, message);
+    else checkClaims(payload, { [claim]: requiredValue });
+  }
+  const { prefix: usernamePrefix = '' } = username;
+  const name = username.expression
+    ? textOf(ask(username.expression), 'username')
+    : userName(payload, { usernameClaim: username.claim, usernamePrefix });
+  if (name === '') throw new Error('oidc: the username is empty');
+  const own = groups?.expression
+    ? textsOf(ask(groups.expression), 'groups')
+    : groupsOf(payload, { groupsClaim: groups?.claim ?? '', groupsPrefix: groups?.prefix ?? '' });
+  const uidText = uid && textOf(uid.expression ? ask(uid.expression) : readAny(payload[uid.claim]), 'uid');
+  const facts = extra
+    .map(({ key, valueExpression }) => [key, textsOf(ask(valueExpression), `extra ${key}`)] as const)
+    .filter(([, values]) => values.length > 0);
+  const user = authenticated(name, own, {
+    ...(uidText !== undefined && { uid: uidText }),
+    ...(facts.length > 0 && { extra: Object.fromEntries(facts) }),
+  });
+  const seen = readUser({ username: name, uid: uidText ?? '', groups: own, extra: Object.fromEntries(facts) });
+  for (const { expression: rule, message } of words.userValidationRules) {
+    if (rule) check(evaluated(rule, 'user', seen), rule, message);
+  }
+  return user;
+}
+
+function check(holds: Value, { source }: Program, message: string): void {
+  if (holds !== true) throw new Error(`oidc: ${message === '' ? `the rule '${source}' does not hold` : message}`);
+}
+
+function textOf(value: Value, what: string): string {
+  if (typeof value === 'string') return value;
+  throw new Error(`oidc: the ${what} is not a string`);
+}
+
+/** Accepts a list of strings or a single string. An empty string and null give an empty list. */
+function textsOf(value: Value, what: string): readonly string[] {
+  if (value === null || value === '') return [];
+  if (typeof value !== 'object' || !('kind' in value) || value.kind !== 'list') return [textOf(value, what)];
+  return Array.from({ length: value.size }, (_, i) => textOf(value.at(i), what));
+}

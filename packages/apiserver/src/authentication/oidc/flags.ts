@@ -1,0 +1,104 @@
+/** The flags of OpenID Connect. */
+import type { OptionTable, OptionValues } from '@flotilla/base';
+import type { JWTPayload } from 'jose';
+import type { FlagFiles } from '../../config/files.ts';
+import type { User } from '../../request/user.ts';
+import { claimedUser } from './claimed-user.ts';
+import { type OidcSettings, type PlainClaims, issuerProblem, signingAlgorithms } from './settings.ts';
+
+export const oidcOptionTable = {
+  'oidc-issuer-url': {
+    kind: 'string',
+    placeholder: 'URL',
+    help: 'The OpenID provider whose ID tokens are accepted; https only',
+  },
+  'oidc-client-id': { kind: 'string', placeholder: 'NAME', help: 'The client that these tokens are made out to' },
+  'oidc-ca-file': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: "Authorities that the provider's certificate is verified with; those of the system unless given",
+  },
+  'oidc-username-claim': {
+    kind: 'string',
+    default: 'sub',
+    placeholder: 'CLAIM',
+    help: 'The claim that names the user',
+  },
+  'oidc-username-prefix': {
+    kind: 'string',
+    placeholder: 'TEXT',
+    help: 'Put before user names; - for none. Unless given: the issuer and #, but nothing before an email',
+  },
+  'oidc-groups-claim': { kind: 'string', placeholder: 'CLAIM', help: "The claim that lists the user's groups" },
+  'oidc-groups-prefix': { kind: 'string', placeholder: 'TEXT', help: 'Put before the names of groups' },
+  'oidc-signing-algs': {
+    kind: 'list',
+    default: ['RS256'],
+    placeholder: 'NAME,…',
+    help: 'Algorithms that tokens may be signed with',
+  },
+  'oidc-required-claim': {
+    kind: 'list',
+    default: [],
+    uses: 'whole',
+    placeholder: 'KEY=VALUE',
+    help: 'A claim that tokens must have with this value; may be given several times',
+  },
+} as const satisfies OptionTable;
+
+type Flags = OptionValues<typeof oidcOptionTable>;
+
+/** Undefined: no flag asks for OpenID Connect. */
+export async function oidcSettings(flags: Flags, files: FlagFiles): Promise<OidcSettings | undefined> {
+  const { 'oidc-issuer-url': issuer = '', 'oidc-client-id': clientId = '' } = flags;
+  const ca = await files.read('oidc-ca-file', flags['oidc-ca-file']);
+  if (issuer === '' || clientId === '') {
+    if (isAsked(flags)) {
+      files.problems.push(
+        'oidc-issuer-url and oidc-client-id must be specified together when any oidc-* flags are set',
+      );
+    }
+    return undefined;
+  }
+  const problem = issuerProblem(issuer);
+  if (problem !== undefined) files.problems.push(`--oidc-issuer-url: ${problem}`);
+  for (const algorithm of flags['oidc-signing-algs']) {
+    if (!signingAlgorithms.includes(algorithm)) {
+      files.problems.push(`oidc: unsupported signing alg: ${JSON.stringify(algorithm)}`);
+    }
+  }
+  const usernameClaim = flags['oidc-username-claim'];
+  const plain: PlainClaims = {
+    usernameClaim,
+    usernamePrefix: usernamePrefix(flags['oidc-username-prefix'] ?? '', usernameClaim === 'email' ? '' : `${issuer}#`),
+    groupsClaim: flags['oidc-groups-claim'] ?? '',
+    groupsPrefix: flags['oidc-groups-prefix'] ?? '',
+    requiredClaims: requiredClaims(flags['oidc-required-claim'], files.problems),
+  };
+  const userOf = (claims: JWTPayload): User => claimedUser(claims, plain);
+  return { issuer, audiences: [clientId], ca, algorithms: flags['oidc-signing-algs'], userOf };
+}
+
+/** Whether any flag was given, apart from those that say the default. */
+function isAsked(flags: Flags): boolean {
+  return Object.entries(oidcOptionTable).some(([name, option]) => {
+    const value = flags[name as keyof Flags];
+    return value !== undefined && String(value) !== ('default' in option ? String(option.default) : undefined);
+  });
+}
+
+function usernamePrefix(given: string, usual: string): string {
+  if (given === '-') return '';
+  return given === '' ? usual : given;
+}
+
+function requiredClaims(pairs: readonly string[], problems: string[]): Readonly<Record<string, string>> {
+  const claims = new Map<string, string>();
+  for (const pair of pairs) {
+    const [, key, value] = /^([^=]*)=(.*)$/s.exec(pair) ?? [];
+    if (key === undefined || value === undefined) {
+      problems.push('--oidc-required-claim: malformed pair, expect string=string');
+    } else claims.set(key.trim(), value.trim());
+  }
+  return Object.fromEntries(claims);
+}

@@ -1,0 +1,61 @@
+/** The claims of a service account's token, in Kubernetes' own form. */
+import type { KubeObject } from '@flotilla/api';
+import { type AccountName, accountUserName } from '../../request/user.ts';
+
+export interface ObjectClaim {
+  readonly name: string;
+  readonly uid: string;
+}
+
+/** Private claims of a token that was asked for with a TokenRequest. */
+export interface AccountClaims {
+  readonly namespace: string;
+  readonly serviceaccount: ObjectClaim;
+  /** The token is bound to at most one of pod, node and secret. If it is bound to a pod, `node` only names the pod's node. */
+  readonly pod?: ObjectClaim;
+  readonly node?: ObjectClaim;
+  readonly secret?: ObjectClaim;
+  /** When the client should have asked for a new token, seconds since the epoch. */
+  readonly warnafter?: number;
+}
+
+export interface TokenClaims {
+  readonly sub: string;
+  readonly aud: string | readonly string[];
+  readonly iat: number;
+  readonly nbf: number;
+  readonly exp: number;
+  readonly jti: string;
+  readonly 'kubernetes.io': AccountClaims;
+}
+
+/** The issuer of tokens that lie in Secrets and never expire. */
+export const legacyIssuer = 'kubernetes/serviceaccount';
+
+const legacyPrefix = 'kubernetes.io/serviceaccount/';
+
+/** Claims of a token that lies in a Secret. */
+export interface LegacyClaims extends AccountName {
+  readonly uid: string;
+  readonly secret: string;
+}
+
+/** Undefined for claims that are incomplete or contradict each other. */
+export function readLegacyClaims(payload: Readonly<Record<string, unknown>>): LegacyClaims | undefined {
+  const claim = (name: string): string => {
+    const value = payload[legacyPrefix + name];
+    return typeof value === 'string' ? value : '';
+  };
+  const claims = {
+    namespace: claim('namespace'),
+    name: claim('service-account.name'),
+    uid: claim('service-account.uid'),
+    secret: claim('secret.name'),
+  };
+  if (Object.values(claims).includes('') || payload['sub'] !== accountUserName(claims)) return undefined;
+  return claims;
+}
+
+export function claimOf({ metadata }: KubeObject): ObjectClaim {
+  return { name: metadata.name, uid: metadata.uid ?? '' };
+}

@@ -1,0 +1,49 @@
+/** OpenID discovery: how others verify the tokens of this cluster's service accounts. */
+import type { VerifyingKey } from '@flotilla/base/token-signing';
+import { type Answer, type Exchange, jsonAnswer } from '../../http/exchange.ts';
+
+const configurationPath = '/.well-known/openid-configuration';
+const keysPath = '/openid/v1/jwks';
+const headers = { 'cache-control': 'public, max-age=3600' };
+
+export interface DiscoveryOptions {
+  readonly issuer: string;
+  /** The URL of the public keys. Default: that of this server. */
+  readonly jwksUri: string | undefined;
+  /** `host:port` of this server. */
+  readonly address: () => string;
+  readonly keys: readonly VerifyingKey[];
+}
+
+/** Answers a request for one of the two documents; undefined for any other path. */
+export function accountDiscovery(options: DiscoveryOptions): (exchange: Exchange) => Answer | undefined {
+  const { issuer, jwksUri, address } = options;
+  // Both documents are for OpenID's clients, which take no other issuers.
+  if (!issuer.startsWith('https://') || /[?#]/.test(issuer)) return () => undefined;
+  const keys = options.keys.map(({ id, algorithm, key }) => ({
+    use: 'sig',
+    ...key.export({ format: 'jwk' }),
+    kid: id,
+    alg: algorithm,
+  }));
+  return ({ url }) => {
+    switch (url.pathname.replace(/(.)\/$/, '$1')) {
+      case configurationPath:
+        return jsonAnswer(
+          200,
+          {
+            issuer,
+            jwks_uri: jwksUri ?? `https://${address()}${keysPath}`,
+            response_types_supported: ['id_token'],
+            subject_types_supported: ['public'],
+            id_token_signing_alg_values_supported: [...new Set(keys.map(({ alg }) => alg))].sort(),
+          },
+          headers,
+        );
+      case keysPath:
+        return jsonAnswer(200, { keys }, { ...headers, 'content-type': 'application/jwk-set+json' });
+      default:
+        return undefined;
+    }
+  };
+}

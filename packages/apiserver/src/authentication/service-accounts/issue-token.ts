@@ -1,0 +1,42 @@
+/** Makes tokens of service accounts. */
+import type { KubeObject } from '@flotilla/api';
+import type { SigningKey } from '@flotilla/base/token-signing';
+import { accountUserName } from '../../request/user.ts';
+import { type AccountClaims, type TokenClaims, claimOf } from './claims.ts';
+
+/** One year: the life of the tokens of pods, whatever life the kubelet requested. */
+const extendedSeconds = 365 * 24 * 60 * 60;
+
+export interface TokenOrder {
+  readonly account: KubeObject;
+  readonly audiences: readonly string[];
+  /** The objects that the token is bound to: it is valid only while they exist. */
+  readonly bound: Pick<AccountClaims, 'pod' | 'node' | 'secret'>;
+  readonly lifeSeconds: number;
+  /** Whether the token is valid for a year. A claim then says when its client should have requested a new one. */
+  readonly isExtended: boolean;
+  /** Identifies the token in audit logs. */
+  readonly id: string;
+  readonly nowMs: number;
+}
+
+export function issueToken(key: SigningKey, issuer: string, order: TokenOrder): Promise<string> {
+  const { account, audiences, bound, lifeSeconds, isExtended, id, nowMs } = order;
+  const nowSeconds = Math.floor(nowMs / 1_000);
+  const { name, namespace = '' } = account.metadata;
+  const claims: TokenClaims = {
+    sub: accountUserName({ namespace, name }),
+    aud: audiences,
+    iat: nowSeconds,
+    nbf: nowSeconds,
+    exp: nowSeconds + (isExtended ? extendedSeconds : lifeSeconds),
+    jti: id,
+    'kubernetes.io': {
+      namespace,
+      serviceaccount: claimOf(account),
+      ...bound,
+      ...(isExtended && { warnafter: nowSeconds + lifeSeconds }),
+    },
+  };
+  return key.sign({ iss: issuer, ...claims, aud: [...audiences] });
+}

@@ -1,0 +1,80 @@
+/**
+ * Notes the day of each use of a token in a label of the token's Secret, so that a controller can delete tokens that
+ * nobody uses. A request only leaves a note in memory: it never waits for the write, and never fails with it.
+ */
+import { type Kind, type Secret, dayOf, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
+import { type Clock, createBoundedMap, messageOf, sleep } from '@flotilla/base';
+import { patchOf } from '../../registry/own-writes.ts';
+import { type Data, type Keeping, keepSystemConfigMap } from '../../registry/system-config-map.ts';
+
+const dayMs = 86_400_000;
+/** A Secret that still lacks today's label is tried again at a later use, but no sooner than this. */
+const retryMs = 60_000;
+/** The most Secrets that wait for their label. A use beyond that is dropped; the token's next use is noted. */
+const waitingMax = 4096;
+
+export interface LegacyUses {
+  note(secret: Secret): void;
+  /** Writes the labels, and keeps the ConfigMap that says since when uses are noted. Runs until the context's signal is aborted. */
+  run(keeping: Keeping): Promise<void>;
+}
+
+export function legacyUses(clock: Clock): LegacyUses {
+  /** Uid of a Secret → the Secret, and the day of the use. */
+  const waiting = new Map<string, Use>();
+  const notedAtMs = createBoundedMap<string, number>(waitingMax);
+  let noted = new AbortController();
+
+  const writeLabels = async (keeping: Keeping): Promise<void> => {
+    const { signal } = keeping.context;
+    while (!signal.aborted) {
+      noted = new AbortController();
+      for (const [uid, use] of waiting) {
+        waiting.delete(uid);
+        if (!signal.aborted) await writeLabel(use, keeping);
+      }
+      await sleep(clock, dayMs, AbortSignal.any([signal, noted.signal]));
+    }
+  };
+  const withSince = (present: Data): Data =>
+    isDay(present['since'] ?? '') ? present : { ...present, since: dayOf(clock.wallMs()) };
+
+  return {
+    note(secret) {
+      const { uid = '', labels } = secret.metadata;
+      const [nowMs, lastUsed] = [clock.wallMs(), labels?.[legacyTokenLabels.lastUsed]];
+      const day = dayOf(nowMs);
+      // Another server's clock may be past midnight already. The two servers must not undo each other's label.
+      if (lastUsed === day || lastUsed === dayOf(nowMs + dayMs)) return;
+      if (clock.monotonicMs() < (notedAtMs.get(uid) ?? -Infinity) + retryMs || waiting.size >= waitingMax) return;
+      notedAtMs.set(uid, clock.monotonicMs());
+      waiting.set(uid, { secret, day });
+      noted.abort();
+    },
+    async run(keeping) {
+      await Promise.all([writeLabels(keeping), keepSystemConfigMap(legacyTokenTracking.name, withSince, keeping)]);
+    },
+  };
+}
+
+interface Use {
+  readonly secret: Secret;
+  readonly day: string;
+}
+
+function isDay(text: string): boolean {
+  const ms = Date.parse(text);
+  return !Number.isNaN(ms) && dayOf(ms) === text;
+}
+
+async function writeLabel({ secret, day }: Use, { registry, context, logger }: Keeping): Promise<void> {
+  const { namespace = '', name, uid } = secret.metadata;
+  // The uid makes the patch fail on another Secret of the same name.
+  const patch = { metadata: { uid, labels: { [legacyTokenLabels.lastUsed]: day } } };
+  try {
+    await registry.write(patchOf({ kind: secrets as unknown as Kind, namespace, name }, patch), context);
+  } catch (error) {
+    if (context.signal.aborted) return;
+    logger.warn('the use of a token could not be noted in its Secret', { namespace, name, error: messageOf(error) });
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * The static token file of kube-apiserver's `--token-auth-file`: CSV lines `token,user,uid[,"group1,group2"]`. Tokens are
+ * kept and compared as digests, so that the time of a comparison tells nothing.
+ */
+import { createHash } from 'node:crypto';
+import { OperatingError } from '@flotilla/base';
+import { type User, authenticated } from '../request/user.ts';
+import type { TokenAuthenticator } from './authenticator.ts';
+
+export interface TokenFile {
+  /** For messages. */
+  readonly path: string;
+  readonly text: string;
+}
+
+/** @throws OperatingError `INVALID_TOKEN_FILE`, naming the line. */
+export function staticTokens({ path, text }: TokenFile): TokenAuthenticator {
+  const users = new Map<string, User>();
+  for (const [index, line] of text.split('\n').entries()) {
+    if (line.trim() === '' || line.startsWith('#')) continue;
+    const [token = '', name = '', uid = '', groups = ''] = splitCsv(line);
+    if (token === '' || name === '' || uid === '') {
+      throw new OperatingError('INVALID_TOKEN_FILE', `${path}, line ${index + 1}: expected token,user,uid[,"groups"]`);
+    }
+    users.set(
+      digest(token),
+      authenticated(
+        name,
+        groups.split(',').filter((group) => group !== ''),
+        { uid },
+      ),
+    );
+  }
+  return ({ token, audiences }) => {
+    const user = users.get(digest(token));
+    return user && { type: 'known', user, audiences };
+  };
+}
+
+function splitCsv(line: string): string[] {
+  const cells = line.match(/("([^"]|"")*"|[^,]*)(,|$)/g) ?? [];
+  return cells.map((cell) =>
+    cell
+      .replace(/,$/, '')
+      .trim()
+      .replace(/^"(.*)"$/s, '$1')
+      .replaceAll('""', '"'),
+  );
+}
+
+function digest(token: string): string {
+  return createHash('sha256').update(token).digest('base64');
+}

@@ -1,0 +1,56 @@
+/** The authenticator of tokens that a webhook knows. */
+import { createHash } from 'node:crypto';
+import type { UserInfo } from '@flotilla/api';
+import { createTtlCache } from '@flotilla/base';
+import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../egress/review-webhook.ts';
+import { authenticated } from '../../request/user.ts';
+import type { TokenAuthenticator, TokenVerdict } from '../authenticator.ts';
+
+export interface TokenWebhookSettings extends ReviewWebhookSettings {
+  /** How long an answer stays good, milliseconds. */
+  readonly cacheTtlMs: number;
+}
+
+interface Status {
+  readonly authenticated?: boolean;
+  readonly user?: Partial<UserInfo>;
+  readonly audiences?: readonly string[];
+  readonly error?: string;
+}
+
+const rememberedMax = 10_000;
+
+/** @param ownAudiences those of this API server: a webhook that says nothing of audiences means them */
+export function reviewedTokens(
+  settings: TokenWebhookSettings,
+  ownAudiences: readonly string[],
+  waiting: Waiting,
+): TokenAuthenticator {
+  const ask = reviewWebhook(settings, { group: 'authentication.k8s.io', kind: 'TokenReview' }, waiting);
+  const answers = createTtlCache<Status>({
+    clock: waiting.clock,
+    capacity: rememberedMax,
+    // An error that the webhook reports may be temporary, so it is not cached.
+    ttlMs: ({ error = '' }) => (error === '' ? settings.cacheTtlMs : 0),
+  });
+  return async ({ token, audiences }) => {
+    const spec = { token, ...(audiences.length > 0 && { audiences }) };
+    const key = createHash('sha256').update(JSON.stringify(spec)).digest('base64');
+    return verdictOf(await answers.get(key, () => ask(spec)), audiences, ownAudiences);
+  };
+}
+
+function verdictOf(
+  status: Status,
+  asked: readonly string[],
+  ownAudiences: readonly string[],
+): TokenVerdict | undefined {
+  const { user = {}, audiences: named = [], error = '' } = status;
+  const meant = named.length > 0 ? named : ownAudiences;
+  const audiences = asked.filter((audience) => meant.includes(audience));
+  if (asked.length > 0 && audiences.length === 0) return undefined;
+  if (status.authenticated !== true) return error === '' ? undefined : { type: 'refused', why: error };
+  const { username = '', uid = '', groups = [], extra } = user;
+  const more = { ...(uid !== '' && { uid }), ...(extra && { extra }) };
+  return { type: 'known', user: authenticated(username, groups, more), audiences };
+}

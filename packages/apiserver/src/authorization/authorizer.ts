@@ -1,0 +1,119 @@
+/**
+ * Authorization: decides whether a user may do something. Several modes are asked in turn: the first that allows or denies decides, and an
+ * action that no mode allows is refused. Caches may allow an action, but never refuse it: before a refusal, the modes that decide by stored
+ * objects wait until their caches are as new as the request, and decide again.
+ */
+import type { Kind } from '@flotilla/api';
+import type { Attributes } from '../request/attributes.ts';
+import type { KnownObjects } from '../cache/known-objects.ts';
+import type { User } from '../request/user.ts';
+import type { Rule } from './rules.ts';
+
+export interface Decision {
+  /** `unknown`: the mode neither allows nor denies the action. */
+  readonly verdict: 'allowed' | 'denied' | 'unknown';
+  /** Empty where there is nothing to say. */
+  readonly reason: string;
+  /** An error that happened during the decision, if there was one. */
+  readonly problem?: string;
+}
+
+export interface UserRules {
+  readonly rules: readonly Rule[];
+  /** The reasons why the list of rules may be incomplete. */
+  readonly problems: readonly string[];
+}
+
+export interface AuthorizationMode {
+  /** The kinds of the stored objects that the mode decides by. */
+  readonly kinds: readonly Kind[];
+  decide(user: User, attributes: Attributes): Decision | Promise<Decision>;
+  /** @param namespace empty: everywhere. */
+  rulesFor(user: User, namespace: string): UserRules;
+}
+
+export interface Authorizer {
+  /** Answers at once where the cached roles and bindings allow the action. */
+  allows(user: User, attributes: Attributes, signal?: AbortSignal): Decision | Promise<Decision>;
+  /** The rules of everything that a user may do in a namespace, at least as new as the call. */
+  rulesFor(user: User, namespace: string, signal?: AbortSignal): Promise<UserRules>;
+}
+
+export interface AuthorizerOptions {
+  readonly modes: readonly AuthorizationMode[];
+  readonly objects: KnownObjects;
+  /** Resolves when the standard roles exist. */
+  readonly ready: Promise<void>;
+}
+
+/** Members of this group may do everything, whatever roles are stored: so an operator can repair broken roles. */
+export const mastersGroup = 'system:masters';
+
+export const unknown: Decision = { verdict: 'unknown', reason: '' };
+const allowed: Decision = { verdict: 'allowed', reason: '' };
+
+export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): Authorizer {
+  const storedKinds = [...new Set(modes.flatMap(({ kinds }) => kinds))];
+  const haveObjects = modes.some(({ kinds }) => kinds.length > 0);
+  const haveOthers = modes.some(({ kinds }) => kinds.length === 0);
+  const renew = async (signal: AbortSignal): Promise<void> => {
+    await ready;
+    await objects.renew(storedKinds, signal);
+  };
+
+  return {
+    allows(user, attributes, signal = new AbortController().signal) {
+      if (user.groups.includes(mastersGroup)) return allowed;
+      const asked = haveOthers ? modes.map(answeredOnce) : modes;
+      const first = firstDecision(asked, user, attributes);
+      const orRenewed = async (decision: Decision): Promise<Decision> => {
+        if (decision.verdict === 'allowed' || !haveObjects) return decision;
+        await renew(signal);
+        return firstDecision(asked, user, attributes);
+      };
+      if (first instanceof Promise) return first.then(orRenewed);
+      return first.verdict === 'allowed' ? first : orRenewed(first);
+    },
+
+    async rulesFor(user, namespace, signal = new AbortController().signal) {
+      await renew(signal);
+      const found = modes.map((mode) => mode.rulesFor(user, namespace));
+      return { rules: found.flatMap(({ rules }) => rules), problems: found.flatMap(({ problems }) => problems) };
+    },
+  };
+}
+
+/** A mode that decides by no stored objects gives one request one answer: newer caches would not change it. */
+function answeredOnce(mode: AuthorizationMode): AuthorizationMode {
+  if (mode.kinds.length > 0) return mode;
+  let decision: Decision | Promise<Decision> | undefined;
+  return { ...mode, decide: (user, attributes) => (decision ??= mode.decide(user, attributes)) };
+}
+
+/** The decision of the first mode that allows or denies. Without one, the reason lists the reasons of all modes. */
+function firstDecision(
+  modes: readonly AuthorizationMode[],
+  user: User,
+  attributes: Attributes,
+): Decision | Promise<Decision> {
+  const undecided: Decision[] = [];
+  for (const [index, mode] of modes.entries()) {
+    const decision = mode.decide(user, attributes);
+    if (decision instanceof Promise) {
+      return decision.then(async (late) => {
+        if (late.verdict !== 'unknown') return late;
+        const rest = await firstDecision(modes.slice(index + 1), user, attributes);
+        return rest.verdict === 'unknown' ? joined([...undecided, late, rest]) : rest;
+      });
+    }
+    if (decision.verdict !== 'unknown') return decision;
+    undecided.push(decision);
+  }
+  return joined(undecided);
+}
+
+function joined(decisions: readonly Decision[]): Decision {
+  const reason = decisions.flatMap((one) => (one.reason === '' ? [] : [one.reason])).join('\n');
+  const problems = decisions.flatMap(({ problem }) => problem ?? []);
+  return { verdict: 'unknown', reason, ...(problems.length > 0 && { problem: problems.join(', ') }) };
+}

@@ -1,0 +1,91 @@
+/** The file of `--authorization-config`: an AuthorizationConfiguration, which may name several webhooks, each with conditions. */
+import { dirname, resolve } from 'node:path';
+import { accessReviewScope } from '@flotilla/api';
+import { durationMs } from '@flotilla/base';
+import { type Schema, boolean, list, oneOf, optional, record, text } from '@flotilla/base/schema';
+import { invalidConfiguration, readConfiguration } from '../config/files.ts';
+import { reviewVersions, webhookSettings } from '../egress/review-webhook.ts';
+import { expression } from '../config/expressions.ts';
+import { type AuthorizerChoice, modeNames } from './modes.ts';
+import type { AccessWebhookSettings } from './webhook.ts';
+
+const longestTimeoutMs = 30_000;
+
+/** Milliseconds. */
+const duration: Schema<number> = (value, path, report) => {
+  const ms = typeof value === 'string' ? durationMs(value) : undefined;
+  if (ms === undefined) report(path, 'must be a duration such as 5s or 10m');
+  return ms ?? 0;
+};
+const timeout: Schema<number> = (value, path, report) => {
+  const ms = duration(value, path, report);
+  if (ms > longestTimeoutMs) report(path, 'must be 30s at most');
+  return ms;
+};
+const condition = record({ expression: expression(accessReviewScope, ['bool']) });
+
+const webhook = record({
+  authorizedTTL: optional(duration, 300_000),
+  cacheAuthorizedRequests: optional(boolean, true),
+  unauthorizedTTL: optional(duration, 30_000),
+  cacheUnauthorizedRequests: optional(boolean, true),
+  timeout,
+  subjectAccessReviewVersion: oneOf(reviewVersions),
+  matchConditionSubjectAccessReviewVersion: optional(oneOf(['v1']), 'v1'),
+  failurePolicy: oneOf(['NoOpinion', 'Deny']),
+  connectionInfo: record({
+    type: oneOf(['KubeConfigFile']),
+    kubeConfigFile: text(/./u, 'the path of a kubeconfig'),
+  }),
+  matchConditions: optional(list(condition, { min: 0, max: 64 }), []),
+});
+
+const schema = record({
+  apiVersion: text(/^apiserver\.config\.k8s\.io\/v1(alpha1|beta1)?$/u, 'apiserver.config.k8s.io/v1'),
+  kind: text(/^AuthorizationConfiguration$/u, 'AuthorizationConfiguration'),
+  authorizers: list(
+    record({
+      type: oneOf(modeNames),
+      name: text(/^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/u, 'a name of small letters, digits, - and .'),
+      webhook: optional<ReturnType<typeof webhook> | undefined>(webhook, undefined),
+    }),
+    { min: 1, max: 100 },
+  ),
+});
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+export async function readAuthorizers(file: string): Promise<readonly AuthorizerChoice[]> {
+  const { authorizers } = await readConfiguration(file, schema);
+  const choices: AuthorizerChoice[] = [];
+  const seen = new Set<string>();
+  for (const { type, name, webhook: settings } of authorizers) {
+    // Only webhooks can be there more than once.
+    const key = type === 'Webhook' ? `Webhook ${name}` : type;
+    if (seen.has(key)) throw invalidConfiguration(file, `the authorizer ${JSON.stringify(key)} is there twice`);
+    seen.add(key);
+    if ((type === 'Webhook') !== (settings !== undefined)) {
+      throw invalidConfiguration(file, `authorizer ${name}: \`webhook\` is for the type Webhook, which needs it`);
+    }
+    choices.push(type === 'Webhook' ? { mode: type, webhook: await webhookOf(file, settings) } : { mode: type });
+  }
+  return choices;
+}
+
+async function webhookOf(
+  file: string,
+  settings: ReturnType<typeof webhook> | undefined,
+): Promise<AccessWebhookSettings> {
+  const problems: string[] = [];
+  const path = resolve(dirname(file), settings?.connectionInfo.kubeConfigFile ?? '');
+  const version = settings?.subjectAccessReviewVersion ?? '';
+  const common = await webhookSettings({ file: path, version, role: 'webhook authorizer' }, problems);
+  if (!common || !settings) throw invalidConfiguration(file, problems.join('; '));
+  return {
+    ...common,
+    timeoutMs: settings.timeout,
+    authorizedTtlMs: settings.cacheAuthorizedRequests ? settings.authorizedTTL : 0,
+    unauthorizedTtlMs: settings.cacheUnauthorizedRequests ? settings.unauthorizedTTL : 0,
+    conditions: settings.matchConditions.flatMap((one) => one.expression ?? []),
+    deniesOnFailure: settings.failurePolicy === 'Deny',
+  };
+}

@@ -1,0 +1,201 @@
+/**
+ * The mode `Node`: decides what a kubelet may do. It may read only those secrets, config maps, claims, volumes and service accounts that
+ * the pods on its node use, so that an attacker on its machine gets no others. The admission plugin NodeRestriction limits its writes to
+ * its own objects.
+ */
+import {
+  type NamedObjects,
+  namedObjects,
+  type Kind,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  type ResourceSlice,
+  type VolumeAttachment,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+  resourceSlices,
+  volumeAttachments,
+} from '@flotilla/api';
+import { type ResourceAttributes, groupResource } from '../request/attributes.ts';
+import type { KnownObjects } from '../cache/known-objects.ts';
+import { objectOf } from '../cache/version.ts';
+import { nodeNameOf } from '../request/user.ts';
+import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
+import { type Rule, ruleAllows } from './rules.ts';
+import type { PodsOfNodes } from './pods-of-nodes.ts';
+
+export interface NodeModeOptions {
+  readonly pods: PodsOfNodes;
+  readonly objects: KnownObjects;
+  /** The rules that every kubelet has. */
+  readonly rules: readonly Rule[];
+}
+
+const allowed: Decision = { verdict: 'allowed', reason: '' };
+const not = (reason: string): Decision => ({ verdict: 'unknown', reason });
+
+type Judge = (node: string, attributes: ResourceAttributes) => Decision;
+
+export function nodeMode(options: NodeModeOptions): AuthorizationMode {
+  const { objects, rules } = options;
+  const podsOn = (node: string): readonly Pod[] =>
+    [...options.pods.on(node)].map((version) => objectOf(version) as Pod);
+  const named = (node: string, namespace: string, has: (names: NamedObjects, pod: Pod) => boolean): boolean =>
+    podsOn(node).some((pod) => pod.metadata.namespace === namespace && has(namedObjects(pod), pod));
+
+  const claims = (node: string, { namespace, name }: { readonly namespace: string; readonly name: string }): boolean =>
+    named(node, namespace, (names) => names.claims.has(name));
+  const found = <T>(kind: Kind, name: string, namespace = ''): T | undefined =>
+    objects.find({ kind, namespace, name }) as T | undefined;
+  const mounts = (node: string, volume: PersistentVolume | undefined): boolean => {
+    const { name = '', namespace = '' } = volume?.spec.claimRef ?? {};
+    return name !== '' && claims(node, { namespace, name });
+  };
+  /** Whether the secret holds the password of a disk that a pod of the node mounts by a claim. */
+  const unlocks = (node: string, namespace: string, secret: string): boolean =>
+    podsOn(node).some((pod) =>
+      [...namedObjects(pod).claims].some((claim) => {
+        const { namespace: home = '' } = pod.metadata;
+        const bound = found<PersistentVolumeClaim>(persistentVolumeClaims, claim, home);
+        const volume = found<PersistentVolume>(persistentVolumes, bound?.spec.volumeName ?? '');
+        return mounts(node, volume) && secretsOfDisk(volume, home).has(`${namespace}/${secret}`);
+      }),
+    );
+
+  /** Allows the given verbs on a single object that is related to the node. */
+  const single =
+    (
+      verbs: readonly string[],
+      relates: (node: string, at: ResourceAttributes) => boolean,
+      { subresource = '' }: { readonly subresource?: string } = {},
+    ): Judge =>
+    (node, attributes) => {
+      if (!verbs.includes(attributes.verb)) {
+        return not(
+          verbs.length === 1
+            ? 'can only get individual resources of this type'
+            : 'can only read resources of this type',
+        );
+      }
+      if (attributes.subresource !== subresource) return not('cannot get subresource');
+      if (attributes.name === '') return not('No Object name found');
+      return relates(node, attributes) ? allowed : not(`no relationship found between node '${node}' and this object`);
+    };
+  const read = ['get', 'list', 'watch'];
+  const own = ['get', 'create', 'update', 'patch', 'delete'];
+
+  const account = single(['get'], (node, { namespace, name }) =>
+    named(node, namespace, (_, { spec }) => spec.serviceAccountName === name),
+  );
+  const accountToken = single(
+    ['create'],
+    (node, { namespace, name }) => named(node, namespace, (_, { spec }) => spec.serviceAccountName === name),
+    { subresource: 'token' },
+  );
+  const claim = single(['get'], claims);
+  const claimStatus = single(['update', 'patch'], claims, { subresource: 'status' });
+  const selects = ({ fieldSelector = [] }: ResourceAttributes, label: string, node: string): boolean =>
+    fieldSelector.some((one) => one.label === label && one.equal && one.value === node);
+
+  const judges: Readonly<Record<string, Judge>> = {
+    secrets: single(
+      read,
+      (node, { namespace, name }) =>
+        named(node, namespace, (names) => names.secrets.has(name)) || unlocks(node, namespace, name),
+    ),
+    configmaps: single(read, (node, { namespace, name }) =>
+      named(node, namespace, (names) => names.configMaps.has(name)),
+    ),
+    persistentvolumeclaims: (node, at) => (at.subresource === 'status' ? claimStatus : claim)(node, at),
+    persistentvolumes: single(['get'], (node, { name }) => mounts(node, found(persistentVolumes, name))),
+    'resourceclaims.resource.k8s.io': single(['get'], (node, { namespace, name }) =>
+      named(node, namespace, (names) => names.resourceClaims.has(name)),
+    ),
+    'volumeattachments.storage.k8s.io': single(
+      ['get'],
+      (node, { name }) => found<VolumeAttachment>(volumeAttachments, name)?.spec.nodeName === node,
+    ),
+    serviceaccounts: (node, at) => (at.subresource === 'token' ? accountToken : account)(node, at),
+    'leases.coordination.k8s.io': (node, { verb, namespace, name }) => {
+      if (!own.includes(verb)) return not('can only get, create, update, patch, or delete a node lease');
+      if (namespace !== 'kube-node-lease')
+        return not('can only access leases in the "kube-node-lease" system namespace');
+      // The name of an object that is being created is in its body: admission checks it there.
+      if (verb === 'create' || name === node) return allowed;
+      return not('can only access node lease with the same name as the requesting node');
+    },
+    'csinodes.storage.k8s.io': (node, { verb, name, subresource }) => {
+      if (!own.includes(verb)) return not('can only get, create, update, patch, or delete a CSINode');
+      if (subresource !== '') return not('cannot authorize CSINode subresources');
+      if (verb === 'create' || name === node) return allowed;
+      return not('can only access CSINode with the same name as the requesting node');
+    },
+    'resourceslices.resource.k8s.io': (node, at) => {
+      if (at.subresource !== '') return not('cannot authorize ResourceSlice subresources');
+      if (at.verb === 'create') return allowed;
+      if (['list', 'watch', 'deletecollection'].includes(at.verb)) {
+        if (selects(at, 'spec.nodeName', node)) return allowed;
+        return not('can only list/watch/deletecollection resourceslices with nodeName field selector');
+      }
+      return single(own, (_, { name }) => found<ResourceSlice>(resourceSlices, name)?.spec.nodeName === node)(node, at);
+    },
+    nodes: (node, { verb, subresource, name }) => {
+      if (subresource === 'status') return ['update', 'patch'].includes(verb) ? allowed : unknown;
+      if (subresource !== '') return unknown;
+      if (['create', 'update', 'patch'].includes(verb)) return allowed;
+      if (!read.includes(verb)) return unknown;
+      if (name === node) return allowed;
+      const what = name === '' ? 'all nodes' : `'${name}'`;
+      return not(`node '${node}' cannot read ${what}, only its own Node object`);
+    },
+    pods: (node, at) => {
+      const { verb, subresource, name } = at;
+      if (subresource === 'status') return ['update', 'patch'].includes(verb) ? allowed : unknown;
+      if (subresource === 'eviction') return verb === 'create' ? allowed : unknown;
+      if (subresource !== '') return unknown;
+      if (['create', 'delete'].includes(verb)) return allowed;
+      if (!read.includes(verb)) return unknown;
+      if (verb !== 'get' && selects(at, 'spec.nodeName', node)) return allowed;
+      if (verb !== 'get' && name === '') return not('can only list/watch pods with spec.nodeName field selector');
+      return single(read, (_, { namespace }) => named(node, namespace, (__, pod) => pod.metadata.name === name))(
+        node,
+        at,
+      );
+    },
+  };
+
+  return {
+    kinds: [pods, persistentVolumeClaims, persistentVolumes, volumeAttachments, resourceSlices],
+    decide(user, attributes) {
+      const node = nodeNameOf(user);
+      if (node === undefined) return unknown;
+      if (attributes.type === 'resource') {
+        const { group, resource } = groupResource(attributes);
+        const word = group === '' ? resource : `${resource}.${group}`;
+        const judge = Object.hasOwn(judges, word) ? judges[word] : undefined;
+        if (judge) return judge(node, attributes);
+      }
+      return rules.some((rule) => ruleAllows(rule, attributes)) ? allowed : unknown;
+    },
+    rulesFor(user) {
+      const isNode = nodeNameOf(user) !== undefined;
+      return { rules: [], problems: isNode ? ['node authorizer does not support user rule resolution'] : [] };
+    },
+  };
+}
+
+/** `namespace/name` of the secrets that a kubelet needs to mount a disk. */
+function secretsOfDisk(volume: PersistentVolume | undefined, claimNamespace: string): ReadonlySet<string> {
+  if (!volume) return new Set();
+  const { azureFile, csi, cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos } = volume.spec;
+  const references = [
+    csi?.nodePublishSecretRef,
+    csi?.nodeStageSecretRef,
+    csi?.nodeExpandSecretRef,
+    ...[cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos].map((disk) => disk?.secretRef),
+    azureFile && { name: azureFile.secretName, namespace: azureFile.secretNamespace },
+  ];
+  return new Set(references.flatMap((one) => (one?.name ? [`${one.namespace || claimNamespace}/${one.name}`] : [])));
+}

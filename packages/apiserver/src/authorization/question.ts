@@ -1,0 +1,50 @@
+/** A request for access as a SubjectAccessReview puts it. */
+import type { LabelOperator } from '@flotilla/api';
+import type { Attributes, ResourceAttributes } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
+
+/** The spec as expressions see it: every text is there, also an empty one. */
+export function wholeQuestion({ name: user, uid = '', groups, extra = {} }: User, attributes: Attributes): unknown {
+  const who = { user, uid, groups, extra };
+  if (attributes.type === 'path') return { ...who, ...questionOf(attributes) };
+  return { ...who, resourceAttributes: { ...namesIn(attributes), ...selectorsIn(attributes) } };
+}
+
+/** The part of a SubjectAccessReview's spec that says what is asked for. */
+export function questionOf(attributes: Attributes): Readonly<Record<string, unknown>> {
+  if (attributes.type === 'resource') return { resourceAttributes: resourceQuestion(attributes) };
+  return { nonResourceAttributes: { path: attributes.path, verb: attributes.verb } };
+}
+
+const operators: Readonly<Partial<Record<LabelOperator, string>>> = {
+  in: 'In',
+  notin: 'NotIn',
+  exists: 'Exists',
+  missing: 'DoesNotExist',
+};
+
+/** Selectors only narrow a question, so those that reviews can't express are left out. */
+function resourceQuestion(attributes: ResourceAttributes): unknown {
+  const asked = Object.entries(namesIn(attributes)).filter(([, value]) => value !== '');
+  return { ...Object.fromEntries(asked), ...selectorsIn(attributes) };
+}
+
+function namesIn({ namespace, verb, group, version = '', resource, subresource, name }: ResourceAttributes) {
+  return { namespace, verb, group, version, resource, subresource, name };
+}
+
+function selectorsIn(attributes: ResourceAttributes) {
+  const fields = (attributes.fieldSelector ?? []).map(({ label, equal, value }) => ({
+    key: label,
+    operator: equal ? 'In' : 'NotIn',
+    values: [value],
+  }));
+  const labels = (attributes.labelSelector ?? []).flatMap(({ key, operator, values }) => {
+    const known = operators[operator];
+    return known === undefined ? [] : [{ key, operator: known, ...(values.size > 0 && { values: [...values] }) }];
+  });
+  return {
+    ...(fields.length > 0 && { fieldSelector: { requirements: fields } }),
+    ...(labels.length > 0 && { labelSelector: { requirements: labels } }),
+  };
+}

@@ -1,0 +1,128 @@
+/**
+ * Roles and bindings as they are stored, kept so that a decision looks only at the bindings of its user and groups, however many
+ * others there are. The book follows the caches: it changes in the turn in which they do.
+ */
+import {
+  type ClusterRole,
+  type ClusterRoleBinding,
+  type Kind,
+  type KubeObject,
+  type Role,
+  type RoleBinding,
+  type rbacV1,
+  clusterRoleBindings,
+  clusterRoles,
+  roleBindings,
+  roles,
+} from '@flotilla/api';
+import type { KindCaches } from '../cache/kind-caches.ts';
+import { type Version, parseVersion } from '../cache/version.ts';
+import { type User, accountUserName } from '../request/user.ts';
+import type { Rule } from './rules.ts';
+
+/** The grant of a role to one subject of a binding. */
+export interface Grant {
+  readonly binding: ClusterRoleBinding | RoleBinding;
+  readonly subject: rbacV1.Subject;
+}
+
+export interface RoleBook {
+  /**
+   * Calls `see` with each grant of a user and the rules of its role, until `see` returns true.
+   * @param namespace empty: only grants that are valid everywhere.
+   */
+  visit(user: User, namespace: string, see: (rules: readonly Rule[] | undefined, grant: Grant) => boolean): void;
+}
+
+export const roleKinds: readonly Kind[] = [clusterRoles, roles, clusterRoleBindings, roleBindings];
+
+/** Grants by subject, and by the key of their binding. */
+type Grants = Map<string, Map<string, Grant>>;
+
+export function createRoleBook(caches: KindCaches): RoleBook {
+  const rulesOfRoles = new Map<string, readonly Rule[]>();
+  /** Namespace → its grants; the grants of the empty namespace are valid everywhere. */
+  const grants = new Map<string, Grants>();
+
+  const roleTold = (key: string, role: ClusterRole | Role | undefined): void => {
+    if (role) rulesOfRoles.set(key, role.rules ?? []);
+    else rulesOfRoles.delete(key);
+  };
+  const bindingTold = (
+    key: string,
+    binding: ClusterRoleBinding | RoleBinding | undefined,
+    old: typeof binding,
+  ): void => {
+    const { namespace = '' } = (binding ?? old)?.metadata ?? {};
+    const here = grants.get(namespace) ?? (new Map() as Grants);
+    grants.set(namespace, here);
+    for (const subject of old?.subjects ?? []) {
+      const own = here.get(subjectKey(subject, namespace));
+      own?.delete(key);
+      if (own?.size === 0) here.delete(subjectKey(subject, namespace));
+    }
+    for (const subject of binding?.subjects ?? []) {
+      const own = here.get(subjectKey(subject, namespace)) ?? new Map<string, Grant>();
+      here.set(subjectKey(subject, namespace), own);
+      if (binding && !own.has(key)) own.set(key, { binding, subject });
+    }
+    if (here.size === 0) grants.delete(namespace);
+  };
+  follow<ClusterRole | Role>(caches, [clusterRoles, roles], roleTold);
+  follow<ClusterRoleBinding | RoleBinding>(caches, [clusterRoleBindings, roleBindings], bindingTold);
+
+  const rulesOf = ({ binding }: Grant): readonly Rule[] | undefined => {
+    const { kind, name } = binding.roleRef;
+    return rulesOfRoles.get(
+      kind === 'Role'
+        ? `${roles.resource.storagePrefix}${binding.metadata.namespace}/${name}`
+        : clusterRoles.resource.storagePrefix + name,
+    );
+  };
+
+  return {
+    visit({ name, groups }, namespace, see) {
+      const subjects = [`User/${name}`, ...groups.map((group) => `Group/${group}`)];
+      for (const place of namespace === '' ? [''] : ['', namespace]) {
+        const here = grants.get(place);
+        if (!here) continue;
+        for (const subject of subjects) {
+          for (const grant of here.get(subject)?.values() ?? []) {
+            if (see(rulesOf(grant), grant)) return;
+          }
+        }
+      }
+    },
+  };
+}
+
+/** Service accounts are users. The default namespace of a service account is that of the binding. */
+function subjectKey({ kind, name, namespace }: rbacV1.Subject, bindingNamespace: string): string {
+  if (kind !== 'ServiceAccount') return `${kind}/${name}`;
+  return `User/${accountUserName({ namespace: namespace || bindingNamespace, name })}`;
+}
+
+/** Reports every object of the kinds when it is created, changed or removed. */
+function follow<T extends KubeObject>(
+  caches: KindCaches,
+  kinds: readonly { readonly resource: Kind['resource'] }[],
+  tell: (key: string, object: T | undefined, old: T | undefined) => void,
+): void {
+  for (const { resource } of kinds) {
+    const known = new Map<string, T>();
+    const told = (key: string, version: Version | undefined): void => {
+      const object = version && (parseVersion(version) as T);
+      tell(key, object, known.get(key));
+      if (object) known.set(key, object);
+      else known.delete(key);
+    };
+    caches.of(resource).follow({
+      onState(versions) {
+        const present = new Map([...versions].map((version) => [version.key, version]));
+        for (const key of known.keys()) if (!present.has(key)) told(key, undefined);
+        for (const [key, version] of present) told(key, version);
+      },
+      onEvent: ({ previous, current }) => told((current ?? previous)?.key ?? '', current),
+    });
+  }
+}

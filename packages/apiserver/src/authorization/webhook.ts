@@ -1,0 +1,107 @@
+/**
+ * The mode `Webhook`: a server outside of the cluster decides. If it cannot be asked, the other modes decide by
+ * default.
+ */
+import { type Logger, createTtlCache, messageOf } from '@flotilla/base';
+import { type Program, readAccessReview } from '@flotilla/api';
+import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../egress/review-webhook.ts';
+import type { Attributes } from '../request/attributes.ts';
+import type { User } from '../request/user.ts';
+import { evaluated } from '../config/expressions.ts';
+import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
+import { questionOf, wholeQuestion } from './question.ts';
+
+export interface AccessWebhookSettings extends ReviewWebhookSettings {
+  /** How long an answer that allows something stays good, milliseconds. */
+  readonly authorizedTtlMs: number;
+  /** The same for every other answer. */
+  readonly unauthorizedTtlMs: number;
+  /** The webhook is asked only about requests for which all of these are true. */
+  readonly conditions?: readonly Program[];
+  /** True: where the webhook, or a condition, gives no answer, the request is refused. Default: others decide. */
+  readonly deniesOnFailure?: boolean;
+}
+
+interface Status {
+  readonly allowed?: boolean;
+  readonly denied?: boolean;
+  readonly reason?: string;
+}
+
+const rememberedMax = 8_192;
+/** Longer questions are not cached. The client controls their length, and so could fill the memory. */
+const rememberedMaxLength = 10_000;
+
+export function webhookMode(
+  settings: AccessWebhookSettings,
+  { logger, ...waiting }: Waiting & { readonly logger: Logger },
+): AuthorizationMode {
+  const ask = reviewWebhook(settings, { group: 'authorization.k8s.io', kind: 'SubjectAccessReview' }, waiting);
+  const answers = createTtlCache<Status>({
+    clock: waiting.clock,
+    capacity: rememberedMax,
+    ttlMs: ({ allowed }) => (allowed === true ? settings.authorizedTtlMs : settings.unauthorizedTtlMs),
+  });
+  const { conditions = [], deniesOnFailure = false } = settings;
+  const failed = (problem: string): Decision => {
+    logger.error('the authorisation webhook could not be asked', { error: problem });
+    return { verdict: deniesOnFailure ? 'denied' : 'unknown', reason: '', problem };
+  };
+  return {
+    kinds: [],
+    async decide(user, attributes) {
+      const { name, uid, groups, extra } = user;
+      const matched = matches(conditions, user, attributes);
+      if (matched === false) return unknown;
+      if (matched !== true) return failed(matched.problem);
+      const question = questionOf(attributes);
+      const spec = {
+        ...question,
+        user: name,
+        // The API versions have different names for this field.
+        [settings.version === 'v1' ? 'groups' : 'group']: groups,
+        ...(extra && { extra }),
+        ...(uid !== undefined && { uid }),
+      };
+      try {
+        const isShort = JSON.stringify(question).length < rememberedMaxLength;
+        return decisionOf(await (isShort ? answers.get(JSON.stringify(spec), () => ask(spec)) : ask(spec)));
+      } catch (error) {
+        return failed(messageOf(error));
+      }
+    },
+    rulesFor: () => ({ rules: [], problems: ['webhook authorizer does not support user rule resolution'] }),
+  };
+}
+
+function decisionOf({ allowed = false, denied = false, reason = '' }: Status): Decision {
+  if (denied && allowed) {
+    const problem = 'webhook subject access review returned both allow and deny response';
+    return { verdict: 'denied', reason, problem };
+  }
+  return { verdict: denied ? 'denied' : allowed ? 'allowed' : 'unknown', reason };
+}
+
+/**
+ * The match conditions of an authorisation webhook: expressions that tell whether it is asked at all.
+ * False as soon as one condition is false, even if others fail; a problem if one fails and none is false.
+ */
+function matches(
+  conditions: readonly Program[],
+  user: User,
+  attributes: Attributes,
+): boolean | { readonly problem: string } {
+  if (conditions.length === 0) return true;
+  const request = readAccessReview(wholeQuestion(user, attributes));
+  const problems: string[] = [];
+  for (const condition of conditions) {
+    try {
+      const holds = evaluated(condition, 'request', request);
+      if (holds === false) return false;
+      if (holds !== true) problems.push(`expression '${condition.source}' gives no boolean`);
+    } catch (error) {
+      problems.push(messageOf(error));
+    }
+  }
+  return problems.length === 0 ? true : { problem: problems.join('; ') };
+}

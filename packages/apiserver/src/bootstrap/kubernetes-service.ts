@@ -1,0 +1,164 @@
+/**
+ * `default/kubernetes`, the service at which pods find the API servers. Each server holds a key in the store for as
+ * long as it lives, and keeps the service's endpoints as the keys say. A server that dies is gone from the endpoints
+ * when its key's lease expires.
+ */
+import { randomUUID } from 'node:crypto';
+import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
+import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import type { AddressRange } from '../registry/services/address-range.ts';
+import type { Registry } from '../registry/registry.ts';
+import type { WriteContext } from '../registry/request.ts';
+
+export interface AdvertisedAddress {
+  /** The address at which pods reach this server. */
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface AdvertiseOptions {
+  readonly own: AdvertisedAddress;
+  readonly registry: Registry;
+  readonly client: EtcdClient;
+  readonly storeWatch: StoreWatch;
+  /** The range of service addresses. This service gets the first one. */
+  readonly range: AddressRange;
+  readonly context: WriteContext;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const name = 'kubernetes';
+const namespace = 'default';
+const portName = 'https';
+const keyPrefix = '/flotilla/apiservers/';
+/** As kube-apiserver's. */
+const keyTtlSeconds = 15;
+/** After this time the server writes the service again, which repairs what somebody else changed. */
+const repairEveryMs = 60_000;
+const retryMs = 5_000;
+
+/** Runs until the context's signal is aborted. */
+export async function advertiseServer(options: AdvertiseOptions): Promise<void> {
+  const { context, storeWatch, clock, logger } = options;
+  const { signal } = context;
+  const changes = changesBelow(storeWatch, [keyPrefix]);
+  const presence = keepPresence(options);
+  while (!signal.aborted) {
+    const ends = [signal, changes.next()];
+    let pauseMs = repairEveryMs;
+    try {
+      ends.push(await presence.ensure());
+      await writeService(options, await livingServers(options));
+    } catch (error) {
+      if (!signal.aborted) logger.warn('the service kubernetes could not be kept', { error: messageOf(error) });
+      pauseMs = retryMs;
+    }
+    await sleep(clock, pauseMs, AbortSignal.any(ends));
+  }
+  changes.end();
+  await presence.end();
+}
+
+interface Presence {
+  /**
+   * Creates the key that shows that this server is alive, if it is missing. Resolves with a signal that is aborted when
+   * the key is lost.
+   */
+  ensure(): Promise<AbortSignal>;
+  end(): Promise<void>;
+}
+
+function keepPresence({ client, own }: AdvertiseOptions): Presence {
+  const key = `${keyPrefix}${randomUUID()}`;
+  let lease: ReturnType<EtcdClient['lease']['keepAlive']> | undefined;
+  return {
+    async ensure() {
+      if (lease && !lease.lost.aborted) return lease.lost;
+      const { id, ttlSeconds } = await client.lease.grant({ ttlSeconds: keyTtlSeconds });
+      await client.kv.put({ key, value: JSON.stringify(own), lease: id });
+      lease = client.lease.keepAlive(id, { ttlSeconds });
+      return lease.lost;
+    },
+    async end() {
+      await lease?.close();
+      // The store may be gone already; then the key ends by itself.
+      if (lease) await client.lease.revoke(lease.id).catch(() => undefined);
+    },
+  };
+}
+
+/** Returns each address once, in a fixed order. Several servers may share the address of a load balancer. */
+async function livingServers({ client, context: { signal } }: AdvertiseOptions): Promise<readonly AdvertisedAddress[]> {
+  const { kvs } = await client.kv.range(prefixRange(keyPrefix), { signal });
+  const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
+  return [...values].sort().map((value) => JSON.parse(value) as AdvertisedAddress);
+}
+
+async function writeService(options: AdvertiseOptions, servers: readonly AdvertisedAddress[]): Promise<void> {
+  const { own, range } = options;
+  const clusterIP = range.at(0);
+  await removeMisplaced(options, clusterIP);
+  // All endpoints of a slice have the same ports, so servers on another port are left out while this server runs.
+  const addresses = servers.filter(({ port }) => port === own.port).map(({ address }) => address);
+  await apply(options, 'services', {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name, namespace, labels: { component: 'apiserver', provider: 'kubernetes' } },
+    spec: {
+      type: 'ClusterIP',
+      clusterIP,
+      ports: [{ name: portName, port: 443, protocol: 'TCP', targetPort: own.port }],
+    },
+  } as KubeObject);
+  const ports = [{ name: portName, port: own.port, protocol: 'TCP' }];
+  await apply(options, 'endpoints', {
+    apiVersion: 'v1',
+    kind: 'Endpoints',
+    metadata: { name, namespace, labels: { 'endpointslice.kubernetes.io/skip-mirror': 'true' } },
+    subsets: [{ addresses: addresses.map((ip) => ({ ip })), ports }],
+  } as KubeObject);
+  await apply(options, 'endpointslices', {
+    apiVersion: 'discovery.k8s.io/v1',
+    kind: 'EndpointSlice',
+    metadata: { name, namespace, labels: { 'kubernetes.io/service-name': name } },
+    addressType: 'IPv4',
+    endpoints: addresses.map((address) => ({ addresses: [address], conditions: { ready: true } })),
+    ports,
+  } as KubeObject);
+}
+
+/** Deletes the service if its address is not the range's first one: a service's address cannot be changed. */
+async function removeMisplaced({ registry, context }: AdvertiseOptions, clusterIP: string): Promise<void> {
+  const target = { kind: kindOf(registry, 'services'), namespace, name };
+  try {
+    const present = (await registry.get(target, '', '', context)) as Service;
+    if (present.spec.clusterIP !== clusterIP) await registry.delete(target, {}, context);
+  } catch (error) {
+    if (!isReason(error, 'NotFound')) throw error;
+  }
+}
+
+async function apply({ registry, context }: AdvertiseOptions, resource: string, object: KubeObject): Promise<void> {
+  await registry.write(
+    {
+      operation: 'patch',
+      target: { kind: kindOf(registry, resource), namespace, name },
+      subresource: '',
+      body: JSON.stringify(object),
+      contentType: applyPatchType,
+      fieldManager: 'flotilla-apiserver',
+      force: true,
+    },
+    context,
+  );
+}
+
+function kindOf(registry: Registry, resource: string): Parameters<Registry['get']>[0]['kind'] {
+  const group = resource === 'endpointslices' ? 'discovery.k8s.io' : '';
+  const kind = registry.kinds.current.byResource({ group, version: 'v1', resource });
+  if (!kind) throw new Error(`${resource} are not served`);
+  return kind;
+}

@@ -1,0 +1,99 @@
+/**
+ * Requests that another server answers: authenticated and authorised here, then forwarded with the user's name in headers. Watches and
+ * connections that go on in another protocol pass through.
+ */
+import { apiServiceName, serviceUnavailable } from '@flotilla/api';
+import type { Attributes } from '../request/attributes.ts';
+import type { Exchange, StreamAnswer } from '../http/exchange.ts';
+import { isWatch } from '../http/query.ts';
+import { decodePart } from '../http/resource-path.ts';
+import { connections } from './resources.ts';
+import type { Asked, Route } from './router.ts';
+import { forward } from '../subresources/forward.ts';
+import type { AggregatedApi, AggregatedApis } from '../aggregation/aggregated-apis.ts';
+import { userHeaders } from '../aggregation/user-headers.ts';
+
+export interface AggregatedPath {
+  readonly api: AggregatedApi;
+  readonly group: string;
+  readonly version: string;
+  /** The whole path, as it is authorised and forwarded. */
+  readonly path: string;
+  /** The segments of the path behind the version. */
+  readonly parts: readonly string[];
+}
+
+/**
+ * A Go server reads `%2F` as a slash, so the path must be authorised that way. The URL then resolves any `..` that
+ * appears.
+ */
+function withPlainSlashes(path: string): string {
+  const plain = path.replaceAll(/%2f/giu, '/');
+  return plain === path ? path : new URL(`https://localhost${plain}`).pathname;
+}
+
+/** Undefined for a path that this server answers itself. */
+export function aggregatedPath(apis: AggregatedApis, asked: string): AggregatedPath | undefined {
+  const path = withPlainSlashes(asked);
+  const [, openApi, core, group = '', version = core ?? '', rest = ''] =
+    /^(\/openapi\/v3)?\/(?:api\/([^/]+)|apis\/([^/]+)\/([^/]+))(?:\/(.*))?$/.exec(path) ?? [];
+  const api = version === '' ? undefined : apis.find(apiServiceName({ group, version }));
+  if (!api) return undefined;
+  const parts = openApi === undefined ? rest.split('/').filter((part) => part !== '') : [];
+  return { api, group, version, path, parts };
+}
+
+export function aggregatedRoute(
+  { api, group, version, path, parts }: AggregatedPath,
+  { method, url, isUpgrade }: Asked,
+): Route {
+  const attributes: Attributes =
+    parts.length === 0
+      ? { type: 'path', verb: method.toLowerCase(), path }
+      : resourceAttributes({ group, version, parts }, method, url.searchParams);
+  const isConnection = attributes.type === 'resource' && connections.has(attributes.subresource);
+  return {
+    attributes,
+    apiVersion: attributes.type === 'resource' ? version : '',
+    isLongRunning: isUpgrade || attributes.verb === 'watch' || isConnection,
+    isMutating: !['GET', 'HEAD', 'OPTIONS'].includes(method),
+    width: 1,
+    answer: (exchange) => passOn(api, path, exchange),
+  };
+}
+
+const verbs: Readonly<Record<string, string>> = { POST: 'create', PUT: 'update', PATCH: 'patch', DELETE: 'delete' };
+
+/** Nothing is known of the resource, so all follows from the path: `[watch/][namespaces/NAMESPACE/]RESOURCE[/NAME[/SUBRESOURCE]]`. */
+function resourceAttributes(
+  { group, version, parts }: Pick<AggregatedPath, 'group' | 'version' | 'parts'>,
+  method: string,
+  query: URLSearchParams,
+): Attributes {
+  const isOldWatch = parts[0] === 'watch';
+  const path = (isOldWatch ? parts.slice(1) : parts).map(decodePart);
+  const isInNamespace = path[0] === 'namespaces' && path.length > 2;
+  const [resource = '', named = '', subresource = ''] = isInNamespace ? path.slice(2) : path;
+  const selected = /^metadata\.name==?([^,=]+)$/.exec(query.get('fieldSelector') ?? '')?.[1];
+  // Only a read is narrowed by its selector: a creation could have any name.
+  const name = named === '' && verbs[method] === undefined ? (selected ?? '') : named;
+  const reading = isOldWatch || isWatch(query) ? 'watch' : named === '' ? 'list' : 'get';
+  const verb = verbs[method] ?? reading;
+  return {
+    type: 'resource',
+    verb: verb === 'delete' && named === '' ? 'deletecollection' : verb,
+    group,
+    version,
+    resource,
+    subresource,
+    namespace: isInNamespace ? (path[1] ?? '') : '',
+    name,
+  };
+}
+
+async function passOn({ access, isAvailable }: AggregatedApi, path: string, exchange: Exchange): Promise<StreamAnswer> {
+  if (!isAvailable) throw serviceUnavailable('service unavailable');
+  const { host, port, agent, isBelieved } = access;
+  const destination = { host, port, path: `${path}${exchange.url.search}`, headers: userHeaders(exchange.user) };
+  return forward(exchange, { scheme: 'https', ...destination, agent, isBelieved, refusesRedirects: true });
+}

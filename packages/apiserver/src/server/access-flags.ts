@@ -1,0 +1,84 @@
+/** The flags of authentication and authorisation. */
+import type { OptionTable, OptionValues } from '@flotilla/base';
+import type { FlagFiles } from '../config/files.ts';
+import type { AccessOptions } from './access.ts';
+import type { AuthenticationFile } from '../authentication/oidc/configuration.ts';
+import { frontProxyOptionTable, frontProxySettings } from '../authentication/front-proxy/flags.ts';
+import { oidcOptionTable, oidcSettings } from '../authentication/oidc/flags.ts';
+import { serviceAccountOptionTable, serviceAccountSettings } from '../authentication/service-accounts/flags.ts';
+import { tokenWebhookOptionTable, tokenWebhookSettings } from '../authentication/webhook/flags.ts';
+import { authorizationOptionTable, authorizerChoices } from '../authorization/flags.ts';
+
+export const accessOptionTable = {
+  'client-ca-file': { kind: 'string', placeholder: 'FILE', help: 'Authorities of client certificates' },
+  ...frontProxyOptionTable,
+  'token-auth-file': { kind: 'string', placeholder: 'FILE', help: 'Bearer tokens: CSV of token,user,uid,"groups"' },
+  'enable-bootstrap-token-auth': {
+    kind: 'boolean',
+    default: false,
+    help: 'Whether Secrets of the type bootstrap.kubernetes.io/token in kube-system are tokens, for machines that join',
+  },
+  ...serviceAccountOptionTable,
+  'authentication-config': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'Providers of tokens, and paths for clients without any, as an AuthenticationConfiguration, in the place of the --oidc- flags',
+  },
+  ...oidcOptionTable,
+  ...tokenWebhookOptionTable,
+  'anonymous-auth': {
+    kind: 'boolean',
+    default: true,
+    help: 'Whether requests without a credential are taken, as the user system:anonymous',
+  },
+  'api-audiences': {
+    kind: 'list',
+    default: [],
+    placeholder: 'NAME,…',
+    help: 'The audiences of tokens for this server (default: the issuers of service accounts)',
+  },
+  ...authorizationOptionTable,
+} as const satisfies OptionTable;
+
+export async function accessOptions(
+  flags: OptionValues<typeof accessOptionTable>,
+  files: FlagFiles,
+): Promise<AccessOptions> {
+  const tokens = await files.read('token-auth-file', flags['token-auth-file']);
+  const serviceAccounts = await serviceAccountSettings(flags, files);
+  const { oidc, anonymous } = await providersOf(flags, files);
+  if (oidc.some(({ issuer }) => serviceAccounts?.issuers.includes(issuer) === true)) {
+    files.problems.push('--oidc-issuer-url: the provider must not be an issuer of tokens of service accounts');
+  }
+  return {
+    clientCa: await files.read('client-ca-file', flags['client-ca-file']),
+    frontProxy: await frontProxySettings(flags, files),
+    tokenFile: tokens === undefined ? undefined : { path: flags['token-auth-file'] ?? '', text: tokens },
+    bootstrapTokens: flags['enable-bootstrap-token-auth'],
+    serviceAccounts,
+    oidc,
+    tokenWebhook: await tokenWebhookSettings(flags, files.problems),
+    anonymousAuth: anonymous?.enabled ?? flags['anonymous-auth'],
+    anonymousPaths: anonymous?.paths,
+    authorizers: await authorizerChoices(flags, files.problems),
+    ...(flags['api-audiences'].length > 0 && { apiAudiences: flags['api-audiences'] }),
+  };
+}
+
+async function providersOf(
+  flags: OptionValues<typeof accessOptionTable>,
+  files: FlagFiles,
+): Promise<AuthenticationFile> {
+  const byFlags = await oidcSettings(flags, files);
+  const file = flags['authentication-config'];
+  if (file === undefined) return { oidc: byFlags ? [byFlags] : [], anonymous: undefined };
+  if (byFlags) files.problems.push('authentication-config file and oidc-* flags are mutually exclusive');
+  const { readAuthentication } = await import('../authentication/oidc/configuration.ts');
+  const read = await readAuthentication(file);
+  if (read.anonymous && !flags['anonymous-auth']) {
+    files.problems.push(
+      '--anonymous-auth flag cannot be set when anonymous field is configured in authentication configuration file',
+    );
+  }
+  return read;
+}
