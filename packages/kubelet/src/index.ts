@@ -14,14 +14,14 @@ export { kubeletOptions } from './options.ts';
 export type { KubeletTls } from './server/kubelet-server.ts';
 
 // The pure parts, for tests and for other node agents.
-export { type NodeDns, dnsConfigOf } from './pod/dns-config.ts';
-export { portClashes } from './pod/port-clash.ts';
+export { type NodeDns, dnsConfigOf } from './container/config/dns-config.ts';
+export { portClashes } from './admission/port-clash.ts';
 export { expand } from './pod/expand.ts';
-export { oomScoreOf } from './pod/oom-score.ts';
-export { type PhaseInput, type PodPhase, phaseOf } from './pod/phase.ts';
-export { type ContainerHealth, type PlanInput, type PodPlan, planPod } from './pod/plan.ts';
+export { oomScoreOf } from './container/config/oom-score.ts';
+export { type PhaseInput, type PodPhase, phaseOf } from './status/phase.ts';
+export { type ContainerHealth, type PlanInput, type PodPlan, planPod } from './worker/plan.ts';
 export type { ContainerView, PodView, SandboxView } from './pod/pod-view.ts';
-export { createRestartBackoff, type RestartBackoff } from './pod/restart-backoff.ts';
+export { createRestartBackoff, type RestartBackoff } from './worker/restart-backoff.ts';
 export { check } from './probe/check.ts';
 export { createProber } from './probe/prober.ts';
 export { writeFilesAtOnce } from './volume/atomic-files.ts';

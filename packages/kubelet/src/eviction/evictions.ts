@@ -5,9 +5,9 @@
 import { deepEqual, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
 import { messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
-import { isCritical } from '../pod/importance.ts';
-import { identityOf } from '../pod/pod-labels.ts';
-import type { PodFailure } from '../pod/surroundings.ts';
+import { isCritical } from '../pod/pod-source.ts';
+import { identityOf } from '../pod/pod-identity.ts';
+import type { PodFailure } from '../worker/surroundings.ts';
 import { podDiskOf, type PodDisk, type PodDiskOptions } from '../stats/pod-disk.ts';
 import { podUsages, type ContainerUsage, type Usage } from '../stats/usage.ts';
 import { evictionMessage } from './message.ts';

@@ -4,8 +4,8 @@
  */
 import { isFinished, type Pod } from '@flotilla/api';
 import { OperatingError, durationMs, sleep, type Clock } from '@flotilla/base';
-import { systemCriticalPriority } from '../pod/importance.ts';
-import type { PodNotice } from '../pod/pod-worker.ts';
+import { systemCriticalPriority } from '../pod/pod-source.ts';
+import type { PodNotice } from '../worker/pod-worker.ts';
 
 /** The time to end for pods whose priority is at least this, and less than that of the next period. */
 export interface ShutdownPeriod {

@@ -1,7 +1,7 @@
 /** The runtime's state of one pod, newest first. Together with the pod it is all that a worker decides on. */
 import type { ContainerState, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
 import { madeFrom, type MadeFrom } from './made-from.ts';
-import { containerNameLabel, podUidLabel } from './pod-labels.ts';
+import { containerNameLabel, podUidLabel } from './pod-identity.ts';
 
 export interface SandboxView {
   readonly id: string;

@@ -7,8 +7,8 @@ import { dirname, join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
 import { type Mount, parseEntry } from '@flotilla/cri';
-import { containerOf } from './containers-of.ts';
-import { identityOf } from './pod-labels.ts';
+import { containerOf } from './pod-spec.ts';
+import { identityOf } from './pod-identity.ts';
 import type { ContainerView } from './pod-view.ts';
 
 const fileMaxBytes = 4096;

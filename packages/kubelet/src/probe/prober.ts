@@ -9,7 +9,7 @@
 import type { Container, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
-import type { ContainerHealth, FatalProbe } from '../pod/plan.ts';
+import type { ContainerHealth, FatalProbe } from '../worker/plan.ts';
 import { check } from './check.ts';
 
 export interface ProbedContainer {

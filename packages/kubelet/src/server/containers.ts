@@ -1,6 +1,6 @@
 /** The containers that requests speak of, by the names of pod and container. */
 import type { Container, RuntimeService } from '@flotilla/cri';
-import { containerNameLabel, podNameLabel, podNamespaceLabel } from '../pod/pod-labels.ts';
+import { containerNameLabel, podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 
 export interface PodTarget {
   readonly namespace: string;

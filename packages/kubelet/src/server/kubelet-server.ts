@@ -18,7 +18,7 @@ import type { Usage } from '../stats/usage.ts';
 import type { Access } from './access.ts';
 import { HttpProblem } from './http-problem.ts';
 import { serveLog } from './log-route.ts';
-import { answerUpgrade, refuseUpgrade, type Upgrade } from './streaming/upgrades.ts';
+import { answerUpgrade, refuseUpgrade, type Upgrade } from './upgrades.ts';
 
 export interface KubeletServerOptions {
   readonly host: string;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type Pod, queryFlag } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import { type LogRequest, type LogStream, readLog, type RuntimeService } from '@flotilla/cri';
-import { containerOf } from '../pod/containers-of.ts';
+import { containerOf } from '../pod/pod-spec.ts';
 import { startedContainers, type ContainerTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
 

@@ -1,7 +1,7 @@
 /** Metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), under Kubernetes' names. */
 import { gitVersion, kubernetesVersion } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
-import type { PodIdentity } from '../pod/pod-labels.ts';
+import type { PodIdentity } from '../pod/pod-identity.ts';
 import type { ProbeCount } from '../probe/prober.ts';
 import { expositionOf, type Metric } from './exposition.ts';
 

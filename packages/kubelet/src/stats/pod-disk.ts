@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import type { StatsService } from '@flotilla/cri';
 import { addUses, type DiskUse, diskUseOf, noUse } from '@flotilla/linux';
-import { podLogDirectory } from '../pod/container-config.ts';
-import { identityOf } from '../pod/pod-labels.ts';
+import { podLogDirectory } from '../container/config/container-config.ts';
+import { identityOf } from '../pod/pod-identity.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {

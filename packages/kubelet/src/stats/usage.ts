@@ -11,7 +11,7 @@ import {
   podNamespaceLabel,
   podUidLabel,
   type PodIdentity,
-} from '../pod/pod-labels.ts';
+} from '../pod/pod-identity.ts';
 import { CpuRates, type CpuRate } from './cpu-rate.ts';
 import { diskUsage, machineUsage, type DiskUsage, type MachineUsage } from './machine-usage.ts';
 

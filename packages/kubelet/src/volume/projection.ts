@@ -12,7 +12,7 @@ import type {
 } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../pod/config-objects.ts';
-import { fieldValue, resourceValue, type PodPlace } from '../pod/downward.ts';
+import { fieldValue, resourceValue, type PodPlace } from '../pod/downward-api.ts';
 import { insideVolume } from './sub-path.ts';
 
 export interface VolumeFile {

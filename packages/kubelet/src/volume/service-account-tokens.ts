@@ -6,7 +6,7 @@ import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenPro
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError, messageOf, type Clock, type Logger, type Randomness } from '@flotilla/base';
 import { isRecord } from '@flotilla/linux';
-import { identityOf } from '../pod/pod-labels.ts';
+import { identityOf } from '../pod/pod-identity.ts';
 
 export interface PodTokens {
   /** @throws OperatingError `TOKEN_REFUSED` when there is none, and none can be had */

@@ -1,0 +1,104 @@
+/** A pod's containers as the runtime wants them. */
+import { join } from 'node:path';
+import type { Container, Pod } from '@flotilla/api';
+import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
+import { containersOf } from '../../pod/pod-spec.ts';
+import { type NodeDns, dnsConfigOf } from './dns-config.ts';
+import { expand } from '../../pod/expand.ts';
+import { linuxResources } from './linux-resources.ts';
+import { madeFromAnnotation } from '../../pod/made-from.ts';
+import { oomScoreOf } from './oom-score.ts';
+import { securityContextOf } from './security-context.ts';
+import { containerNameLabel, identityOf, podLabels } from '../../pod/pod-identity.ts';
+import { type MountSources, mountsOf } from '../../volume/mounts.ts';
+
+/** Directory of a pod's logs below that of all logs: Kubernetes' own name. */
+export function podLogDirectory(logs: string, pod: Pick<Pod, 'metadata'>): string {
+  const { namespace, name, uid } = identityOf(pod);
+  return join(logs, `${namespace}_${name}_${uid}`);
+}
+
+export interface SandboxInput {
+  readonly pod: Pod;
+  readonly attempt: number;
+  readonly hostname: string;
+  readonly logDirectory: string;
+  readonly dns: NodeDns | undefined;
+}
+
+export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: SandboxInput): PodSandboxConfig {
+  const identity = identityOf(pod);
+  const { hostNetwork, hostPID, hostIPC, shareProcessNamespace, securityContext } = pod.spec;
+  const sysctls = (securityContext?.sysctls ?? []).map(({ name, value }) => [name, value] as const);
+  return {
+    metadata: { ...identity, attempt },
+    hostname,
+    log_directory: logDirectory,
+    ...(dns && { dns_config: dnsConfigOf(pod, dns) }),
+    port_mappings: pod.spec.containers.flatMap(portMappings),
+    has_several_containers: containersOf(pod).length > 1,
+    labels: { ...pod.metadata.labels, ...podLabels(identity) },
+    annotations: pod.metadata.annotations ?? {},
+    linux: {
+      security_context: {
+        namespace_options: {
+          network: hostNetwork === true ? 'NODE' : 'POD',
+          pid: hostPID === true ? 'NODE' : shareProcessNamespace === true ? 'POD' : 'CONTAINER',
+          ipc: hostIPC === true ? 'NODE' : 'POD',
+        },
+        privileged: containersOf(pod).some((container) => container.securityContext?.privileged === true),
+      },
+      sysctls: Object.fromEntries(sysctls),
+    },
+  };
+}
+
+function portMappings({ ports = [] }: Container): PortMapping[] {
+  return ports.map(({ protocol = 'TCP', containerPort, hostPort = 0, hostIP = '' }) => ({
+    protocol: protocol as PortMapping['protocol'],
+    container_port: containerPort,
+    host_port: hostPort,
+    host_ip: hostIP,
+  }));
+}
+
+export interface ContainerInput extends MountSources {
+  readonly container: Container;
+  readonly attempt: number;
+  /** The image from which the runtime makes the container. */
+  readonly imageRef: string;
+  readonly machineMemoryBytes: number;
+  /** Beside those of volumes: files that the kubelet makes for every container. */
+  readonly ownMounts: readonly Mount[];
+  /** Default: those of the sandbox. */
+  readonly namespaces?: NamespaceOption | undefined;
+}
+
+/** @throws OperatingError `CONTAINER_CONFIG` */
+export function containerConfig(input: ContainerInput): ContainerConfig {
+  const { pod, container, attempt, imageRef, variables, ownMounts, namespaces } = input;
+  const expandAll = (words: readonly string[] | undefined): string[] =>
+    (words ?? []).map((word) => expand(word, variables));
+  return {
+    metadata: { name: container.name, attempt },
+    image: { image: imageRef, user_specified_image: container.image ?? '' },
+    command: expandAll(container.command),
+    args: expandAll(container.args),
+    working_dir: container.workingDir ?? '',
+    envs: [...variables].map(([key, value]) => ({ key, value })),
+    mounts: [...mountsOf(container, input), ...ownMounts],
+    labels: { ...podLabels(identityOf(pod)), [containerNameLabel]: container.name },
+    annotations: madeFromAnnotation(container),
+    log_path: join(container.name, `${attempt}.log`),
+    stdin: container.stdin === true,
+    stdin_once: container.stdinOnce === true,
+    tty: container.tty === true,
+    linux: {
+      security_context: { ...securityContextOf(pod, container), ...(namespaces && { namespace_options: namespaces }) },
+      resources: {
+        ...linuxResources(container.resources ?? {}),
+        oom_score_adj: oomScoreOf(pod, container, input.machineMemoryBytes),
+      },
+    },
+  };
+}

@@ -1,0 +1,62 @@
+/**
+ * Variables from a file that an earlier container wrote into a volume (`fileKeyRef`). The format is Kubernetes' small part of the shell's:
+ *
+ *     # A comment.
+ *     NAME='taken literally,
+ *     over several lines too' # A comment.
+ */
+import { existsSync, readSync } from 'node:fs';
+import type { EnvVarSource } from '@flotilla/api';
+import { OperatingError, messageOf } from '@flotilla/base';
+import type { VolumePaths } from '../../volume/pod-volumes.ts';
+import { resolveInVolume, withOpened } from '../../volume/sub-path.ts';
+
+/** A container decides how large the file is; the kubelet's memory must not depend on that. */
+const fileMaxBytes = 1 << 20;
+
+/** One line without a variable, or one assignment. A blank after `=` means the empty value, as in a shell. */
+const entry = /[ \t]*(?:#[^\n]*|([^\s=#][^=\n]*)(?<![ \t])=(?:'([^']*)'|(?=[ \t]))(?:[ \t]+(?:#[^\n]*)?)?)?(?:\n|$)/y;
+
+/** Undefined when an optional file or key is absent. @throws OperatingError `CONTAINER_CONFIG` */
+export function variableFromFile(
+  { volumeName, path, key, optional = false }: NonNullable<EnvVarSource['fileKeyRef']>,
+  volumes: VolumePaths,
+): string | undefined {
+  const volume = volumes.get(volumeName);
+  if (volume === undefined) throw new OperatingError('CONTAINER_CONFIG', `there is no volume "${volumeName}"`);
+  let value: string | undefined;
+  try {
+    const file = resolveInVolume(volume, path);
+    if (existsSync(file))
+      value = valueIn(
+        withOpened(volume, file, ({ fd }) => textOf(fd)),
+        key,
+      );
+  } catch (error) {
+    const message = `couldn't parse env file "${path}": ${messageOf(error)}`;
+    throw new OperatingError('CONTAINER_CONFIG', message, { cause: error });
+  }
+  if (value !== undefined || optional) return value;
+  throw new OperatingError('CONTAINER_CONFIG', `environment variable key "${key}" not found in file "${path}"`);
+}
+
+function textOf(fd: number): string {
+  const bytes = Buffer.allocUnsafe(fileMaxBytes + 1);
+  const length = readSync(fd, bytes, 0, bytes.length, 0);
+  if (length > fileMaxBytes) throw new OperatingError('CONTAINER_CONFIG', `it has more than ${fileMaxBytes} bytes`);
+  return bytes.toString('utf8', 0, length).replaceAll('\r\n', '\n');
+}
+
+/** The first assignment of a key counts. Messages never show the file's text, which may be secret. */
+function valueIn(text: string, key: string): string | undefined {
+  for (let at = 0; at < text.length; at = entry.lastIndex) {
+    entry.lastIndex = at;
+    const found = entry.exec(text);
+    if (!found) {
+      const line = text.slice(0, at).split('\n').length;
+      throw new OperatingError('CONTAINER_CONFIG', `line ${line} does not have the form NAME='value'`);
+    }
+    if (found[1] === key) return found[2] ?? '';
+  }
+  return undefined;
+}

@@ -1,0 +1,66 @@
+/** The variables of a container: those of services, `envFrom`, then `env`, each seeing those before it in `$(NAME)`. */
+import type { Container, EnvVar, Pod, Service } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
+import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
+import { fieldValue, resourceValue, type PodPlace } from '../../pod/downward-api.ts';
+import { expand } from '../../pod/expand.ts';
+import { serviceVariables } from './service-variables.ts';
+import { variableFromFile } from './env-file.ts';
+import type { VolumePaths } from '../../volume/pod-volumes.ts';
+
+export interface EnvironmentSources {
+  readonly pod: Pod;
+  readonly place: PodPlace;
+  readonly volumes: VolumePaths;
+  /** The services of all namespaces. */
+  readonly services: readonly Service[];
+  read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
+}
+
+/** The variables in the order of their definitions. @throws OperatingError `CONTAINER_CONFIG` */
+export async function containerEnvironment(
+  container: Container,
+  sources: EnvironmentSources,
+): Promise<ReadonlyMap<string, string>> {
+  const variables = new Map(serviceVariables(sources.pod, sources.services));
+  const namespace = sources.pod.metadata.namespace ?? 'default';
+  for (const { configMapRef, secretRef, prefix = '' } of container.envFrom ?? []) {
+    const kind = configMapRef ? 'configmap' : 'secret';
+    const { name = '', optional = false } = configMapRef ?? secretRef ?? {};
+    const values = (await sources.read({ kind, namespace, name, optional }))?.values;
+    for (const [key, value] of values ?? []) variables.set(prefix + key, value.toString());
+  }
+  for (const variable of container.env ?? []) {
+    const value = variable.valueFrom
+      ? await valueFrom(variable, { container, sources })
+      : expand(variable.value ?? '', variables);
+    if (value !== undefined) variables.set(variable.name, value);
+  }
+  return variables;
+}
+
+interface Asking {
+  readonly container: Container;
+  readonly sources: EnvironmentSources;
+}
+
+/** Undefined when an optional source is absent: the variable is then not set. */
+async function valueFrom(
+  { name, valueFrom: from }: EnvVar,
+  { container, sources }: Asking,
+): Promise<string | undefined> {
+  const { pod, place } = sources;
+  if (from?.fieldRef) return fieldValue(pod, from.fieldRef.fieldPath, place);
+  if (from?.resourceFieldRef) return resourceValue(pod, from.resourceFieldRef, { place, own: container });
+  if (from?.fileKeyRef) return variableFromFile(from.fileKeyRef, sources.volumes);
+  const ref = from?.configMapKeyRef ?? from?.secretKeyRef;
+  if (!ref) throw new OperatingError('CONTAINER_CONFIG', `the source of the variable ${name} is not supported`);
+  const kind = from?.configMapKeyRef ? 'configmap' : 'secret';
+  const namespace = pod.metadata.namespace ?? 'default';
+  const { name: objectName = '', key, optional = false } = ref;
+  const value = (await sources.read({ kind, namespace, name: objectName, optional }))?.values.get(key);
+  if (value !== undefined) return value.toString();
+  if (optional) return undefined;
+  const kindName = kind === 'configmap' ? 'ConfigMap' : 'Secret';
+  throw new OperatingError('CONTAINER_CONFIG', `couldn't find key ${key} in ${kindName} ${namespace}/${objectName}`);
+}

@@ -1,0 +1,80 @@
+/**
+ * The name of a pod's host, and its /etc/hosts, which the kubelet writes as in Kubernetes: the pod's own name, and the names of
+ * `hostAliases`.
+ */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Container, HostAlias, Pod } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
+import type { Mount } from '@flotilla/cri';
+import { identityOf } from '../../pod/pod-identity.ts';
+
+const place = '/etc/hosts';
+/** A label of a DNS name. */
+const labelMaxLength = 63;
+/** The kernel takes no longer one. */
+const hostnameMaxLength = 64;
+
+export interface PodNames {
+  /** The host name in the pod. */
+  readonly hostname: string;
+  /** The names that lead to the pod in its own /etc/hosts. */
+  readonly aliases: readonly string[];
+}
+
+export interface NamingPlace {
+  /** The node's own name, for pods in its network. */
+  readonly nodeHostname: string;
+  /** E.g. `cluster.local`. */
+  readonly clusterDomain: string;
+}
+
+/** @throws OperatingError `SANDBOX_CONFIG` when the kernel takes no name of that length */
+export function podNames(pod: Pod, { nodeHostname, clusterDomain }: NamingPlace): PodNames {
+  const { hostNetwork, hostname, hostnameOverride, subdomain = '', setHostnameAsFQDN } = pod.spec;
+  const { name, namespace } = identityOf(pod);
+  if (hostNetwork === true) return { hostname: nodeHostname, aliases: [] };
+  if (hostnameOverride !== undefined) return { hostname: hostnameOverride, aliases: [hostnameOverride] };
+  const short = hostname || name.slice(0, labelMaxLength).replace(/[-.]+$/, '');
+  if (subdomain === '') return { hostname: short, aliases: [short] };
+  const full = `${short}.${subdomain}.${namespace}.svc.${clusterDomain}`;
+  if (setHostnameAsFQDN === true && full.length > hostnameMaxLength) {
+    const message = `the FQDN ${full} is longer than ${hostnameMaxLength} characters, and setHostnameAsFQDN is true`;
+    throw new OperatingError('SANDBOX_CONFIG', message);
+  }
+  return { hostname: setHostnameAsFQDN === true ? full : short, aliases: [full, short] };
+}
+
+export interface HostsFile {
+  readonly podsDirectory: string;
+  readonly pod: Pod;
+  /** Those of the pod, one of each IP family. */
+  readonly addresses: readonly string[];
+  readonly aliases: readonly string[];
+}
+
+/** Writes the file that all containers of the pod share. None for a container that brings one itself. */
+export function hostsMount({ volumeMounts = [] }: Container, file: HostsFile): readonly Mount[] {
+  if (volumeMounts.some(({ mountPath }) => mountPath === place)) return [];
+  const path = join(file.podsDirectory, identityOf(file.pod).uid, 'etc-hosts');
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, hostsText(file), { mode: 0o644 });
+  return [{ container_path: place, host_path: path, readonly: false }];
+}
+
+function hostsText({ pod, addresses, aliases }: HostsFile): string {
+  const { hostNetwork, hostAliases = [] } = pod.spec;
+  const own = [
+    '127.0.0.1\tlocalhost',
+    '::1\tlocalhost ip6-localhost ip6-loopback',
+    ...addresses.map((address) => [address, ...aliases].join('\t')),
+  ];
+  const ofMachine = existsSync(place) ? readFileSync(place, 'utf8').trimEnd().split('\n') : [];
+  const lines = ['# Kubernetes-managed hosts file.', ...(hostNetwork === true ? ofMachine : own)];
+  if (hostAliases.length > 0) lines.push('', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine));
+  return `${lines.join('\n')}\n`;
+}
+
+function aliasLine({ ip, hostnames = [] }: HostAlias): string {
+  return [ip, ...hostnames].join('\t');
+}

@@ -1,0 +1,136 @@
+/**
+ * Requests that become connections into a pod: `/exec` and `/attach` to a container, `/portForward` to a pod. A client asks for websockets or
+ * for SPDY, and for a version of what is spoken over either.
+ */
+import type { IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
+import { messageOf, type Clock, type Logger } from '@flotilla/base';
+import {
+  type ConnectedProgram,
+  type RuntimeService,
+  spdySession,
+  type SpdySession,
+  type StreamingService,
+} from '@flotilla/cri';
+import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
+import { startedContainers, type PodTarget } from './containers.ts';
+import { HttpProblem } from './http-problem.ts';
+import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './streaming/command-channels.ts';
+import { forwardOverChannels, forwardOverSpdy, wantedPorts, type DialPort } from './streaming/port-forward.ts';
+import { spdyChannels, spdyCommandProtocols } from './streaming/spdy-channels.ts';
+import { commandProtocols, websocketChannels } from './streaming/websocket-channels.ts';
+
+export interface StreamingOptions {
+  readonly runtime: RuntimeService;
+  readonly streaming: StreamingService;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The connection, with the bytes of the new protocol that have already arrived. */
+export interface Upgrade {
+  readonly request: IncomingMessage;
+  readonly socket: Duplex;
+  readonly head: Buffer;
+}
+
+const forwardProtocol = 'portforward.k8s.io';
+const tunnelProtocol = `SPDY/3.1+${forwardProtocol}`;
+const messageMaxBytes = 16 << 20;
+
+/** Resolves when the connection is over. @throws HttpProblem before anything is answered */
+export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade): Promise<void> {
+  const url = new URL(upgrade.request.url ?? '/', 'https://kubelet');
+  const [action, namespace = '', pod = '', container = '', more] = url.pathname
+    .slice(1)
+    .split('/')
+    .map(decodeURIComponent);
+  if (more === undefined && (action === 'exec' || action === 'attach')) {
+    const [found] = await startedContainers(options.runtime, { namespace, pod, container });
+    if (found?.state !== 'CONTAINER_RUNNING') throw new HttpProblem(404, `container not found ("${container}")`);
+    const wanted = wantedStreams(url.searchParams);
+    const request = { container_id: found.id, stdin: wanted.stdin };
+    const begin = (): Promise<ConnectedProgram> =>
+      action === 'attach'
+        ? options.streaming.attach(request)
+        : options.streaming.exec({ ...request, cmd: url.searchParams.getAll('command'), tty: wanted.tty });
+    const channels = await commandChannels(options, upgrade, wanted);
+    if (channels) await joinProgram(channels, begin(), options.clock);
+    return;
+  }
+  if (action !== 'portForward' || container !== '') throw new HttpProblem(404, '404 page not found');
+  await forwardPorts(upgrade, url.searchParams, await dialOf(options, { namespace, pod }));
+}
+
+async function commandChannels(
+  { clock }: StreamingOptions,
+  upgrade: Upgrade,
+  wanted: WantedStreams,
+): Promise<CommandChannels | undefined> {
+  if (asksForSpdy(upgrade)) return spdyChannels(acceptSpdy(upgrade, spdyCommandProtocols), wanted, clock);
+  return websocketChannels(await acceptWebSocket(upgrade, commandProtocols), wanted);
+}
+
+async function forwardPorts(upgrade: Upgrade, query: URLSearchParams, dial: DialPort): Promise<void> {
+  if (asksForSpdy(upgrade)) return forwardOverSpdy(acceptSpdy(upgrade, [forwardProtocol]), dial);
+  const ports = wantedPorts(query);
+  const socket = await acceptWebSocket(upgrade, [tunnelProtocol, ...commandProtocols]);
+  if (socket.protocol === tunnelProtocol) return forwardOverSpdy(spdySession(createWebSocketStream(socket)), dial);
+  forwardOverChannels(socket, ports, dial);
+}
+
+async function dialOf({ runtime, streaming }: StreamingOptions, { namespace, pod }: PodTarget): Promise<DialPort> {
+  const selector = { [podNamespaceLabel]: namespace, [podNameLabel]: pod };
+  const { items } = await runtime.listPodSandbox({ filter: { state: 'SANDBOX_READY', label_selector: selector } });
+  const [sandbox] = items;
+  if (!sandbox) throw new HttpProblem(404, 'pod does not exist');
+  return (port) => streaming.dialPod({ pod_sandbox_id: sandbox.id, port });
+}
+
+function asksForSpdy({ request }: Upgrade): boolean {
+  return request.headers.upgrade?.toLowerCase() === 'spdy/3.1';
+}
+
+/** @throws HttpProblem when the client speaks none of the protocols */
+function acceptSpdy({ request, socket, head }: Upgrade, protocols: readonly string[]): SpdySession {
+  const offered = headerWords(request.headers['x-stream-protocol-version']);
+  const chosen = protocols.find((protocol) => offered.includes(protocol));
+  if (chosen === undefined) {
+    throw new HttpProblem(
+      403,
+      `unable to upgrade: none of the protocols ${offered.join(', ')} is served, only ${protocols.join(', ')}`,
+    );
+  }
+  const answer = ['HTTP/1.1 101 Switching Protocols', 'Connection: Upgrade', 'Upgrade: SPDY/3.1'];
+  socket.write(`${[...answer, `X-Stream-Protocol-Version: ${chosen}`].join('\r\n')}\r\n\r\n`);
+  if (head.length > 0) socket.unshift(head);
+  return spdySession(socket);
+}
+
+function acceptWebSocket({ request, socket, head }: Upgrade, protocols: readonly string[]): Promise<WebSocket> {
+  const server = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    maxPayload: messageMaxBytes,
+    handleProtocols: (offered) => protocols.find((protocol) => offered.has(protocol)) ?? false,
+  });
+  return new Promise((resolve) => {
+    server.handleUpgrade(request, socket, head, (accepted) =>
+      resolve(accepted.on('error', () => accepted.terminate())),
+    );
+  });
+}
+
+/** A field that came several times is one text. */
+function headerWords(field: string | readonly string[] | undefined): readonly string[] {
+  return [field ?? []].flat().flatMap((text) => text.split(',').map((word) => word.trim()));
+}
+
+/** Refuses an upgrade with a plain HTTP answer, and closes the connection. */
+export function refuseUpgrade(socket: Duplex, error: unknown): void {
+  const status = error instanceof HttpProblem ? error.status : 500;
+  const text = messageOf(error);
+  const fields = ['Connection: close', 'Content-Type: text/plain', `Content-Length: ${Buffer.byteLength(text)}`];
+  socket.end(`${[`HTTP/1.1 ${status} Refused`, ...fields].join('\r\n')}\r\n\r\n${text}`);
+}

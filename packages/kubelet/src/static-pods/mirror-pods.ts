@@ -1,0 +1,80 @@
+/**
+ * Keeps a mirror pod in the API server for each static pod: creates it, creates it again after a deletion, and deletes
+ * it with its pod.
+ */
+import { pods, type Node, type Pod } from '@flotilla/api';
+import { isAlreadyExists, isNotFound, type ApiClient } from '@flotilla/api-client';
+import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { staticUidOf } from '../pod/pod-source.ts';
+import { mirrorOf } from './static-pods.ts';
+
+export interface MirrorPodsOptions {
+  readonly client: ApiClient;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Undefined before the node is registered: its mirrors belong to it. */
+  node(): Node | undefined;
+  /** The static pods of this node; undefined before their files were read. */
+  statics(): readonly Pod[] | undefined;
+  /** Returns the mirrors of static pods at the API server. */
+  mirrors(): readonly Pod[];
+}
+
+export interface MirrorPods {
+  /** Checks the mirrors at once. */
+  look(): void;
+  /** Runs until the signal is aborted. */
+  run(signal: AbortSignal): Promise<void>;
+}
+
+const lookEveryMs = 10_000;
+const retryMs = 1_000;
+
+export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
+  const { client, clock, logger } = options;
+  const resource = client.resource(pods);
+  let nudge = new AbortController();
+
+  const remove = async ({ metadata }: Pod, signal: AbortSignal): Promise<void> => {
+    const { namespace = '', name, uid = '' } = metadata;
+    const request = { gracePeriodSeconds: 0, preconditions: { uid } };
+    await resource.delete({ namespace, name }, request, { signal }).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
+  };
+
+  const converge = async (statics: readonly Pod[], nodeUid: string, signal: AbortSignal): Promise<void> => {
+    const wanted = new Map(statics.map((pod) => [pod.metadata.uid ?? '', pod]));
+    for (const mirror of options.mirrors()) {
+      const uid = staticUidOf(mirror) ?? '';
+      if (wanted.has(uid) && mirror.metadata.deletionTimestamp === undefined) wanted.delete(uid);
+      else await remove(mirror, signal);
+    }
+    for (const pod of wanted.values()) {
+      await resource.create(mirrorOf(pod, nodeUid), { signal }).catch((error: unknown) => {
+        // The previous mirror may not be gone yet, or the watch is late.
+        if (!isAlreadyExists(error)) throw error;
+      });
+    }
+  };
+
+  return {
+    look: () => nudge.abort(),
+    async run(signal) {
+      while (!signal.aborted) {
+        nudge = new AbortController();
+        const uid = options.node()?.metadata.uid;
+        const statics = options.statics();
+        let delayMs = uid === undefined ? retryMs : lookEveryMs;
+        try {
+          if (uid !== undefined && statics) await converge(statics, uid, signal);
+        } catch (error) {
+          if (signal.aborted) return;
+          delayMs = retryMs;
+          logger.warn('the mirrors of static pods could not be written', { reason: messageOf(error) });
+        }
+        await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
+      }
+    },
+  };
+}

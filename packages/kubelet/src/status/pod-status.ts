@@ -1,0 +1,146 @@
+/** The whole status of a pod as its kubelet reports it. Pure; conditions of others are not touched. */
+import {
+  timestamp,
+  type ContainerStatus,
+  type Pod,
+  type PodCondition,
+  type PodStatus,
+  qosClassOf,
+} from '@flotilla/api';
+import { containerStatuses, type StatusSources } from './container-statuses.ts';
+import type { ResizeCondition } from '../container/resizer.ts';
+import { phaseOf, type PodPhase } from './phase.ts';
+import { attemptsOf, readySandbox } from '../pod/pod-view.ts';
+import { isSidecar } from '../worker/plan.ts';
+import type { PodFailure } from '../worker/surroundings.ts';
+
+export interface PodStatusInput extends StatusSources {
+  readonly hostAddresses: readonly string[];
+  readonly nowMs: number;
+  readonly ending: boolean;
+  /** The kubelet itself gave the pod up. */
+  readonly failure: PodFailure | undefined;
+  /** Whether a container was stopped to be started anew. Default: none was. */
+  readonly isReplaced?: (containerId: string) => boolean;
+  /** The reason why the pod does not have its wanted resources yet. */
+  readonly resize?: ResizeCondition | undefined;
+}
+
+export function podStatusOf(input: PodStatusInput): PodStatus {
+  const { pod, view, hostAddresses, nowMs } = input;
+  const old = pod.status ?? {};
+  const init = containerStatuses(pod.spec.initContainers ?? [], input, 'init');
+  const main = containerStatuses(pod.spec.containers, input, 'main');
+  const ephemeral = containerStatuses(pod.spec.ephemeralContainers ?? [], input, 'ephemeral');
+  const { phase, reason, message } = verdictOf(input, { init, main });
+  const sandbox = readySandbox(view);
+  const podIPs = sandbox?.addresses.map((ip) => ({ ip })) ?? old.podIPs ?? [];
+  const status: PodStatus = {
+    observedGeneration: pod.metadata.generation,
+    phase,
+    reason,
+    message,
+    hostIP: hostAddresses[0],
+    hostIPs: hostAddresses.map((ip) => ({ ip })),
+    ...(podIPs[0] && { podIP: podIPs[0].ip, podIPs }),
+    startTime: old.startTime ?? timestamp(nowMs),
+    qosClass: old.qosClass ?? qosClassOf(pod.spec),
+    ...(init.length > 0 && { initContainerStatuses: init }),
+    containerStatuses: main,
+    ...(ephemeral.length > 0 && { ephemeralContainerStatuses: ephemeral }),
+  };
+  return { ...status, conditions: conditionsOf(input, { phase, init, main, sandboxReady: sandbox !== undefined }) };
+}
+
+/** Phase and reason. They never change once the pod has reached a final phase. */
+function verdictOf(
+  { pod, view, failure, ending, isReplaced }: PodStatusInput,
+  statuses: Pick<Findings, 'init' | 'main'>,
+): { readonly phase: PodPhase; readonly reason?: string | undefined; readonly message?: string | undefined } {
+  const { phase, reason, message } = pod.status ?? {};
+  if (phase === 'Succeeded' || phase === 'Failed') return { phase, reason, message };
+  const isRunning = statuses.main.some(({ state }) => state?.running);
+  const awaitsReplacement = statuses.main.some(
+    ({ name }) => isReplaced?.(attemptsOf(view, name)[0]?.id ?? '') === true,
+  );
+  return {
+    reason: failure?.reason,
+    message: failure?.message,
+    phase: failure && !isRunning ? 'Failed' : phaseOf({ pod, ending, awaitsReplacement, ...statuses }),
+  };
+}
+
+interface Findings {
+  readonly phase: PodPhase;
+  readonly init: readonly ContainerStatus[];
+  readonly main: readonly ContainerStatus[];
+  readonly sandboxReady: boolean;
+}
+
+interface Verdict {
+  readonly holds: boolean;
+  readonly reason?: string;
+  readonly message?: string;
+}
+
+const holds: Verdict = { holds: true };
+
+function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[] {
+  const { pod, nowMs, failure } = input;
+  const containersReady = containersReadyOf(findings, pod);
+  const verdicts: readonly (readonly [string, Verdict])[] = [
+    ['PodReadyToStartContainers', { holds: findings.sandboxReady }],
+    ['Initialized', initialisedOf(findings, pod)],
+    ['Ready', containersReady.holds ? gatesOf(pod) : containersReady],
+    ['ContainersReady', containersReady],
+    ['PodScheduled', holds],
+    ...(input.resize ? [[input.resize.type, { holds: true, ...input.resize }] as const] : []),
+    ...(failure?.isDisruption ? [disruption(failure)] : []),
+  ];
+  return verdicts.map(([type, { holds: isTrue, reason, message }]) => {
+    const status = isTrue ? 'True' : 'False';
+    const old = pod.status?.conditions?.find((condition) => condition.type === type);
+    const lastTransitionTime = old?.status === status ? old.lastTransitionTime : timestamp(nowMs);
+    return { type, status, lastTransitionTime, reason, message };
+  });
+}
+
+function disruption({ message }: PodFailure): readonly [string, Verdict] {
+  return ['DisruptionTarget', { holds: true, reason: 'TerminationByKubelet', message }];
+}
+
+function initialisedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
+  const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
+  // A regular container that runs or has run proves that the pod is initialized.
+  if (main.some(({ state, lastState }) => state?.running || lastState?.terminated)) return holds;
+  const missing = init.filter(({ name, state, started }) =>
+    sidecars.has(name) ? started !== true : state?.terminated?.exitCode !== 0,
+  );
+  if (missing.length === 0) return holds;
+  if (phase === 'Succeeded') return { holds: true, reason: 'PodCompleted' };
+  const names = missing.map(({ name }) => name).join(' ');
+  return { holds: false, reason: 'ContainersNotInitialized', message: `containers with incomplete status: [${names}]` };
+}
+
+function containersReadyOf({ phase, init, main }: Findings, pod: Pod): Verdict {
+  if (phase === 'Succeeded') return { holds: false, reason: 'PodCompleted' };
+  if (phase === 'Failed') return { holds: false, reason: 'PodFailed' };
+  const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
+  const unready = [...init.filter(({ name }) => sidecars.has(name)), ...main].filter(({ ready }) => !ready);
+  if (unready.length === 0) return holds;
+  const names = unready.map(({ name }) => name).join(' ');
+  return { holds: false, reason: 'ContainersNotReady', message: `containers with unready status: [${names}]` };
+}
+
+/** Conditions that others must set before the pod counts as ready. */
+function gatesOf(pod: Pod): Verdict {
+  const conditions = new Map((pod.status?.conditions ?? []).map(({ type, status }) => [type, status]));
+  const missing = (pod.spec.readinessGates ?? []).filter(
+    ({ conditionType }) => conditions.get(conditionType) !== 'True',
+  );
+  if (missing.length === 0) return holds;
+  const message = missing.map(
+    ({ conditionType }) => `corresponding condition of pod readiness gate "${conditionType}" is not True.`,
+  );
+  return { holds: false, reason: 'ReadinessGatesNotReady', message: message.join(' ') };
+}

@@ -1,0 +1,79 @@
+/** Changes of a pod that runs: added containers, new sizes and new images. */
+import t from 'tap';
+import { pods, type Pod } from '@flotilla/api';
+import { isReady, main, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
+
+function patch(bench: KubeletBench, spec: object, subresource?: string): Promise<Pod> {
+  const change = { type: 'application/strategic-merge-patch+json', body: { spec } } as const;
+  return bench.client
+    .resource(pods)
+    .patch({ namespace: 'default', name: 'web' }, change, { ...(subresource && { subresource }) });
+}
+
+const forever = sh('exec sleep 3600');
+
+t.test('a container that is added runs beside the others, and is neither restarted nor counted', async (t) => {
+  const bench = await openKubelet(t);
+  await bench.createPod('web', { containers: [main(forever)] });
+  await bench.podUntil('web', isReady);
+  const added = { name: 'debugger', image: 'tools', command: sh('echo looked; exit 3'), targetContainerName: 'main' };
+  await patch(bench, { ephemeralContainers: [added] }, 'ephemeralcontainers');
+  const pod = await bench.podUntil('web', ({ status }) =>
+    status?.ephemeralContainerStatuses?.some(({ state }) => state?.terminated !== undefined),
+  );
+  t.match(pod.status?.ephemeralContainerStatuses, [
+    { name: 'debugger', restartCount: 0, state: { terminated: { exitCode: 3 } } },
+  ]);
+  t.ok(isReady(pod));
+  t.equal((await bench.get('/containerLogs/default/web/debugger')).text, 'looked\n');
+  const gone = patch(bench, { ephemeralContainers: [{ name: 'debugger', $patch: 'delete' }] }, 'ephemeralcontainers');
+  await t.rejects(gone, /may not be removed/);
+});
+
+t.test(
+  'a pod is resized while it runs, restarted where it wants that, and waits for what its node lacks',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const resources = { requests: { memory: '10Mi', cpu: '1m' }, limits: { memory: '500Mi' } };
+    const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
+    await bench.createPod('web', { containers: [main(forever, { resources, resizePolicy })] });
+    await bench.podUntil('web', isReady);
+    const ask = (amounts: object) => patch(bench, { containers: [{ name: 'main', resources: amounts }] }, 'resize');
+    const has = (limit: string) => (pod: Pod) =>
+      pod.status?.containerStatuses?.[0]?.resources?.limits?.['memory'] === limit;
+
+    await ask({ limits: { memory: '600Mi' } });
+    const resized = await bench.podUntil('web', has('600Mi'));
+    t.equal(resized.status?.containerStatuses?.[0]?.restartCount, 0);
+
+    await ask({ requests: { memory: '100000Gi' }, limits: { memory: '100000Gi' } });
+    const isPending = (pod: Pod) => pod.status?.conditions?.some(({ type }) => type === 'PodResizePending');
+    const pending = await bench.podUntil('web', isPending);
+    t.match(
+      pending.status?.conditions?.find(({ type }) => type === 'PodResizePending'),
+      { status: 'True', reason: 'Infeasible', message: /memory/ },
+    );
+    t.ok(has('600Mi')(pending));
+
+    await ask({ requests: { memory: '10Mi', cpu: '2m' }, limits: { memory: '600Mi' } });
+    const restarted = await bench.podUntil(
+      'web',
+      (pod) => isReady(pod) && pod.status?.containerStatuses?.[0]?.restartCount === 1,
+    );
+    t.notOk(isPending(restarted));
+    await t.rejects(ask({ limits: { memory: null } }), /resource limits cannot be removed/);
+    await t.rejects(ask({ requests: { 'ephemeral-storage': '1Gi' } }), /only cpu and memory resources are mutable/);
+  },
+);
+
+t.test('a container is made anew from another image', async (t) => {
+  const bench = await openKubelet(t);
+  await bench.createPod('web', { terminationGracePeriodSeconds: 0, containers: [main(forever, { image: 'one' })] });
+  await bench.podUntil('web', isReady);
+  await patch(bench, { containers: [{ name: 'main', image: 'two' }] });
+  const pod = await bench.podUntil(
+    'web',
+    (one) => isReady(one) && one.status?.containerStatuses?.[0]?.restartCount === 1,
+  );
+  t.equal(pod.status?.containerStatuses?.[0]?.image, 'two');
+});

@@ -1,0 +1,70 @@
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { pods, type Pod } from '@flotilla/api';
+import { isReady, openKubelet, type KubeletBench } from '../support/kubelet-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+
+const manifest = (text: string): string => `
+apiVersion: v1
+kind: Pod
+metadata: { name: core }
+spec:
+  terminationGracePeriodSeconds: 0
+  containers: [{ name: main, image: none, command: [sh, -c, 'echo ${text}; exec sleep 3600'] }]
+`;
+
+/** The mirror, once its pod is ready and has written this. @param before the mirror that it takes the place of */
+async function mirrorThatSays(bench: KubeletBench, text: string, before?: Pod): Promise<Pod> {
+  await until(async () => (await bench.get('/containerLogs/default/core-node-1/main')).text === `${text}\n`);
+  return bench.podUntil('core-node-1', (pod) => pod.metadata.uid !== before?.metadata.uid && isReady(pod));
+}
+
+t.test('a static pod follows its file, and the API server has a mirror of it', async (t) => {
+  const bench = await openKubelet(t, { stopPodsOnClose: false });
+  await bench.kubelet.close();
+  const staticPodPath = join(bench.directory, 'manifests');
+  const file = join(staticPodPath, 'core.yaml');
+  mkdirSync(staticPodPath);
+  writeFileSync(file, manifest('one'));
+  await bench.start({ staticPodPath, stopPodsOnClose: true });
+
+  const first = await mirrorThatSays(bench, 'one');
+  t.match(first.metadata.annotations, { 'kubernetes.io/config.source': 'file', 'kubernetes.io/config.mirror': String });
+  t.match(first.metadata.ownerReferences, [{ kind: 'Node', name: 'node-1' }]);
+  const containerOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.containerID;
+
+  await bench.deletePod('core-node-1');
+  const again = await bench.podUntil('core-node-1', (pod) => pod.metadata.uid !== first.metadata.uid && isReady(pod));
+  t.equal(containerOf(again), containerOf(first), 'whoever deletes a mirror ends nothing');
+
+  writeFileSync(file, 'kind: Nonsense');
+  writeFileSync(join(staticPodPath, 'other.yaml'), manifest('other').replace('core', 'other'));
+  await bench.podUntil('other-node-1', isReady);
+  t.equal(containerOf((await bench.pod('core-node-1')) ?? again), containerOf(first), 'a broken file changes nothing');
+
+  writeFileSync(file, manifest('two'));
+  t.not(containerOf(await mirrorThatSays(bench, 'two', again)), containerOf(first));
+  rmSync(file);
+  await bench.podGone('core-node-1');
+  const { items } = await bench.client.resource(pods).list({ namespace: 'default' });
+  t.same(
+    items.map(({ metadata }) => metadata.name),
+    ['other-node-1'],
+  );
+});
+
+t.test('static pods need no API server', async (t) => {
+  const bench = await openKubelet(t, { stopPodsOnClose: false });
+  await bench.kubelet.close();
+  const staticPodPath = join(bench.directory, 'manifests');
+  mkdirSync(staticPodPath);
+  writeFileSync(join(staticPodPath, 'core.yaml'), manifest('alone'));
+  bench.api.intercept = () => {
+    throw new Error('down');
+  };
+  await bench.start({ staticPodPath, stopPodsOnClose: true });
+  await until(async () => (await bench.get('/containerLogs/default/core-node-1/main')).text === 'alone\n');
+  bench.api.intercept = () => undefined;
+  await bench.podUntil('core-node-1', isReady);
+});

@@ -1,0 +1,153 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
+import type { AddressInfo, Server } from 'node:net';
+import t, { type Test } from 'tap';
+import { events, type HTTPGetAction, type Probe } from '@flotilla/api';
+import { createManualClock, dialTcp } from '@flotilla/base';
+import { check, createProber } from '@flotilla/kubelet';
+import { testCertificates } from '@flotilla/oci/test/support/certificates';
+import { isReady, main, openKubelet } from '../support/kubelet-bench.ts';
+import { openMemoryRuntime } from '../support/memory-runtime.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+
+/** `/to?X` redirects to X, `/hops/N` redirects N times, `/broken` fails, and every other path is well. */
+function answer({ url = '' }: IncomingMessage, response: ServerResponse): void {
+  const hops = Number(/^\/hops\/(\d+)$/.exec(url)?.[1] ?? 0);
+  if (hops > 0) response.writeHead(307, { Location: String(hops - 1) });
+  else if (url.startsWith('/to?')) response.writeHead(302, { Location: url.slice('/to?'.length) });
+  else if (url === '/broken') response.writeHead(500);
+  response.end();
+}
+
+async function listen(test: Test, server: Server): Promise<number> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  test.teardown(() => void server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+async function openSite(test: Test) {
+  const requests: IncomingMessage[] = [];
+  const server = createServer(answer).on('request', (request: IncomingMessage) => requests.push(request));
+  const port = await listen(test, server);
+  // This clock stands still, so no try runs out of time.
+  const clock = createManualClock();
+  const target = {
+    runtime: openMemoryRuntime({ clock, runMs: 0, exitCode: 0 }).containers,
+    dial: dialTcp,
+    clock,
+    container: main([]),
+    containerId: 'main',
+    podAddress: '127.0.0.1',
+    timeoutMs: 1000,
+    signal: new AbortController().signal,
+  };
+  const get = (action: Partial<HTTPGetAction>, more: { readonly isHook?: boolean } = {}) =>
+    check({ httpGet: { port, ...action } as HTTPGetAction }, { ...target, ...more });
+  return { port, requests, get };
+}
+
+t.test('an HTTP probe follows redirects on its own host, and the last answer counts', async (t) => {
+  const { get } = await openSite(t);
+  const securePort = await listen(t, createSecureServer((await testCertificates()).server, answer));
+  t.same(await get({ path: '/to?/well' }), { success: true });
+  t.match(await get({ path: '/to?/broken' }), { success: false, message: /statuscode: 500/ });
+  t.match(await get({ path: `/to?https://127.0.0.1:${securePort}/broken` }), { message: /statuscode: 500/ });
+  t.same(await get({ path: '/hops/9' }), { success: true });
+  t.match(await get({ path: '/hops/10' }), { success: false, message: /stopped after 10 redirects/ });
+});
+
+t.test('a redirect to another host is a success with a warning', async (t) => {
+  const { port } = await openSite(t);
+  const bench = await openKubelet(t);
+  const readinessProbe = { httpGet: { port, path: '/to?http://elsewhere.invalid/' }, timeoutSeconds: 60 } as Probe;
+  await bench.createPod('away', { hostNetwork: true, containers: [main(['sleep', '3600'], { readinessProbe })] });
+  await bench.podUntil('away', isReady);
+  const told = await until(async () => {
+    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+    return items.find(({ reason }) => reason === 'ProbeWarning');
+  });
+  t.match(told.message, /^Readiness probe warning: Probe terminated redirects/);
+});
+
+t.test('paths are completed and escaped, and an empty host means the pod', async (t) => {
+  const { get, requests } = await openSite(t);
+  for (const path of ['', 'healthz', '/a b?c=d e', '/100%', '/a%20b']) await get({ path, host: '' });
+  t.same(
+    requests.map(({ url }) => url),
+    ['/', '/healthz', '/a%20b?c=d%20e', '/100%25', '/a%20b'],
+  );
+});
+
+t.test('headers are repeated, replace the defaults in any case of letters, and remove them when empty', async (t) => {
+  const { get, requests, port } = await openSite(t);
+  const sent = async (path: string, pairs: readonly (readonly [string, string])[]) => {
+    await get({ path, httpHeaders: pairs.map(([name, value]) => ({ name, value })) });
+    const { connection: _, ...headers } = requests.at(-1)?.headersDistinct ?? {};
+    return headers;
+  };
+  t.match(await sent('/', []), { host: [`127.0.0.1:${port}`], accept: ['*/*'], 'user-agent': [/^kube-probe\//] });
+  const own = [
+    ['X-Tag', 'one'],
+    ['x-tag', 'two'],
+    ['accept', ''],
+    ['user-agent', 'mine'],
+    ['host', 'shop.example'],
+  ] as const;
+  t.same(await sent('/to?/well', own), { host: ['shop.example'], 'x-tag': ['one', 'two'], 'user-agent': ['mine'] });
+  t.match(await sent(`/to?http://127.0.0.1:${port}/well`, own), { host: [`127.0.0.1:${port}`] });
+});
+
+t.test('an HTTP hook is delivered by any answer', async (t) => {
+  const { get, requests } = await openSite(t);
+  t.same(await get({ path: '/broken' }, { isHook: true }), { success: true });
+  t.match(requests[0]?.headers['user-agent'], /^kube-lifecycle\//);
+});
+
+/** A readiness probe with a period of 10 s on a clock of the test's own. */
+function openReadiness(test: Test, more: Partial<Probe> = {}) {
+  const clock = createManualClock();
+  const program = { exitCode: 1, tries: 0 };
+  const execSync = () => {
+    program.tries++;
+    return Promise.resolve({ exit_code: program.exitCode, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) });
+  };
+  const runtime = { ...openMemoryRuntime({ clock, runMs: 0, exitCode: 0 }).containers, execSync };
+  const nothing = (): void => undefined;
+  const prober = createProber({ runtime, dial: dialTcp, clock, changed: nothing, failed: nothing, warned: nothing });
+  test.teardown(() => prober.close());
+  const readinessProbe = { exec: { command: ['check'] }, periodSeconds: 10, failureThreshold: 1, ...more } as Probe;
+  prober.watch({ container: main([], { readinessProbe }), containerId: 'main', podAddress: '' });
+  const triesWithin = async (ms: number): Promise<number> => {
+    const before = program.tries;
+    await clock.advance(ms);
+    return program.tries - before;
+  };
+  return { program, triesWithin, isReady: () => prober.isReady('main') };
+}
+
+t.test('a container is asked eagerly until it is ready for the first time, and by its period afterwards', async (t) => {
+  const { program, triesWithin, isReady } = openReadiness(t);
+  await triesWithin(1000);
+  program.exitCode = 0;
+  await triesWithin(500);
+  t.ok(isReady());
+  program.exitCode = 1;
+  t.equal(await triesWithin(20_000), 2);
+  t.notOk(isReady());
+});
+
+t.test('a container that never gets ready is asked by its period after half a minute', async (t) => {
+  const { triesWithin } = openReadiness(t);
+  await triesWithin(31_000);
+  t.equal(await triesWithin(60_000), 6);
+});
+
+t.test('successes that are counted lie a period apart', async (t) => {
+  const { program, triesWithin, isReady } = openReadiness(t, { successThreshold: 3 });
+  program.exitCode = 0;
+  await triesWithin(19_000);
+  t.notOk(isReady());
+  await triesWithin(1000);
+  t.ok(isReady());
+});

@@ -1,0 +1,173 @@
+import { mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
+import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
+import {
+  startContainerd,
+  testImage,
+  withContainerd,
+  type Containerd,
+} from '@flotilla/runtime/test/support/containerd-bench';
+import { openPrivateRegistry } from '@flotilla/oci/test/support/image-bench';
+import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
+
+/** One for all tests: each removes its pods. */
+let containerd: Containerd;
+let opened = 0;
+
+t.before(async () => {
+  if (withContainerd.skip === false) containerd = await startContainerd();
+});
+t.teardown(() => containerd?.close());
+
+const compliance: ComplianceOptions = {
+  register: (sentence, run) => void t.test(`the containerd runtime: ${sentence}`, withContainerd, run),
+  async open() {
+    let node = await containerd.open();
+    opened++;
+    return {
+      node,
+      logDirectory: join(containerd.directory, `logs ${opened}`),
+      async reopen() {
+        node = await containerd.open();
+        return node;
+      },
+      async close() {
+        const { items } = await node.containers.listPodSandbox({});
+        await Promise.all(items.map(({ id }) => node.containers.removePodSandbox({ pod_sandbox_id: id })));
+        await node.close();
+      },
+    };
+  },
+  image: testImage,
+  shell: sh,
+  greeter: (port) => ['/bin/busybox', 'nc', '-ll', '-p', String(port), '-e', '/bin/busybox', 'echo', 'hello'],
+  otherUser: { uid: 1234, gid: 1235 },
+  isolates: true,
+  // containerd writes the logs, and they are shortened afterwards.
+  logFileMaxBytes: 200 << 20,
+};
+await openInheritableFiles(t);
+runtimeCompliance(compliance);
+
+/** The kubelet on containerd: its pods end with the test. */
+function openContainerdKubelet(test: Test): Promise<KubeletBench> {
+  return openKubelet(test, { openRuntime: () => containerd.open() });
+}
+
+const container = (image: string, more: Partial<Container> = {}): Container =>
+  ({ name: 'main', image, ...more }) as Container;
+
+t.test('a kubelet on containerd pulls with a pull secret, and its pods serve', withContainerd, async (test) => {
+  const { image, secret } = await openPrivateRegistry(test);
+  const bench = await openContainerdKubelet(test);
+  await bench.client.resource(secrets).create(secret);
+  const spec = { containers: [container(image, { readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1 } })] };
+  await bench.createPod('stranger', spec);
+  const isRefused = ({ status }: Pod): boolean =>
+    status?.containerStatuses?.[0]?.state?.waiting?.reason === 'ErrImagePull';
+  await bench.podUntil('stranger', isRefused);
+  await bench.createPod('alice', { ...spec, imagePullSecrets: [{ name: 'alice' }] } as PodSpec);
+  const pod = await bench.podUntil('alice', isReady);
+  test.match(pod.status?.containerStatuses?.[0]?.containerID, /^containerd:\/\/[0-9a-f]{64}$/);
+});
+
+/** The output of a pod that runs once, or the first warning about the pod. */
+async function outputOf(
+  bench: KubeletBench,
+  name: string,
+  spec: Parameters<KubeletBench['createPod']>[1],
+): Promise<string> {
+  await bench.createPod(name, { restartPolicy: 'Never', ...spec });
+  return until(async () => {
+    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+    const warning = items.find(({ type, involvedObject }) => type === 'Warning' && involvedObject.name === name);
+    if (warning) return warning.message ?? '';
+    const phase = (await bench.pod(name))?.status?.phase;
+    return (
+      (phase === 'Succeeded' || phase === 'Failed') && (await bench.get(`/containerLogs/default/${name}/main`)).text
+    );
+  });
+}
+
+t.test('containerd gives pods the rights and the names that they ask for', withContainerd, async (test) => {
+  const bench = await openContainerdKubelet(test);
+  const running = (script: string, securityContext: Container['securityContext'] = {}): Container[] => [
+    container(testImage, { command: sh(script), securityContext }),
+  ];
+
+  const privileged = running('grep CapBnd /proc/self/status', { privileged: true });
+  const allCapabilities = /^CapBnd.*\n/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[0];
+  test.equal(await outputOf(bench, 'privileged', { containers: privileged }), allCapabilities);
+  const initContainers = privileged.map((one) => ({ ...one, name: 'first' }));
+  test.equal(await outputOf(bench, 'prepared', { initContainers, containers: running('echo after') }), 'after\n');
+
+  test.equal(await outputOf(bench, 'host', { hostNetwork: true, containers: running('hostname') }), `${hostname()}\n`);
+
+  const grouped = running('id -u; id -g', { runAsGroup: 4321 });
+  test.equal(await outputOf(bench, 'group', { containers: grouped }), '0\n4321\n');
+  for (const user of ['web', '101']) {
+    const image = await containerd.importImageOf(user);
+    const containers = grouped.map((one) => ({ ...one, image }));
+    test.equal(await outputOf(bench, `user-${user}`, { containers }), '101\n4321\n', 'the user is that of the image');
+  }
+
+  const profile = {
+    defaultAction: 'SCMP_ACT_ALLOW',
+    syscalls: [{ names: ['mkdir', 'mkdirat'], action: 'SCMP_ACT_ERRNO' }],
+  };
+  mkdirSync(join(containerd.seccompDirectory, 'own'), { recursive: true });
+  writeFileSync(join(containerd.seccompDirectory, 'own/no-mkdir.json'), JSON.stringify(profile));
+  const filtered = running('mkdir /made', {
+    seccompProfile: { type: 'Localhost', localhostProfile: 'own/no-mkdir.json' },
+  });
+  test.match(await outputOf(bench, 'filtered', { containers: filtered }), /^mkdir: .*Operation not permitted/);
+});
+
+t.test('a link in the place of a subPath does not lead its mount elsewhere', withContainerd, async (test) => {
+  const runtime = await compliance.open();
+  test.teardown(() => runtime.close());
+  const place = (name: string): string => join(containerd.directory, 'linked', name);
+  for (const name of ['part', 'secret']) {
+    mkdirSync(place(name), { recursive: true });
+    writeFileSync(place(`${name}/word`), `${name}\n`);
+  }
+  const bench = createBench(compliance, runtime);
+  const sandbox = await bench.runPod();
+  const mountOf = (name: string) => ({
+    container_path: `/${name}`,
+    host_path: place(name),
+    readonly: true,
+    is_sub_path: true,
+  });
+  const id = await bench.create(sandbox, 'sleep 3600', { mounts: [mountOf('part')] });
+  renameSync(place('part'), place('moved'));
+  symlinkSync(place('secret'), place('part'));
+  await bench.runtime.startContainer({ container_id: id });
+  const { stdout } = await bench.runtime.execSync({ container_id: id, cmd: sh('cat /part/word'), timeout: 60 });
+  test.equal(Buffer.from(stdout).toString(), 'part\n');
+
+  for (const name of ['part', 'part/word']) {
+    const mounts = [mountOf('moved/word'), mountOf(name)];
+    await test.rejects(bench.create(sandbox, 'true', { mounts }), { message: /a link has taken its place/ });
+  }
+  test.same(readdirSync(containerd.subPathDirectory), [], 'no pin is left');
+  test.same(readdirSync(place('moved')), ['word']);
+});
+
+t.test('a containerd that was killed comes back to its pods, and the kubelet to it', withContainerd, async (test) => {
+  const bench = await openContainerdKubelet(test);
+  await bench.createPod('steady', { containers: [container(testImage)] });
+  const before = await bench.podUntil('steady', isReady);
+  containerd.restart();
+  await bench.createPod('next', {
+    containers: [container(testImage, { command: sh('grep -w next /etc/hosts; exec sleep 3600') })],
+  });
+  await bench.podUntil('next', isReady);
+  const after = await bench.pod('steady');
+  test.same(after?.status?.containerStatuses, before.status?.containerStatuses);
+});

@@ -1,0 +1,120 @@
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
+import { endAll, systemClock } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
+import { openSandboxRuntime, openWorld } from '@flotilla/runtime';
+import { openPrivateRegistry, withImageTools } from '@flotilla/oci/test/support/image-bench';
+import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+
+const withAll = { skip: whereAllowed.skip || withImageTools.skip };
+
+function openSandboxKubelet(test: Test): Promise<KubeletBench> {
+  return openKubelet(test, {
+    async openRuntime({ clusterId, nodeName, dataDirectory, logger }) {
+      const world = await openWorld();
+      const runtime = await openSandboxRuntime({
+        world,
+        directory: join(dataDirectory, 'runtime'),
+        owner: { clusterId, nodeName },
+        podCidr: '10.244.0.0/24',
+        imageDirectory: join(dataDirectory, 'images'),
+        clock: systemClock,
+        logger,
+      });
+      const close = (): Promise<void> =>
+        endAll([() => runtime.close(), () => world.close(), () => removeTree(join(dataDirectory, 'images'))]);
+      return { ...runtime, close };
+    },
+  });
+}
+
+const waitsFor = (reason: string) => (pod: Pod) =>
+  pod.status?.containerStatuses?.[0]?.state?.waiting?.reason === reason;
+
+const container = (image: string, more: Partial<Container> = {}): Container =>
+  ({ name: 'main', image, ...more }) as Container;
+
+/** Awaits the event; events are written behind what they tell of. */
+function eventOf(bench: KubeletBench, pod: string, wanted: string): Promise<string> {
+  return until(async () => {
+    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+    return items.find(({ involvedObject, reason }) => involvedObject.name === pod && reason === wanted)?.message;
+  });
+}
+
+await t.test('pods run images of a registry that wants a password, with a pull secret', withAll, async (test) => {
+  const { image, secret } = await openPrivateRegistry(test);
+  const bench = await openSandboxKubelet(test);
+  await bench.client.resource(secrets).create(secret);
+  const spec = { containers: [container(image, { readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1 } })] };
+  await bench.createPod('stranger', { ...spec, imagePullSecrets: [{ name: 'absent' }] } as PodSpec);
+  const stranger = await bench.podUntil('stranger', waitsFor('ErrImagePull'));
+  test.match(stranger.status?.containerStatuses?.[0]?.state?.waiting?.message, /pull access denied/);
+  test.match(await eventOf(bench, 'stranger', 'FailedToRetrieveImagePullSecret'), /\(absent\)/);
+  await bench.podUntil('stranger', waitsFor('ImagePullBackOff'));
+  await bench.createPod('alice', { ...spec, imagePullSecrets: [{ name: 'alice' }] } as PodSpec);
+  const pod = await bench.podUntil('alice', isReady);
+  test.match(pod.status?.containerStatuses?.[0], { image, imageID: /^sha256:/ });
+  test.match(await eventOf(bench, 'alice', 'Pulled'), /^Successfully pulled image .* Image size: \d+ bytes\.$/);
+});
+
+await t.test('without its image a pod runs a program of the machine, if there is one', withAll, async (test) => {
+  const bench = await openSandboxKubelet(test);
+  const image = '127.0.0.1:1/nobody/listens:1';
+  const create = (name: string, command: readonly string[], more: Partial<Container> = {}): Promise<Pod> =>
+    bench.createPod(name, { restartPolicy: 'Never', containers: [container(image, { command, ...more })] });
+  await create('pulls', sh('exit 0'));
+  await bench.podUntil('pulls', ({ status }) => status?.phase === 'Succeeded');
+  test.match(
+    await eventOf(bench, 'pulls', 'MachineProgramUsed'),
+    /machine's own "\/bin\/sh" runs: .* can't be reached/,
+  );
+  await create('never', ['true'], { imagePullPolicy: 'Never' });
+  await bench.podUntil('never', ({ status }) => status?.phase === 'Succeeded');
+  await create('lacks', ['/no/such/program']);
+  await bench.podUntil('lacks', waitsFor('RegistryUnavailable'));
+  await create('lacks-too', ['/no/such/program'], { imagePullPolicy: 'Never' });
+  await bench.podUntil('lacks-too', waitsFor('ErrImageNeverPull'));
+});
+
+await t.test(
+  'a name that is none is told, and a container that must not run as root does not',
+  withAll,
+  async (test) => {
+    const bench = await openSandboxKubelet(test);
+    await bench.createPod('shouts', { containers: [container('NGINX', { command: sh('exit 0') })] });
+    const shouts = await bench.podUntil('shouts', waitsFor('InvalidImageName'));
+    test.match(shouts.status?.containerStatuses?.[0]?.state?.waiting?.message, /must be lowercase/);
+    const careful = container('absent', {
+      command: sh('exit 0'),
+      imagePullPolicy: 'Never',
+      securityContext: { runAsNonRoot: true },
+    });
+    await bench.createPod('careful', { containers: [careful] });
+    await bench.podUntil('careful', waitsFor('CreateContainerConfigError'));
+  },
+);
+
+await t.test('the image of a volume is pulled as that of a container is', withAll, async (test) => {
+  const { image, secret } = await openPrivateRegistry(test);
+  const bench = await openSandboxKubelet(test);
+  await bench.client.resource(secrets).create(secret);
+  const volumeMounts = [{ name: 'site', mountPath: '/usr/share/site', subPath: 'srv' }];
+  const command = sh('cat /usr/share/site/index.html > /dev/termination-log');
+  const containers = [container('none', { command, volumeMounts, imagePullPolicy: 'Never' })];
+  const create = (name: string, pullPolicy: string): Promise<Pod> =>
+    bench.createPod(name, {
+      restartPolicy: 'Never',
+      imagePullSecrets: [{ name: 'alice' }],
+      volumes: [{ name: 'site', image: { reference: image, pullPolicy } }],
+      containers,
+    } as PodSpec);
+  await create('waits', 'Never');
+  await bench.podUntil('waits', waitsFor('ErrImageNeverPull'));
+  await create('reads', 'IfNotPresent');
+  const pod = await bench.podUntil('reads', ({ status }) => ['Succeeded', 'Failed'].includes(status?.phase ?? ''));
+  test.equal(pod.status?.containerStatuses?.[0]?.state?.terminated?.message, 'hello');
+});

@@ -1,0 +1,101 @@
+/** The rights to write to a volume. Only a runtime with real mounts can show them. */
+import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import {
+  configMaps,
+  persistentVolumeClaims,
+  persistentVolumes,
+  secrets,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type PodSpec,
+} from '@flotilla/api';
+import { main, sh, type KubeletBench } from '../support/kubelet-bench.ts';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { openSandboxKubelet } from '../support/sandbox-kubelet.ts';
+
+const asRoot = { skip: whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root') };
+
+const accessModes = ['ReadWriteOnce'];
+const size = { storage: '1Gi' };
+const claimSpec = { accessModes, resources: { requests: size } };
+
+async function outputOf(bench: KubeletBench, name: string, spec: object): Promise<string> {
+  await bench.createPod(name, { restartPolicy: 'Never', ...spec } as PodSpec);
+  const { status } = await bench.podUntil(name, (pod) => ['Succeeded', 'Failed'].includes(pod.status?.phase ?? ''));
+  const { text } = await bench.get(`/containerLogs/default/${name}/main`);
+  return `${status?.containerStatuses?.[0]?.state?.terminated?.message ?? ''}${text}`;
+}
+
+/** Makes a bound claim on a directory that holds the private file `old`. @returns the directory */
+async function createClaim(bench: KubeletBench, name: string, kind: 'local' | 'hostPath'): Promise<string> {
+  const path = join(bench.directory, name);
+  mkdirSync(path);
+  writeFileSync(join(path, 'old'), '', { mode: 0o600 });
+  const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'Exists' }];
+  const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
+  const spec = { [kind]: { path }, accessModes, capacity: size, nodeAffinity };
+  const volume = { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec };
+  await bench.client.resource(persistentVolumes).create(volume as PersistentVolume);
+  const claims = bench.client.resource(persistentVolumeClaims);
+  const metadata = { name, namespace: 'default' };
+  const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: { ...claimSpec, volumeName: name } };
+  await claims.create(claim as PersistentVolumeClaim);
+  const body = { status: { phase: 'Bound' } };
+  await claims.patch(metadata, { type: 'application/merge-patch+json', body }, { subresource: 'status' });
+  return path;
+}
+
+await t.test('volumes of objects and read-only claims are read-only unasked', whereAllowed, async (test) => {
+  const bench = await openSandboxKubelet(test);
+  const metadata = { name: 'one', namespace: 'default' };
+  await bench.client.resource(configMaps).create({ apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { a: 'A' } });
+  const data = { b: btoa('B') };
+  await bench.client.resource(secrets).create({ apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' });
+  await createClaim(bench, 'data', 'local');
+  const volumes = [
+    { name: 'map', configMap: { name: 'one', items: [] } },
+    { name: 'secret', secret: { secretName: 'one' } },
+    { name: 'fields', downwardAPI: { items: [] } },
+    { name: 'projected', projected: { sources: [] } },
+    { name: 'claim', persistentVolumeClaim: { claimName: 'data', readOnly: true } },
+    { name: 'open', emptyDir: { medium: 'Memory' } },
+  ];
+  const volumeMounts = [
+    { name: 'secret', mountPath: '/v/map/deep/keys' },
+    { name: 'secret', mountPath: '/v/map/b', subPath: 'b' },
+    ...volumes.map(({ name }) => ({ name, mountPath: `/v/${name}` })),
+  ];
+  const script = 'cd /v; cat map/a map/b map/deep/keys/b; for v in *; do touch $v/new 2>/dev/null && echo " $v"; done';
+  const containers = [main(sh(script), { volumeMounts })];
+  test.equal(await outputOf(bench, 'writer', { volumes, containers }), 'ABB open\n');
+  test.equal(statSync(join(bench.directory, 'pods')).mode & 0o777, 0o700);
+});
+
+await t.test('fsGroup is given to local volumes, once for a pod and by its policy', asRoot, async (test) => {
+  const bench = await openSandboxKubelet(test);
+  const local = await createClaim(bench, 'local', 'local');
+  await createClaim(bench, 'host', 'hostPath');
+  const volumes = ['local', 'host'].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  const containers = [main(sh('stat -c "%g %a" /local/old /host/old'), { volumeMounts })];
+  const run = (name: string, fsGroupChangePolicy: string, more: object = {}): Promise<string> =>
+    outputOf(bench, name, { securityContext: { fsGroup: 4321, fsGroupChangePolicy }, volumes, containers, ...more });
+  test.equal(await run('first', 'OnRootMismatch'), '4321 660\n0 600\n');
+  chmodSync(join(local, 'old'), 0o600);
+  test.equal(await run('matching', 'OnRootMismatch'), '4321 600\n0 600\n');
+  test.equal(await run('always', 'Always'), '4321 660\n0 600\n');
+  const initContainers = [main(sh('chmod 600 /local/old'), { name: 'closes', volumeMounts })];
+  test.equal(await run('once', 'Always', { initContainers }), '4321 600\n0 600\n');
+});
+
+await t.test("an ephemeral volume does not take somebody else's claim of its name", whereAllowed, async (test) => {
+  const bench = await openSandboxKubelet(test);
+  await createClaim(bench, 'thief-data', 'local');
+  const volumes = [{ name: 'data', ephemeral: { volumeClaimTemplate: { metadata: {}, spec: claimSpec } } }];
+  await bench.createPod('thief', { volumes, containers: [main(sh('true'))] } as PodSpec);
+  await bench.podUntil('thief', ({ status }) =>
+    status?.containerStatuses?.[0]?.state?.waiting?.message?.includes('pod is not owner'),
+  );
+});
