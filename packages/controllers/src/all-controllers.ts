@@ -8,7 +8,7 @@ import { certificateSigningController } from './certificate-signing/index.ts';
 import { cloudNodeController } from './cloud-node/index.ts';
 import { cloudNodeLifecycleController } from './cloud-node-lifecycle/index.ts';
 import { clusterRoleAggregationController } from './cluster-role-aggregation/index.ts';
-import type { ControllerDefinition } from './controller.ts';
+import type { ControllerDefinition } from './framework/controller.ts';
 import { cronJobController } from './cron-job/index.ts';
 import { daemonSetController } from './daemon-set/index.ts';
 import { deploymentController } from './deployment/index.ts';

@@ -1,5 +1,5 @@
 /** The controllers: they make the cluster match what its objects describe. */
-export type { ControllerSettings } from './settings.ts';
+export type { ControllerSettings } from './framework/settings.ts';
 export { unknownControllers } from './all-controllers.ts';
 export { controllersOptions } from './options.ts';
 export { type ControllersOptions, type RunningControllers, startControllers } from './start-controllers.ts';

@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';
 import type { Caches } from './caches/caches.ts';
-import type { Concerns, ControllerContext, ControllerDefinition } from './controller.ts';
+import type { Concerns, ControllerContext, ControllerDefinition } from './framework/controller.ts';
 import type { HealthBoard } from './health/board.ts';
 
 /** The parts of a controller's context that outlive a term. */

@@ -17,7 +17,7 @@ import { createEveryResource } from './caches/every-resource.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
 import { defaults } from './options.ts';
 import { runTerm } from './run-term.ts';
-import type { ControllerSettings } from './settings.ts';
+import type { ControllerSettings } from './framework/settings.ts';
 
 export interface ControllersOptions extends Partial<ControllerSettings> {
   /** The caller owns the client, and must close it. */

@@ -12,7 +12,7 @@ import {
   validatingAdmissionPolicies,
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 export const admissionPolicyStatusController: ControllerDefinition = {
   name: 'validatingadmissionpolicy-status-controller',

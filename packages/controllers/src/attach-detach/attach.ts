@@ -2,7 +2,7 @@
 import { type Node, type VolumeAttachment, isTerminating, nodes, volumeAttachments } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 import { readLive } from '../caches/live-read.ts';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import type { AttachmentWriter } from './attachment-writer.ts';
 import { isListed, isManaged, writeListing } from './node-volumes.ts';
 import { type Use, attachmentFor } from './volume.ts';

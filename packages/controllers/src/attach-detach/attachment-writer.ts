@@ -5,7 +5,7 @@
 import { ApiError, type VolumeAttachment, volumeAttachments } from '@flotilla/api';
 import { isAlreadyExists } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 
 export interface AttachmentWriter {

@@ -5,7 +5,7 @@
 import { type Node, type VolumeAttachment, nodes, volumeAttachments } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
 import { isManaged, writeListing } from './node-volumes.ts';

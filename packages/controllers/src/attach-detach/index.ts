@@ -18,7 +18,7 @@ import {
   volumeAttachments,
 } from '@flotilla/api';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { byNode } from '../pod/by-node.ts';
 import { byClaim } from '../volume-protection/claims-of-pod.ts';
 import { createAttacher, isAttached } from './attach.ts';

@@ -6,7 +6,7 @@
 import { createHmac } from 'node:crypto';
 import { type BootstrapToken, type Secret, bootstrapTokenOf, configMaps, deepEqual, secrets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const clusterInfo = 'kube-public/cluster-info';
 const signaturePrefix = 'jws-kubeconfig-';

@@ -11,7 +11,7 @@ import {
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { kubeletClientProblem, kubeletClientSigner } from '../certificate-signing/signers.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 /** The time until a request is checked again: its requester may get the right later. */
 const askAgainMs = 60_000;

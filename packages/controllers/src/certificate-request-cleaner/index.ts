@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const hourMs = 60 * 60 * 1000;
 const doneMs = hourMs;

@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type CertificateTemplate, signCertificate } from '@flotilla/base/certificate-signing';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { signers } from './signers.ts';
 import { x509Usages } from './usages.ts';
 import { validityOf } from './validity.ts';

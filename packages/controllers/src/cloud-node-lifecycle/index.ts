@@ -1,7 +1,7 @@
 /** Asks the cloud provider about nodes that are not ready. A node is tainted while its machine is shut down, and deleted when it is gone. */
 import { type Node, nodes } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { type ControllerDefinition, nothingToDo } from '../controller.ts';
+import { type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
 
 const shutdownTaint = { key: 'node.cloudprovider.kubernetes.io/shutdown', effect: 'NoSchedule' } as const;

@@ -2,7 +2,7 @@
 import { type Node, nodes } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { Instance } from '../cloud/provider.ts';
-import { type ControllerDefinition, nothingToDo } from '../controller.ts';
+import { type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 const uninitializedTaint = 'node.cloudprovider.kubernetes.io/uninitialized';
 

@@ -1,7 +1,7 @@
 /** The jobs of a cron job: their results, and which finished ones may be deleted. */
 import { type CronJob, type CronJobStatus, type Job, type ObjectReference, jobs } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { conditionOf, isOver } from '../job/outcome.ts';
 
 /** The status that follows from the jobs: which jobs still run, and when one last succeeded. */

@@ -16,7 +16,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { isOver } from '../job/outcome.ts';
 import { byController } from '../ownership/indexes.ts';
 import { nothingSelected, ownersOf } from '../ownership/owner-kind.ts';

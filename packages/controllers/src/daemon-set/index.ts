@@ -15,7 +15,7 @@ import {
   scaledValue,
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { availableInMs, isReady } from '../pod/state.ts';

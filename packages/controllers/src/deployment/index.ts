@@ -1,7 +1,7 @@
 /** Deployment: moves the pods from the old template's ReplicaSets to the new one's, within the Deployment's limits. */
 import { deployments, pods, replicaSets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { controllerAmong, dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { createStatusWriter } from '../ownership/status-writer.ts';

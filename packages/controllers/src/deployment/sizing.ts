@@ -4,7 +4,7 @@
  */
 import { type Deployment, type ReplicaSet, deepEqual, replicaSets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import type { OwnWrites } from '../ownership/own-writes.ts';
 import { sizeAnnotations } from './annotations.ts';
 import { replicasOf } from './bounds.ts';

@@ -4,7 +4,7 @@
  */
 import { isFinished, isTerminating, pods, resourceClaims, resourceSlices } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { markPod, removePod } from '../pod/removal.ts';
 import { type ResourceClaim, byResourceClaim, resourceClaimsOf } from '../resource-claim/claims-of-pod.ts';
 import { claimsByPool, evictionTimeMs, slicesByPool } from './eviction-time.ts';

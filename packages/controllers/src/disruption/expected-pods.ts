@@ -2,7 +2,7 @@
 import { type KubeObject, type Pod, controllerOf, deployments, parseApiVersion, replicaSets } from '@flotilla/api';
 import { isNotFound, readScale } from '@flotilla/api-client';
 import { resourceOfKind } from '../caches/every-resource.ts';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { controllerAmong } from '../ownership/owner-kind.ts';
 
 /** @throws when an owner has no size, because the budget cannot be computed then. */

@@ -21,8 +21,8 @@ import {
 import { isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { CachedResource } from '../caches/every-resource.ts';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
-import { selectedPods } from '../pod/by-label.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
+import { selectedPods } from '../pod/indexes.ts';
 import { isReady } from '../pod/state.ts';
 import { expectedPods } from './expected-pods.ts';
 

@@ -14,10 +14,10 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import type { AddressFamily } from '../endpoint-slice/endpoints.ts';
 import { managedByLabel, serviceNameLabel } from '../endpoint-slice/labels.ts';
-import { sliceName } from '../endpoint-slice/slice-name.ts';
+import { sliceName } from '../endpoint-slice/metadata.ts';
 
 const managedByThisController = 'endpointslicemirroring-controller.k8s.io';
 const skipLabel = 'endpointslice.kubernetes.io/skip-mirror';

@@ -14,13 +14,13 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches, Index } from '../caches/caches.ts';
-import type { Concerns, ControllerDefinition } from '../controller.ts';
+import type { Concerns, ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
-import { labelValues, selectedPods } from '../pod/by-label.ts';
+import { labelValues, selectedPods } from '../pod/indexes.ts';
 import { type AddressFamily, endpointGroups } from './endpoints.ts';
 import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabel } from './labels.ts';
 import { type PlacedSlice, hasPorts, place } from './placement.ts';
-import { sliceName } from './slice-name.ts';
+import { sliceName } from './metadata.ts';
 
 /** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;

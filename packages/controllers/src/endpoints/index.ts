@@ -14,11 +14,11 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { endpointGroups } from '../endpoint-slice/endpoints.ts';
 import { servicesOf } from '../endpoint-slice/index.ts';
 import { headlessLabel } from '../endpoint-slice/labels.ts';
-import { selectedPods } from '../pod/by-label.ts';
+import { selectedPods } from '../pod/indexes.ts';
 
 export const managedByLabel = 'endpoints.kubernetes.io/managed-by';
 const managedByThisController = 'endpoint-controller';

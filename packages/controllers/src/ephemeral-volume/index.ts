@@ -11,7 +11,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { ephemeralClaimName } from '../volume-protection/claims-of-pod.ts';
 
 function needsClaims(pod: Pod): boolean {

@@ -5,10 +5,10 @@
  */
 import { type KubeObject, deepEqual, namespaces } from '@flotilla/api';
 import type { Requeue } from '@flotilla/api-client';
-import { type BlockedDeletions, blockedDeletions, someOf } from '../blocked-deletions.ts';
+import { type BlockedDeletions, blockedDeletions, someOf } from '../framework/blocked-deletions.ts';
 import { wordOf } from '../caches/caches.ts';
 import type { CachedResource } from '../caches/every-resource.ts';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { type Collector, createCollector, foregroundFinalizer, orphanFinalizer } from './deletion.ts';
 import { type Graph, type Placed, createGraph, graphKey } from './graph.ts';
 

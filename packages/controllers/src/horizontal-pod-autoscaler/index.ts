@@ -15,7 +15,7 @@ import {
 import { messageOf } from '@flotilla/base';
 import { wordOf } from '../caches/caches.ts';
 import { resourceOfKind } from '../caches/every-resource.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { type Decision, decisionByBounds, decisionByLoad } from './decision.ts';
 import { createMetricsReader } from './metrics.ts';
 import { type Memory, type Round, ableToScale, report, warn } from './round.ts';

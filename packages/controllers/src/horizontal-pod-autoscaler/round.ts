@@ -1,7 +1,7 @@
 /** One check of an autoscaler, and what it writes: the status, and events. */
 import { type autoscalingV2, horizontalPodAutoscalers, sameWhenStored, timestamp } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import type { Condition } from './decision.ts';
 import type { MetricsReader } from './metrics.ts';
 import type { Proposal } from './proposals.ts';

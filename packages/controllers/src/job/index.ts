@@ -17,7 +17,7 @@ import {
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { type OwnWrites, createOwnWrites } from '../ownership/own-writes.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';

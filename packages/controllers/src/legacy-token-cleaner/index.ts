@@ -18,7 +18,7 @@ import {
   serviceAccounts,
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { accountKeyOf } from '../service-account-token/index.ts';
 
 const { lastUsed: lastUsedLabel, invalidSince: invalidSinceLabel } = legacyTokenLabels;

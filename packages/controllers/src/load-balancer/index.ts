@@ -7,7 +7,7 @@ import { keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
-import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../controller.ts';
+import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 /** The time until a service that got no load balancer is tried again. */
 const retryMs = 10_000;

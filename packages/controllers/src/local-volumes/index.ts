@@ -19,9 +19,9 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
-import type { LocalVolumes } from '../settings.ts';
+import type { LocalVolumes } from '../framework/settings.ts';
 
 /** Keeps a volume until its directory is removed, no matter who deletes the volume. */
 const finalizer = 'external-provisioner.volume.kubernetes.io/finalizer';

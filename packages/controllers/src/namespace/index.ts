@@ -4,8 +4,8 @@
  */
 import { type Namespace, namespaceFinalizer, namespaces, timestamp } from '@flotilla/api';
 import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
-import { blockedDeletions } from '../blocked-deletions.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import { blockedDeletions } from '../framework/blocked-deletions.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { contentConditions, troublesText } from './conditions.ts';
 import { type Content, deleteContent, isEmpty } from './content.ts';
 

@@ -1,7 +1,7 @@
 /** Reads the flags that say which addresses pods have. */
 import { parseAddressRange } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { ClusterCidr } from '../settings.ts';
+import type { ClusterCidr } from '../framework/settings.ts';
 
 /** A range is split into at most 2^16 parts, as in Kubernetes. More is probably a mistake in the flags. */
 const partBitsMax = 16;

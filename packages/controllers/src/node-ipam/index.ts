@@ -1,7 +1,7 @@
 /** Gives each node its ranges of pod addresses, one for each family of `--cluster-cidr`. A node keeps its ranges as long as it exists. */
 import { type Node, nodes } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { partsOf } from './parts.ts';
 
 /** The time until a node that found no free range is tried again. */

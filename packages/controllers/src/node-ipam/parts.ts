@@ -4,7 +4,7 @@
  */
 import { type AddressRange, addressRangeText, parseAddressRange } from '@flotilla/api';
 import { assert } from '@flotilla/base';
-import type { ClusterCidr } from '../settings.ts';
+import type { ClusterCidr } from '../framework/settings.ts';
 
 export interface Parts {
   readonly family: AddressRange['family'];

@@ -5,7 +5,7 @@
  */
 import { type Lease, type Node, type Pod, leases, nodes, pods, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { byNode } from '../pod/by-node.ts';
 import { markPod } from '../pod/removal.ts';
 import { isReady } from '../pod/state.ts';

@@ -5,7 +5,7 @@
 import { type Node, deepEqual, nodes, timestamp } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import type { Route } from '../cloud/provider.ts';
-import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../controller.ts';
+import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 /** The only key: a range may pass from one node to another, so all routes are compared at once. */
 const everyRoute = '*';

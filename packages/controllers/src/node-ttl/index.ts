@@ -4,7 +4,7 @@
  */
 import { nodes } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const annotation = 'node.alpha.kubernetes.io/ttl';
 

@@ -1,7 +1,7 @@
 /** Removes a finalizer from an object, so that its deletion can finish. */
 import type { KubeObject } from '@flotilla/api';
 import { type ResourceType, isNotFound } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 
 interface Held<T extends KubeObject> {
   readonly type: ResourceType<T>;

@@ -15,7 +15,7 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
-import type { Concerns, ControllerContext } from '../controller.ts';
+import type { Concerns, ControllerContext } from '../framework/controller.ts';
 import { claim } from './claim.ts';
 import { byController, uncontrolled } from './indexes.ts';
 

@@ -22,7 +22,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, isUnreachable } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from './own-writes.ts';
 import { slowStart } from './slow-start.ts';
 

@@ -8,7 +8,7 @@
  */
 import { type Kind, type KubeObject, sameWhenStored } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from './own-writes.ts';
 
 const waitPerWrite = 10;

@@ -5,7 +5,7 @@
 import { type Node, type Pod, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
 import { byNode } from '../pod/by-node.ts';

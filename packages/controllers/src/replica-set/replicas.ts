@@ -11,7 +11,7 @@ import {
   pods,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { scalePods, unscaled } from '../ownership/exact-pods.ts';
 import { type OwnerKind, dependentsOf, ownersOf } from '../ownership/owner-kind.ts';
 import { createPodWriter } from '../ownership/pod-writer.ts';

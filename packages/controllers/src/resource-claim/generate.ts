@@ -13,7 +13,7 @@ import {
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { byController } from '../ownership/indexes.ts';
 import type { OwnWrites } from '../ownership/own-writes.ts';
 import type { ResourceClaim } from './claims-of-pod.ts';

@@ -12,9 +12,9 @@ import {
   resourceClaims,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { blockedDeletions } from '../blocked-deletions.ts';
+import { blockedDeletions } from '../framework/blocked-deletions.ts';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { byController } from '../ownership/indexes.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { type ResourceClaim, byResourceClaim } from './claims-of-pod.ts';

@@ -12,9 +12,9 @@ import {
   type resourceV1,
 } from '@flotilla/api';
 import { type Requeue, isNotFound } from '@flotilla/api-client';
-import { type BlockedDeletions, someOf } from '../blocked-deletions.ts';
+import { type BlockedDeletions, someOf } from '../framework/blocked-deletions.ts';
 import { readLive } from '../caches/live-read.ts';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
 import { type ResourceClaim, resourceClaimsOf } from './claims-of-pod.ts';
 

@@ -17,7 +17,7 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, isNotFound, keyOf } from '@flotilla/api-client';
 import type { CachedResource } from '../caches/every-resource.ts';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { countedStatus, limits } from './usage.ts';
 
 /** Changes that come together are counted once. */

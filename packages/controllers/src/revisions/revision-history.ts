@@ -14,7 +14,7 @@ import {
   podTemplateHash,
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { type OwnerKind, dependentsOf } from '../ownership/owner-kind.ts';
 
 export const revisionLabel = 'controller-revision-hash';

@@ -1,7 +1,7 @@
 /** Each namespace has a ConfigMap `kube-root-ca.crt`: pods use it to verify the API server. */
 import { type ConfigMap, configMaps, deepEqual, namespaces } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const name = 'kube-root-ca.crt';
 

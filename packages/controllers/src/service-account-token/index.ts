@@ -7,7 +7,7 @@ import { type Secret, type ServiceAccount, secrets, serviceAccounts } from '@flo
 import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
 import { type SigningKey, readSigningKey } from '@flotilla/base/token-signing';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const tokenType = 'kubernetes.io/service-account-token';
 const nameAnnotation = 'kubernetes.io/service-account.name';

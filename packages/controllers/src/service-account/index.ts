@@ -1,7 +1,7 @@
 /** Creates the service account `default` in each namespace. Pods that name no account use it. */
 import { namespaces, serviceAccounts } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const name = 'default';
 

@@ -13,7 +13,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 import { claimName, memberName, ordinalOf } from './members.ts';
 import { isWithin } from './plan.ts';
 

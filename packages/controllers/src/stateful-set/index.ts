@@ -11,7 +11,7 @@ import {
   statefulSets,
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodEventTexts, type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { availableInMs } from '../pod/state.ts';

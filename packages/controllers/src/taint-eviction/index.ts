@@ -6,7 +6,7 @@
  */
 import { type Node, type Pod, type Taint, controllerOf, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { unreachableTaint } from '../node-lifecycle/taints.ts';
 import { byNode } from '../pod/by-node.ts';
 import { markPod, removePod } from '../pod/removal.ts';

@@ -1,7 +1,7 @@
 /** Deletes bootstrap tokens that have expired. */
 import { type Secret, bootstrapTokenOf, secrets } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 function endMsOf(secret: Secret): number {
   const token = secret.metadata.namespace === 'kube-system' ? bootstrapTokenOf(secret) : undefined;

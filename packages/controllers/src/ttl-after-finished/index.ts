@@ -1,7 +1,7 @@
 /** TTL after finished: deletes a job and its pods `ttlSecondsAfterFinished` after the job has finished. */
 import { type Job, jobs } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { conditionOf } from '../job/outcome.ts';
 
 export const ttlAfterFinishedController: ControllerDefinition = {

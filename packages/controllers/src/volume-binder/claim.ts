@@ -19,7 +19,7 @@ import {
   storageClasses,
   volumeMismatch,
 } from '@flotilla/api';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 
 const provisionerAnnotations = [
   'volume.beta.kubernetes.io/storage-provisioner',

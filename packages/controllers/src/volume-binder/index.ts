@@ -5,7 +5,7 @@
 import { type PersistentVolume, persistentVolumeClaims, persistentVolumes, storageClasses } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { bindClaim } from './claim.ts';
 import { settleVolume } from './volume.ts';
 

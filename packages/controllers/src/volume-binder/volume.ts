@@ -7,7 +7,7 @@ import {
   provisionedByAnnotation,
 } from '@flotilla/api';
 import { isNotFound, nameKey } from '@flotilla/api-client';
-import type { ControllerContext } from '../controller.ts';
+import type { ControllerContext } from '../framework/controller.ts';
 
 export async function settleVolume(
   context: ControllerContext,

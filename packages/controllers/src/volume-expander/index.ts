@@ -14,7 +14,7 @@ import {
   provisionedByAnnotation,
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
-import type { ControllerContext, ControllerDefinition } from '../controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 
 export const volumeExpander: ControllerDefinition = {
   name: 'persistentvolume-expander-controller',

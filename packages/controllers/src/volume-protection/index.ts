@@ -16,9 +16,9 @@ import {
   volumeAttributesClasses,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { blockedDeletions, someOf } from '../blocked-deletions.ts';
+import { blockedDeletions, someOf } from '../framework/blocked-deletions.ts';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../controller.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
 import { byClaim } from './claims-of-pod.ts';
 

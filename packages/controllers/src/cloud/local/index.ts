@@ -2,7 +2,7 @@
 import { hostname, machine } from 'node:os';
 import { OperatingError, parseIpv4Range } from '@flotilla/base';
 import type { CloudProvider, Instances } from '../provider.ts';
-import { localLoadBalancers } from './load-balancers.ts';
+import { localLoadBalancers } from '../local.ts';
 
 const instances: Instances = {
   describe: ({ metadata }) =>

@@ -1,5 +1,5 @@
 import type { KeyPair } from '@flotilla/base/certificate-signing';
-import type { CloudProvider } from './cloud/provider.ts';
+import type { CloudProvider } from '../cloud/provider.ts';
 
 /** A range of addresses from which each node gets a part for its pods. */
 export interface ClusterCidr {

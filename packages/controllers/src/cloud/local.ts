@@ -5,7 +5,7 @@
 import type { Service } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text } from '@flotilla/base';
-import type { LoadBalancers } from '../provider.ts';
+import type { LoadBalancers } from './provider.ts';
 
 export function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]): LoadBalancers {
   /** Service → the address that it got in this term; its status may not show the address yet. */

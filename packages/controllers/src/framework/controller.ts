@@ -9,8 +9,8 @@
 import type { KubeObject } from '@flotilla/api';
 import type { ApiClient, EventRecorder, Reconcile, ResourceType, WorkQueue } from '@flotilla/api-client';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
-import type { Caches } from './caches/caches.ts';
-import type { EveryResource } from './caches/every-resource.ts';
+import type { Caches } from '../caches/caches.ts';
+import type { EveryResource } from '../caches/every-resource.ts';
 import type { ControllerSettings } from './settings.ts';
 
 /** `outdated` is the state before an update. The keys that it concerned must be reconciled too. */
