@@ -2,13 +2,13 @@
 import { type VNode, render } from 'preact';
 import { pathOf } from './objects/kinds.ts';
 import { EventsPage } from './pages/events.tsx';
-import { ObjectPage } from './pages/object.tsx';
+import { ObjectPage } from './pages/object/page.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PodsPage } from './pages/pods.tsx';
 import { WorkloadsPage } from './pages/workloads.tsx';
 import { NamespaceChoice } from './parts/namespace-choice.tsx';
 import { ThemeSwitch } from './parts/theme-switch.tsx';
-import { linkTo, useRoute } from './route.ts';
+import { linkTo, useRoute } from './objects/route.ts';
 
 const pages = [
   { page: 'overview', title: 'Overview', Page: OverviewPage },

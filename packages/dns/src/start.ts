@@ -8,7 +8,7 @@ import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Running, createTaskGroup, systemClock } from '@flotilla/base';
 import { followCluster } from './cluster/records.ts';
 import { createZone } from './cluster/zone.ts';
-import { createForwarder } from './outside/forwarder.ts';
+import { createForwarder } from './upstream/forwarder.ts';
 import { listen } from './server/listeners.ts';
 import { createResponder } from './server/responder.ts';
 

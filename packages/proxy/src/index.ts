@@ -2,7 +2,7 @@
 export { proxyModeOf, proxyOptions } from './options.ts';
 export { type PodRules, type PolicyInput, podRules } from './policy/pod-rules.ts';
 export { type Proxy, type ProxyOptions, startProxy } from './proxy.ts';
-export { isPortRefused, substitutePortOf } from './substitute-port.ts';
+export { isPortRefused, substitutePortOf } from './table/substitute-port.ts';
 export type { Protocol, Route, RouteTable } from './table/route.ts';
 export { type ServiceTableInput, serviceTable } from './table/service-table.ts';
 export { type PortHolder, type PortHolderOptions, holdPort } from './userspace/port-holder.ts';

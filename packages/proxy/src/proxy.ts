@@ -19,7 +19,7 @@ import {
   type Logger,
   type Running,
 } from '@flotilla/base';
-import type { Dataplane, RouteNotices } from './dataplane.ts';
+import type { Dataplane, RouteNotices } from './table/dataplane.ts';
 import { createHealthServers, healthChecks } from './health-checks.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
 import type { ProxyMode } from './options.ts';

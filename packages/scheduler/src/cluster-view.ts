@@ -19,7 +19,7 @@ import type { Nominations } from './framework/nominations.ts';
 import type { NodeTable } from './nodes/node-table.ts';
 import { requestsOf } from './nodes/pod-requests.ts';
 import type { SchedulingQueue } from './queue/scheduling-queue.ts';
-import { storageKinds } from './scheduling-kinds.ts';
+import { storageKinds } from './framework/scheduling-kinds.ts';
 
 export interface ClusterView {
   /** Counts a pod on a node before the store shows it there. */

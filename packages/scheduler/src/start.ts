@@ -29,7 +29,7 @@ import type { SchedulerMetrics } from './metrics.ts';
 import { leanPod } from './nodes/lean-pod.ts';
 import { createPodReports } from './pod-reports.ts';
 import { runScheduler } from './scheduler.ts';
-import { schedulingKinds } from './scheduling-kinds.ts';
+import { schedulingKinds } from './framework/scheduling-kinds.ts';
 
 export interface StartSchedulerOptions {
   /** The caller closes the client, after the scheduler. */

@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Health, healthOf } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
-import { linkTo } from '../route.ts';
+import { linkTo } from '../objects/route.ts';
 import type { Reading } from '../server/use-repeated.ts';
 
 export function Link({ to }: { readonly to: Reference }): VNode {

@@ -2,7 +2,7 @@
  * Answers from the cluster, by the bytes of their questions: most questions are asked again and again. All are forgotten when the cluster
  * changes, so that an answer is never older than the caches.
  */
-import { isSmallEnoughToKeep } from '../outside/message.ts';
+import { isSmallEnoughToKeep } from '../protocol/message.ts';
 
 export interface AnswerCache {
   find(question: Buffer): Buffer | undefined;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type Socket as DatagramSocket, type SocketOptions, createSocket } from 'node:dgram';
 import { type Server, type Socket, createServer } from 'node:net';
 import { type EndStep, type Logger, codeOf, messageOf } from '@flotilla/base';
-import { readMessages, withLength } from './tcp-messages.ts';
+import { readMessages, withLength } from '../protocol/transports.ts';
 import type { Protocol, Responder } from './responder.ts';
 
 export interface ListenOptions {

@@ -5,8 +5,8 @@
 import { randomInt } from 'node:crypto';
 import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet, type Question } from 'dns-packet';
 import { type Zone, ttl } from '../cluster/zone.ts';
-import type { Forwarder } from '../outside/forwarder.ts';
-import { responseCodeBits } from '../outside/message.ts';
+import type { Forwarder } from '../upstream/forwarder.ts';
+import { responseCodeBits } from '../protocol/message.ts';
 import { truncatedToFit } from './truncation.ts';
 import { createAnswerCache } from './answer-cache.ts';
 

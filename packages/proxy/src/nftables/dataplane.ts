@@ -1,6 +1,6 @@
 /** The dataplane in the kernel: connections go to their endpoints without passing any process, and the rules outlive this one. */
 import { type IpFamily, type Logger, ipFamilyOf, messageOf } from '@flotilla/base';
-import type { Dataplane, RouteNotices } from '../dataplane.ts';
+import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import type { RouteTable } from '../table/route.ts';
 import { createDeadEndpointTable } from './dead-endpoints.ts';
 import { createNftTable, nftProblem } from './nft-table.ts';

@@ -10,7 +10,7 @@
  * The drawn number is the mark of the connection, and its high bits tell later rules about the route. Services with session affinity have chains of their own, because each endpoint remembers its clients.
  */
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
-import { addressRanges, addressText, merged } from '../ranges.ts';
+import { addressRanges, addressText, merged } from '../table/ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
 import { type FamilySyntax, familySyntax } from './family-syntax.ts';

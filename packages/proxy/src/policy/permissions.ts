@@ -2,7 +2,7 @@
  * The traffic that NetworkPolicies allow to and from a pod, as plain numbers: all ports or some ports for each range of addresses. Ranges
  * never overlap, because sets of nftables don't accept overlapping ranges.
  */
-import { type Range, merged } from '../ranges.ts';
+import { type Range, merged } from '../table/ranges.ts';
 
 export interface Permission {
   readonly peers: readonly Range[];

@@ -12,7 +12,7 @@ import {
   requirementsOf,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, ipNumber } from '@flotilla/base';
-import { type Range, addressRanges, includes, without } from '../ranges.ts';
+import { type Range, addressRanges, includes, without } from '../table/ranges.ts';
 import { type Allowed, type Permission, type PortPermission, allowedBy } from './permissions.ts';
 
 export interface PolicyInput {

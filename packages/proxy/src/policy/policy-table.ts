@@ -6,7 +6,7 @@ import type { IpFamily } from '@flotilla/base';
 import { type FamilySyntax, familySyntax } from '../nftables/family-syntax.ts';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import type { Part } from '../nftables/ruleset.ts';
-import { addressText, portText } from '../ranges.ts';
+import { addressText, portText } from '../table/ranges.ts';
 import type { Allowed } from './permissions.ts';
 import { type PolicyInput, podRules } from './pod-rules.ts';
 import { unknownPods } from './unknown-pods.ts';

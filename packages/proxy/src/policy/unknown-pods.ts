@@ -2,7 +2,7 @@
  * The rules know a pod by the address in its status, and its containers may run before the proxy has seen that address. Any policy might
  * select such a pod. So the node's unknown addresses are closed in each direction for which there is a policy.
  */
-import { type Range, addressRanges, includes, merged } from '../ranges.ts';
+import { type Range, addressRanges, includes, merged } from '../table/ranges.ts';
 import { type PolicyInput, isolates, placesOf } from './pod-rules.ts';
 
 export interface UnknownPods {

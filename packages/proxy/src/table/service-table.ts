@@ -17,7 +17,7 @@ import {
   portEndpoints,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, shortIpv6 } from '@flotilla/base';
-import { substitutePortOf } from '../substitute-port.ts';
+import { substitutePortOf } from './substitute-port.ts';
 import { hostPortRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
 import { type NodePlace, usableEndpoints } from './usable-endpoints.ts';

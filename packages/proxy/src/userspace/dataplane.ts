@@ -1,6 +1,6 @@
 /** The dataplane for every user and system: a forwarder in this process for each route. */
 import { type Clock, type Logger, type NetworkAccess, messageOf, ownNetwork } from '@flotilla/base';
-import type { Dataplane, RouteNotices } from '../dataplane.ts';
+import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import { type Route, routeKey } from '../table/route.ts';
 import type { Forwarder, ForwarderContext } from './forwarder.ts';
 import { createTcpForwarder } from './tcp-forwarder.ts';

@@ -3,7 +3,7 @@
  * next one is tried when the first does not answer.
  */
 import type { Clock } from '@flotilla/base';
-import { isInRanges } from '../ranges.ts';
+import { isInRanges } from '../table/ranges.ts';
 import { type Endpoint, type Route, endpointKey } from '../table/route.ts';
 
 interface EndpointChoice {

@@ -7,8 +7,8 @@ import {
   isForbiddenTarget,
   isLoopbackAddress,
 } from '@flotilla/base';
-import type { RouteNotices } from '../dataplane.ts';
-import { isInRanges } from '../ranges.ts';
+import type { RouteNotices } from '../table/dataplane.ts';
+import { isInRanges } from '../table/ranges.ts';
 import type { Endpoint, Protocol, Route } from '../table/route.ts';
 
 export interface Forwarder {

@@ -3,7 +3,7 @@
  * the holder's process is gone.
  */
 import { codeOf, messageOf, type Clock, type Timer } from '@flotilla/base';
-import type { Denial } from '../dataplane.ts';
+import type { Denial } from '../table/dataplane.ts';
 import { type PortGuard, guardPort, watchGuard } from './port-guard.ts';
 
 export interface PortHolderOptions {

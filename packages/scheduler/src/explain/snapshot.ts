@@ -20,7 +20,7 @@ import { type Randomness, createManualClock, silentLogger, systemRandomness } fr
 import { Nominations } from '../framework/nominations.ts';
 import type { PluginContext } from '../framework/plugin-context.ts';
 import { NodeTable } from '../nodes/node-table.ts';
-import { schedulingKinds } from '../scheduling-kinds.ts';
+import { schedulingKinds } from '../framework/scheduling-kinds.ts';
 
 export interface ClusterSnapshot {
   /** The objects of a kind by plural; only kinds that scheduling reads. */

@@ -4,7 +4,7 @@
  */
 import type { Clock, Logger } from '@flotilla/base';
 import type { Protocol } from '../server/responder.ts';
-import { ageAnswer, isSmallEnoughToKeep, lifetimeSeconds, questionKey } from './message.ts';
+import { ageAnswer, isSmallEnoughToKeep, lifetimeSeconds, questionKey } from '../protocol/message.ts';
 import { askServer } from './upstream.ts';
 
 export interface Forwarder {

@@ -2,7 +2,7 @@
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { pathOf, referenceTo } from '../objects/kinds.ts';
+import { pathOf, referenceTo } from '../../objects/kinds.ts';
 import { useContainerChoice } from './container-choice.tsx';
 
 export function Terminal({ pod }: { readonly pod: Pod }): VNode {

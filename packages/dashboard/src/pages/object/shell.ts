@@ -2,7 +2,7 @@
 import type { Status } from '@flotilla/api';
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
-import { openSocket } from '../server/request.ts';
+import { openSocket } from '../../server/request.ts';
 
 const channels = { input: 0, status: 3, size: 4 } as const;
 const command = ['sh', '-c', 'export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh'];

@@ -3,7 +3,7 @@
  * `#/pods?namespace=shop` is a page, `#/Pod/shop/web-1/logs` a tab of an object.
  */
 import { useEffect, useState } from 'preact/hooks';
-import { type Reference, isKindName } from './objects/kinds.ts';
+import { type Reference, isKindName } from './kinds.ts';
 
 export type Place = { readonly page: string } | { readonly object: Reference; readonly tab: string };
 

@@ -1,15 +1,15 @@
 /** The page of one object, with its tabs. */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { healthOf } from '../objects/health.ts';
-import { type Reference, isKind } from '../objects/kinds.ts';
-import { Problems, State } from '../parts/marks.tsx';
-import { linkTo } from '../route.ts';
-import { useObjects } from '../server/use-objects.ts';
-import { Logs } from '../tabs/logs.tsx';
-import { Summary } from '../tabs/summary.tsx';
-import { Terminal } from '../tabs/terminal.tsx';
-import { Yaml } from '../tabs/yaml.tsx';
+import { healthOf } from '../../objects/health.ts';
+import { type Reference, isKind } from '../../objects/kinds.ts';
+import { Problems, State } from '../../parts/marks.tsx';
+import { linkTo } from '../../objects/route.ts';
+import { useObjects } from '../../server/use-objects.ts';
+import { Logs } from './logs.tsx';
+import { Summary } from './summary.tsx';
+import { Terminal } from './terminal.tsx';
+import { Yaml } from './yaml.tsx';
 
 function tabsOf(
   object: KubeObject,

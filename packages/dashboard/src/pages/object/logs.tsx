@@ -2,10 +2,10 @@
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { pathOf, referenceTo } from '../objects/kinds.ts';
-import { Problems } from '../parts/marks.tsx';
-import { request } from '../server/request.ts';
-import { type Reader, useRepeated } from '../server/use-repeated.ts';
+import { pathOf, referenceTo } from '../../objects/kinds.ts';
+import { Problems } from '../../parts/marks.tsx';
+import { request } from '../../server/request.ts';
+import { type Reader, useRepeated } from '../../server/use-repeated.ts';
 import { useContainerChoice } from './container-choice.tsx';
 
 /** Older output is dropped. */

@@ -1,14 +1,14 @@
 /** The facts of an object, its conditions, the pods that it holds, and its events. */
 import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
-import { type Condition, conditionsOf } from '../objects/health.ts';
-import { podsByWorkload } from '../objects/holdings.ts';
-import { isKind, isKindName } from '../objects/kinds.ts';
-import { EventsPage } from '../pages/events.tsx';
-import { PodList, PodsPage } from '../pages/pods.tsx';
-import { type Column, Table } from '../parts/list.tsx';
-import { Age, Link } from '../parts/marks.tsx';
-import { isWorkload, useWorkloads } from '../server/use-workloads.ts';
+import { type Condition, conditionsOf } from '../../objects/health.ts';
+import { podsByWorkload } from '../../objects/holdings.ts';
+import { isKind, isKindName } from '../../objects/kinds.ts';
+import { EventsPage } from '../events.tsx';
+import { PodList, PodsPage } from '../pods.tsx';
+import { type Column, Table } from '../../parts/list.tsx';
+import { Age, Link } from '../../parts/marks.tsx';
+import { isWorkload, useWorkloads } from '../../server/use-workloads.ts';
 
 const conditionColumns: readonly Column<Condition>[] = [
   {

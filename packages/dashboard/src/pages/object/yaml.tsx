@@ -6,8 +6,8 @@ import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { stringify } from 'yaml';
-import { pathOf, referenceTo } from '../objects/kinds.ts';
-import { request, sentenceOf } from '../server/request.ts';
+import { pathOf, referenceTo } from '../../objects/kinds.ts';
+import { request, sentenceOf } from '../../server/request.ts';
 
 interface Verdict {
   readonly tone: 'good' | 'waiting' | 'bad';

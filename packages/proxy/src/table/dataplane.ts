@@ -1,5 +1,5 @@
 /** A dataplane: it applies a table of routes to the network. */
-import type { Route, RouteTable } from './table/route.ts';
+import type { Route, RouteTable } from './route.ts';
 
 export interface Denial {
   /** One CamelCase word for an event. */
