@@ -10,7 +10,7 @@ export {
   rowOf,
   txnOutput,
   txnRequest,
-} from './clients/requests.ts';
+} from './linearizability/requests.ts';
 export { leaseName } from './checks/entry-inputs.ts';
 export {
   type Compare,

@@ -1,9 +1,9 @@
 /** Calls of clients on the service tables of members, over the network between them. */
 import type { CallContext } from '@flotilla/wire';
 import type { Network } from '../network/network.ts';
-import type { Machine } from '../run/machine.ts';
-import type { MemberRun } from '../run/member-run.ts';
-import type { Services } from '../run/services.ts';
+import type { Machine } from '../machines/machine.ts';
+import type { MemberRun } from '../machines/member-run.ts';
+import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
 

@@ -3,7 +3,7 @@
  * majority can need its member before the member is replaced. No other change is requested until then.
  */
 import { isJoint } from '@flotilla/raft';
-import type { Machine } from '../run/machine.ts';
+import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type ClientContext, pass } from './client-context.ts';
 

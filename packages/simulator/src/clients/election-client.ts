@@ -7,12 +7,12 @@ import { clampInteger, etcdserverpb, fromId, toId, v3electionpb } from '@flotill
 import type { KeyState } from '../linearizability/etcd-model.ts';
 import { fencePrefix } from '../checks/fence-checks.ts';
 import { textOfBytes } from '../checks/entry-inputs.ts';
-import type { MemberRun } from '../run/member-run.ts';
-import type { Services } from '../run/services.ts';
+import type { MemberRun } from '../machines/member-run.ts';
+import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { revisionOf, txnRequest } from './requests.ts';
+import { revisionOf, txnRequest } from '../linearizability/requests.ts';
 import { decoded } from './streams.ts';
 
 type LeaderKey = v3electionpb.LeaderKey.$Properties;

@@ -2,8 +2,8 @@
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
 import { messageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
-import type { Machine } from '../run/machine.ts';
-import type { MemberRun } from '../run/member-run.ts';
+import type { Machine } from '../machines/machine.ts';
+import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { users } from './auth-client.ts';
 import { type CallResult, contextOf } from './calls.ts';
@@ -18,7 +18,7 @@ import {
   rangeRequest,
   txnOutput,
   txnRequest,
-} from './requests.ts';
+} from '../linearizability/requests.ts';
 
 const neverAborted = new AbortController().signal;
 

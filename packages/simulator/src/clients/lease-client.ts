@@ -7,7 +7,7 @@
 import { createAsyncQueue } from '@flotilla/base';
 import { checkpointStepMs } from '@flotilla/store';
 import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
-import type { Machine } from '../run/machine.ts';
+import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream, decoded } from './streams.ts';

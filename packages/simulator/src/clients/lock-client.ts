@@ -4,12 +4,12 @@
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3lockpb } from '@flotilla/wire';
 import { fencePrefix } from '../checks/fence-checks.ts';
-import type { Machine } from '../run/machine.ts';
-import type { Services } from '../run/services.ts';
+import type { Machine } from '../machines/machine.ts';
+import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { rangeRequest, txnRequest } from './requests.ts';
+import { rangeRequest, txnRequest } from '../linearizability/requests.ts';
 import { decoded } from './streams.ts';
 
 const lockName = Buffer.from('lock');

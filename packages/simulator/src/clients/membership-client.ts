@@ -7,11 +7,11 @@
  */
 import { messageOf } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
-import type { Fleet } from '../run/fleet.ts';
-import type { Machine } from '../run/machine.ts';
-import type { MemberRun } from '../run/member-run.ts';
-import { type ChangeName, type MembershipPlan, mostMembers } from '../run/membership-plan.ts';
-import type { Services } from '../run/services.ts';
+import type { Fleet } from '../machines/fleet.ts';
+import type { Machine } from '../machines/machine.ts';
+import type { MemberRun } from '../machines/member-run.ts';
+import { type ChangeName, type MembershipPlan, mostMembers } from '../plan/membership-plan.ts';
+import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Members } from '../checks/membership-model.ts';
 import { type CallResult, contextOf } from './calls.ts';

@@ -6,12 +6,12 @@
 import { createAsyncQueue } from '@flotilla/base';
 import { Encoded, clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { KeyEvent } from '../checks/ledger.ts';
-import type { MemberRun } from '../run/member-run.ts';
+import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream } from './streams.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { revisionOf, rowOf } from './requests.ts';
+import { revisionOf, rowOf } from '../linearizability/requests.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { seededRandomness } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { seedsFrom } from '../farm/farm.ts';
-import { type Plan, drawPlan } from '../run/plan.ts';
+import { type Plan, drawPlan } from '../plan/plan.ts';
 import { Chance } from '../environment/chance.ts';
 import { bodyAround } from './dormant.ts';
 import type { Mutant, SeedTrait } from './mutants.ts';

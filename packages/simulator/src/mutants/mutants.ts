@@ -2,8 +2,8 @@
  * Known bugs, each of which changes one expression of the compiled production code. A simulator that lets one of them
  * pass is blind to that kind of bug.
  */
-import type { ScenarioName } from '../run/scenario-names.ts';
-import type { ProfileName } from '../run/profiles.ts';
+import type { ScenarioName } from '../plan/scenario-names.ts';
+import type { ProfileName } from '../plan/profiles.ts';
 
 export interface Mutant {
   readonly name: string;

@@ -8,7 +8,7 @@
  * because clients have ended.
  */
 import type { Drive } from '../disk/drive.ts';
-import type { Plan } from './plan.ts';
+import type { Plan } from '../plan/plan.ts';
 
 export interface HealingBounds {
   readonly servesWithinMs: number;

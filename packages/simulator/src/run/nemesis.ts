@@ -4,8 +4,8 @@ import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
 import type { Trace } from '../environment/trace.ts';
-import type { Machine } from './machine.ts';
-import type { FaultName, Plan } from './plan.ts';
+import type { Machine } from '../machines/machine.ts';
+import type { FaultName, Plan } from '../plan/plan.ts';
 
 export interface NemesisOptions {
   readonly plan: Plan;

@@ -31,14 +31,14 @@ import { type MarkCounts, Marks } from '../environment/marks.ts';
 import { Scheduler } from '../environment/scheduler.ts';
 import { Trace } from '../environment/trace.ts';
 import { CatchingUp } from './catching-up.ts';
-import { Fleet } from './fleet.ts';
+import { Fleet } from '../machines/fleet.ts';
 import { healingBounds } from './healing.ts';
-import { Machine } from './machine.ts';
+import { Machine } from '../machines/machine.ts';
 import { Nemesis } from './nemesis.ts';
-import { type Plan, drawPlan } from './plan.ts';
+import { type Plan, drawPlan } from '../plan/plan.ts';
 import { Scenarios } from './scenarios.ts';
-import type { ProfileName } from './profiles.ts';
-import type { RunContext } from './run-context.ts';
+import type { ProfileName } from '../plan/profiles.ts';
+import type { RunContext } from '../machines/run-context.ts';
 
 /** Plain data: it also travels between threads. */
 export interface RunReport {

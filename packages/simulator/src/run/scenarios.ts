@@ -8,9 +8,9 @@ import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
 import type { Trace } from '../environment/trace.ts';
-import type { Machine } from './machine.ts';
-import type { Plan } from './plan.ts';
-import type { ScenarioName } from './scenario-names.ts';
+import type { Machine } from '../machines/machine.ts';
+import type { Plan } from '../plan/plan.ts';
+import type { ScenarioName } from '../plan/scenario-names.ts';
 
 export interface ScenariosOptions {
   readonly plan: Plan;

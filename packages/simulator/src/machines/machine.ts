@@ -17,7 +17,7 @@ import { DiskFaults } from './disk-faults.ts';
 import { DriveFailures, type EndKind } from './drive-failures.ts';
 import type { MemberRun } from './member-run.ts';
 import { memberEnvironmentOf } from './member-environment.ts';
-import { type FaultPoint, FaultPoints } from './fault-points.ts';
+import { type FaultPoint, FaultPoints } from '../plan/fault-points.ts';
 import { servicesOf } from './services.ts';
 import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
 import type { RunContext } from './run-context.ts';

@@ -3,7 +3,7 @@ import { type BrainSettings, brainSettings } from '@flotilla/brain';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { Chance } from '../environment/chance.ts';
 import { Machine } from './machine.ts';
-import { type Plan, slowButElecting } from './plan.ts';
+import { type Plan, slowButElecting } from '../plan/plan.ts';
 import type { RunContext } from './run-context.ts';
 
 const firstFreePort = 3000;

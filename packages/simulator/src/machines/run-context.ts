@@ -9,7 +9,7 @@ import type { PeerPorts } from '../network/peers.ts';
 import type { Marks } from '../environment/marks.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
 import type { Trace } from '../environment/trace.ts';
-import type { RaftLimits } from './plan.ts';
+import type { RaftLimits } from '../plan/plan.ts';
 
 export interface RunContext {
   readonly seed: number;

@@ -9,7 +9,7 @@ import type { Volume } from '../disk/volume.ts';
 import { startVirtualTransport } from '../network/virtual-transport.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { MemberRun } from './member-run.ts';
-import type { FaultPoints } from './fault-points.ts';
+import type { FaultPoints } from '../plan/fault-points.ts';
 import { checkApplied } from './state-checks.ts';
 import type { RunContext } from './run-context.ts';
 
