@@ -7,8 +7,8 @@
  * 4. It answers clients, once it has caught up.
  */
 import { type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
-import { discoverMembers } from './cluster/discovery.ts';
-import { settleMembership } from './cluster/joining.ts';
+import { discoverMembers } from './bootstrap/discovery.ts';
+import { settleMembership } from './bootstrap/joining.ts';
 import { openDisk } from './disk.ts';
 import { createShutdown } from './shutdown.ts';
 import { createGateway } from './gateway/gateway.ts';
@@ -16,7 +16,7 @@ import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
 import { createRoutes } from './http/routes.ts';
 import { startMember } from './member/member.ts';
-import { createBrainMetrics } from './metrics.ts';
+import { createBrainMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
 import { publish } from './publishing.ts';
 import { createServers, serveClients } from './servers.ts';
@@ -25,7 +25,7 @@ import { messageOverheadBytes } from './services/watch.ts';
 import { type BrainStatus, readingsOf, statusOf } from './status.ts';
 import { type BrainOptions, environmentOf } from './system-environment.ts';
 import { openMemberTls } from './tls/member-tls.ts';
-import { askMembers } from './transport/members-query.ts';
+import { askMembers } from './bootstrap/members-query.ts';
 
 /** Calls that are under way when a member closes may finish within this time. */
 const closeGraceMs = 500;

@@ -9,7 +9,7 @@ import type { Logger } from '@flotilla/base';
 import { type OpenDatabase, type StateDirectory, openDiskDatabase, openStateDirectory } from '@flotilla/store';
 import type { Files } from './log/files.ts';
 import { createSystemFiles } from './log/system-files.ts';
-import type { BrainSettings } from './options.ts';
+import type { BrainSettings } from './config/options.ts';
 
 export interface Disk {
   readonly files: Files;

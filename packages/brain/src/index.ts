@@ -3,7 +3,7 @@
  * health and metrics.
  */
 export { Authentication, type AuthenticationOptions } from './auth/authentication.ts';
-export { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './auth/guard.ts';
+export { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './services/auth-guard.ts';
 export { type Brain, startBrain } from './brain.ts';
 export { gatewayRoutes } from './gateway/routes.ts';
 export { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
@@ -17,8 +17,8 @@ export { ReconfigurationRules, type ReconfigurationRulesOptions } from './driver
 export { PeerList, type PeerListOptions } from './driver/peer-list.ts';
 export { ForwardedProposals } from './driver/forwarded-proposals.ts';
 export { Proposals } from './driver/proposals.ts';
-export { type KnownCluster, settleMembership } from './cluster/joining.ts';
-export { type Resolver, membersOfDomain } from './cluster/srv-records.ts';
+export { type KnownCluster, settleMembership } from './bootstrap/joining.ts';
+export { type Resolver, membersOfDomain } from './bootstrap/srv-records.ts';
 export { type ClusterMember, type Membership, memberIdOf } from './cluster/membership.ts';
 export { type DataDirectory, type DataDirectoryOptions, openDataDirectory } from './log/data-directory.ts';
 export type { DurableLog, LogBatch } from './log/durable-log.ts';
@@ -29,14 +29,14 @@ export { createMemoryFiles } from './log/memory-files.ts';
 export { createSystemFiles } from './log/system-files.ts';
 export { type Member, startMember } from './member/member.ts';
 export type { MemberEnvironment } from './member/environment.ts';
-export { type BrainMetrics, createBrainMetrics } from './metrics.ts';
+export { type BrainMetrics, createBrainMetrics } from './metrics/metrics.ts';
 export {
   type BrainOptionValues,
   type BrainSettings,
   brainOptionTable,
   brainSettings,
   parseBrainSettings,
-} from './options.ts';
+} from './config/options.ts';
 export { restoreMember } from './restore.ts';
 export { type SnapshotFileStatus, snapshotStatus } from './snapshot-file.ts';
 export { publish } from './publishing.ts';

@@ -9,7 +9,7 @@ import { addressOf, listenAddressOf, socketOf, withPort } from './cluster/urls.t
 import type { ClientRequests } from './http/client-requests.ts';
 import { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
 import type { ListenPlace } from './http/listening.ts';
-import type { BrainSettings } from './options.ts';
+import type { BrainSettings } from './config/options.ts';
 import type { Servers } from './servers.ts';
 import type { MemberTls } from './tls/member-tls.ts';
 import type { ServerTls } from './tls/server-tls.ts';

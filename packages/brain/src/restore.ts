@@ -7,7 +7,7 @@ import { type RestoredState, openState, restoreState } from '@flotilla/store';
 import { initialMembershipOf } from './cluster/membership.ts';
 import { openDataDirectory } from './log/data-directory.ts';
 import { createSystemFiles } from './log/system-files.ts';
-import type { BrainSettings } from './options.ts';
+import type { BrainSettings } from './config/options.ts';
 import { checkSnapshotFile, snapshotContent } from './snapshot-file.ts';
 
 const systemFiles = createSystemFiles();

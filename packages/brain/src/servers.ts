@@ -16,12 +16,12 @@ import {
   maintenanceService,
   watchService,
 } from '@flotilla/wire';
-import { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './auth/guard.ts';
+import { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './services/auth-guard.ts';
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
-import type { BrainMetrics } from './metrics.ts';
-import type { BrainSettings } from './options.ts';
+import type { BrainMetrics } from './metrics/metrics.ts';
+import type { BrainSettings } from './config/options.ts';
 import { authHandlers } from './services/auth.ts';
 import { countCalls } from './services/call-counts.ts';
 import { readableClients } from './services/client-version.ts';

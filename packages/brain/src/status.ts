@@ -1,6 +1,6 @@
 /** A member's status, for programs that embed it and for its metrics. */
 import type { Member } from './member/member.ts';
-import type { MemberGauges } from './member-gauges.ts';
+import type { MemberGauges } from './metrics/member-gauges.ts';
 import { isLearner } from './services/learner-rules.ts';
 
 /** A member's status. */

@@ -15,13 +15,13 @@ import { diskSpaceOf } from './log/disk-space.ts';
 import type { Files } from './log/files.ts';
 import { idText } from './log/startup-errors.ts';
 import type { MemberEnvironment } from './member/environment.ts';
-import type { BrainMetrics } from './metrics.ts';
-import type { BrainSettings } from './options.ts';
+import type { BrainMetrics } from './metrics/metrics.ts';
+import type { BrainSettings } from './config/options.ts';
 import { type Servers, servePeers } from './servers.ts';
 import type { CallerTls } from './tls/caller-tls.ts';
 import { startGrpcTransport } from './transport/grpc-transport.ts';
 import { peerHandlers } from './transport/peer-handlers.ts';
-import type { Tally } from './tallied-counter.ts';
+import type { Tally } from './metrics/tallied-counter.ts';
 import type { PeerReceiver } from './transport/transport.ts';
 
 export interface BrainOptions {

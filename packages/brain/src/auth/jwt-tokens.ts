@@ -8,7 +8,7 @@ import { type Clock, OperatingError, messageOf } from '@flotilla/base';
 import { toRpcError } from '@flotilla/store';
 import { clampInteger } from '@flotilla/wire';
 import { SignJWT, jwtVerify } from 'jose';
-import type { JwtSettings } from './token-options.ts';
+import type { JwtSettings } from '../config/token-options.ts';
 import type { Tokens } from './tokens.ts';
 
 type Key = KeyObject | Uint8Array;

@@ -12,7 +12,7 @@ import type { Reads } from '../driver/reads.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import { idText } from '../log/startup-errors.ts';
 import type { PeerTransport } from '../transport/transport.ts';
-import type { CorruptionSettings } from './check-options.ts';
+import type { CorruptionSettings } from '../config/corruption-options.ts';
 import { type PeerHash, contradict, damaged, minority } from './comparison.ts';
 import { encodeHashAnswer, hashOf, hashQuestion, readHashAnswer, readHashQuestion } from './member-hash.ts';
 

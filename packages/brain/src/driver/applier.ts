@@ -8,11 +8,11 @@
 import type { Clock } from '@flotilla/base';
 import { type Entry, type Raft, decodeConfChange, encodeConfig } from '@flotilla/raft';
 import type { Applied } from '@flotilla/store';
-import type { RequestDurations } from '../request-durations.ts';
+import type { RequestDurations } from '../metrics/request-durations.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
-import type { Tally } from '../tallied-counter.ts';
+import type { Tally } from '../metrics/tallied-counter.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** Measures the compactions of a keyspace. */
 import type { Clock } from '@flotilla/base';
 import type { CompactionObserver } from '@flotilla/store';
-import type { CompactionMetrics } from '../metrics.ts';
+import type { CompactionMetrics } from '../metrics/metrics.ts';
 
 export function compactionTimes(metrics: CompactionMetrics, clock: Clock): CompactionObserver {
   let beganMs = 0;

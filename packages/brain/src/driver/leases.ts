@@ -6,7 +6,7 @@
 import type { Clock, Logger } from '@flotilla/base';
 import { type Renewal, root, toRpcError } from '@flotilla/store';
 import { type CallContext, RpcError, etcdserverpb, fromId } from '@flotilla/wire';
-import type { LeaseMetrics } from '../metrics.ts';
+import type { LeaseMetrics } from '../metrics/metrics.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
 import type { LeaseCheckpoints } from './lease-checkpoints.ts';

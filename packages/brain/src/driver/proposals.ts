@@ -21,7 +21,7 @@ import {
   sourceOf,
   toRpcError,
 } from '@flotilla/store';
-import type { RequestDurations } from '../request-durations.ts';
+import type { RequestDurations } from '../metrics/request-durations.ts';
 import type { SpaceQuota } from './space-quota.ts';
 
 /** The most proposals that may wait for an answer. More are refused. */

@@ -7,7 +7,7 @@ import type { Clock } from '@flotilla/base';
 import type { NodeId, RaftStatus } from '@flotilla/raft';
 import type { MemberRecord, StoreErrorCode } from '@flotilla/store';
 import { etcdserverpb, toId } from '@flotilla/wire';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 

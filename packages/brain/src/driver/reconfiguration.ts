@@ -31,7 +31,7 @@ import {
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { PeerTransport } from '../transport/transport.ts';
-import type { Tally, TalliedCounter } from '../tallied-counter.ts';
+import type { Tally, TalliedCounter } from '../metrics/tallied-counter.ts';
 import type { Leadership } from './leadership.ts';
 import type { ReconfigurationRules } from './reconfiguration-rules.ts';
 

@@ -4,7 +4,7 @@
  */
 import { type EntryType, costAtMost, costOf } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 import type { StateMachine } from './state-machine.ts';
 
 export class SpaceQuota {

@@ -12,8 +12,8 @@ import {
   createWatchHub,
   toRpcError,
 } from '@flotilla/store';
-import { Sessions } from '../auth/sessions.ts';
-import type { BrainMetrics } from '../metrics.ts';
+import { Sessions } from './sessions.ts';
+import type { BrainMetrics } from '../metrics/metrics.ts';
 import { compactionTimes } from './compaction-times.ts';
 
 export interface StateMachineOptions {

@@ -9,7 +9,7 @@ import { createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/sto
 import { type Brain as Member, startBrain as startMember } from '../brain.ts';
 import { openDisk } from '../disk.ts';
 import { createMemoryFiles } from '../log/memory-files.ts';
-import { type BrainOptionValues, brainOptionTable, brainSettings } from '../options.ts';
+import { type BrainOptionValues, brainOptionTable, brainSettings } from '../config/options.ts';
 import type { BrainOptions } from '../system-environment.ts';
 import type { Brain, BrainMember, StartBrainOptions } from './options.ts';
 import { type PeerPort, closePeerPorts, openPeerPorts } from './peer-ports.ts';

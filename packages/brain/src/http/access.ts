@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { TLSSocket } from 'node:tls';
 import { shownCertificate, isTlsSocket } from '@flotilla/wire';
 import { isGatewayPath } from '../gateway/gateway.ts';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 
 /** The answer to a request that is refused. */
 export interface Rejection {

@@ -2,8 +2,8 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { type Logger, messageOf } from '@flotilla/base';
 import type { Member } from '../member/member.ts';
-import type { BrainMetrics, HealthMetrics } from '../metrics.ts';
-import { clusterVersion, serverVersion, storageVersion } from '../version.ts';
+import type { BrainMetrics, HealthMetrics } from '../metrics/metrics.ts';
+import { clusterVersion, serverVersion, storageVersion } from '../cluster/version.ts';
 import { debugVars } from './debug-vars.ts';
 import {
   type HealthCheck,

@@ -4,10 +4,10 @@ import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft
 import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/store';
 import { StateMachine } from '../driver/state-machine.ts';
 import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
-import { type FittingLog, forceNewCluster } from '../cluster/force-new-cluster.ts';
+import { type FittingLog, forceNewCluster } from '../bootstrap/force-new-cluster.ts';
 import { initialMembershipOf } from '../cluster/membership.ts';
 import { corrupt, missing } from '../log/startup-errors.ts';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 import { HeldState } from './held-state.ts';
 import type { MemberEnvironment } from './environment.ts';
 

@@ -3,7 +3,7 @@ import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { Raft, RaftOptions } from '@flotilla/raft';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
 import type { Files } from '../log/files.ts';
-import type { BrainMetrics } from '../metrics.ts';
+import type { BrainMetrics } from '../metrics/metrics.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 
 /** The room on a disk. */

@@ -1,7 +1,7 @@
 /** Counts the calls of a method, and times them where that was asked for, under the names that every gRPC server uses. */
 import { type CallObserver, type Method, StatusCode } from '@flotilla/wire';
-import type { BrainMetrics } from '../metrics.ts';
-import type { Tally } from '../tallied-counter.ts';
+import type { BrainMetrics } from '../metrics/metrics.ts';
+import type { Tally } from '../metrics/tallied-counter.ts';
 import { clientVersionKey } from './client-version.ts';
 
 /** A client version beyond this number of versions is counted as unknown. */

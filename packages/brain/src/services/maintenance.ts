@@ -10,7 +10,7 @@ import {
   toId,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
-import { clusterLevel, serverVersion, storageVersion } from '../version.ts';
+import { clusterLevel, serverVersion, storageVersion } from '../cluster/version.ts';
 import { checkDowngrade } from './downgrade.ts';
 import { isLearner } from './learner-rules.ts';
 import { requireLeader } from './require-leader.ts';

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import type { etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
-import { storageVersion } from '../version.ts';
+import { storageVersion } from '../cluster/version.ts';
 
 type SnapshotResponse = etcdserverpb.SnapshotResponse.$Properties;
 

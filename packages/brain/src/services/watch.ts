@@ -2,7 +2,7 @@
 import { type Clock, messageOf } from '@flotilla/base';
 import { toRpcError } from '@flotilla/store';
 import { type Handlers, pushed, type watchService } from '@flotilla/wire';
-import { guardWatch } from '../auth/watch-guard.ts';
+import { guardWatch } from './watch-guard.ts';
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
 

@@ -1,11 +1,11 @@
 /** Asks a peer port who the members of its cluster are: for a member that is about to join them and has no id yet. */
 import { connectService } from '@flotilla/wire';
-import type { KnownCluster } from '../cluster/joining.ts';
+import type { KnownCluster } from './joining.ts';
 import { addressOf } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
-import { decodeValue } from './frame.ts';
-import { PeerDialer } from './peer-dialer.ts';
-import { peerService } from './peer-service.ts';
+import { decodeValue } from '../transport/frame.ts';
+import { PeerDialer } from '../transport/peer-dialer.ts';
+import { peerService } from '../transport/peer-service.ts';
 
 /** A member that has not answered after this time counts as gone. */
 const timeoutMs = 5000;

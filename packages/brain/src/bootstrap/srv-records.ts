@@ -9,9 +9,9 @@
 import { type SrvRecord, promises as dns } from 'node:dns';
 import { messageOf } from '@flotilla/base';
 import { discoveryFailed } from './discovery-failure.ts';
-import type { DiscoveryDomain } from './discovery-options.ts';
-import type { ClusterMember } from './membership.ts';
-import { addressOf } from './urls.ts';
+import type { DiscoveryDomain } from '../config/discovery-options.ts';
+import type { ClusterMember } from '../cluster/membership.ts';
+import { addressOf } from '../cluster/urls.ts';
 
 /** Resolves names. Default: the machine's resolver. */
 export interface Resolver {

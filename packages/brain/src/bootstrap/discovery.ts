@@ -6,10 +6,10 @@
 import type { Clock, Logger } from '@flotilla/base';
 import { directoryOwner } from '../log/data-directory.ts';
 import type { Files } from '../log/files.ts';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 import { discoveryFailed } from './discovery-failure.ts';
 import { meetThrough } from './discovery-service.ts';
-import { membershipOf, parseInitialCluster } from './membership.ts';
+import { membershipOf, parseInitialCluster } from '../cluster/membership.ts';
 import { membersOfDomain } from './srv-records.ts';
 
 export interface DiscoveringOptions {

@@ -1,6 +1,6 @@
 /** The feature gates that change something here, as a metric: etcd's name and labels. */
 import { Gauge, type Registry } from '@flotilla/base/metrics';
-import { type Gate, gates } from './feature-gates.ts';
+import { type Gate, gates } from '../config/feature-gates.ts';
 
 export function addGateMetric(registry: Registry, on: ReadonlySet<Gate>): void {
   const enabled = new Gauge({

@@ -4,9 +4,9 @@
  */
 import { Gauge, type Registry } from '@flotilla/base/metrics';
 import type { MembershipView } from '@flotilla/store';
-import { idText } from './log/startup-errors.ts';
+import { idText } from '../log/startup-errors.ts';
 import { TalliedCounter } from './tallied-counter.ts';
-import type { Disconnection } from './transport/peer-link.ts';
+import type { Disconnection } from '../transport/peer-link.ts';
 
 type Pair = 'Local' | 'Remote';
 

@@ -32,7 +32,7 @@ import type { Files } from '../log/files.ts';
 import { directoryOwner } from '../log/data-directory.ts';
 import type { RecoveredLog } from '../log/recovery.ts';
 import { idText } from '../log/startup-errors.ts';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 
 /** @throws OperatingError `FORCE_REFUSED` when there is no data to go on with. */
 export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {

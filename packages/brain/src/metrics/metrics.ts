@@ -3,13 +3,13 @@ import { Counter, Gauge, Histogram, Registry, addProcessMetrics } from '@flotill
 import type { Alarm, MembershipView } from '@flotilla/store';
 import { addAlarmMetric } from './alarm-metric.ts';
 import { addGateMetric } from './feature-gate-metric.ts';
-import type { Gate } from './feature-gates.ts';
+import type { Gate } from '../config/feature-gates.ts';
 import { GatheredHistogram } from './gathered-histogram.ts';
 import { type MemberGauges, addGauges } from './member-gauges.ts';
 import { PeerConnections, addKnownPeers } from './peer-metrics.ts';
 import { type RequestMetrics, requestMetrics } from './request-durations.ts';
 import { type Tally, TalliedCounter, talliedGauge } from './tallied-counter.ts';
-import { clusterLevel, serverVersion } from './version.ts';
+import { clusterLevel, serverVersion } from '../cluster/version.ts';
 
 export interface BrainMetrics {
   readonly registry: Registry;

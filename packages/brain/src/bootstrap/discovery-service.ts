@@ -21,8 +21,8 @@ import {
   openChannel,
 } from '@flotilla/wire';
 import { discoveryFailed } from './discovery-failure.ts';
-import type { DiscoveryService } from './discovery-options.ts';
-import type { ClusterMember } from './membership.ts';
+import type { DiscoveryService } from '../config/discovery-options.ts';
+import type { ClusterMember } from '../cluster/membership.ts';
 
 /** The pause between two reads of the registered members. */
 const lookMs = 500;

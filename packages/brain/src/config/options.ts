@@ -12,11 +12,11 @@ import {
   durationProblem,
 } from '@flotilla/base';
 import { type RpcServerKind, rpcServerKinds } from '@flotilla/wire';
-import { type ConnectionSettings, connectionOptionTable, connectionSettings } from './client-connections.ts';
-import { type Discovery, discoveryOf, discoveryOptionTable } from './cluster/discovery-options.ts';
-import { type TokenSettings, parseTokenOptions } from './auth/token-options.ts';
-import { type Membership, membershipOf, parseInitialCluster } from './cluster/membership.ts';
-import type { AutoCompactionRule } from './driver/auto-compaction.ts';
+import { type ConnectionSettings, connectionOptionTable, connectionSettings } from './connection-options.ts';
+import { type Discovery, discoveryOf, discoveryOptionTable } from './discovery-options.ts';
+import { type TokenSettings, parseTokenOptions } from './token-options.ts';
+import { type Membership, membershipOf, parseInitialCluster } from '../cluster/membership.ts';
+import type { AutoCompactionRule } from '../driver/auto-compaction.ts';
 import {
   addressOf,
   clientUrlProblem,
@@ -25,12 +25,12 @@ import {
   listenAddressOf,
   socketOf,
   urlProblem,
-} from './cluster/urls.ts';
-import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } from './corruption/check-options.ts';
+} from '../cluster/urls.ts';
+import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } from './corruption-options.ts';
 import { type FeatureGates, parseGates } from './feature-gates.ts';
 import { idleFlags, idleOptionTable } from './idle-options.ts';
-import { tlsOptionTable } from './tls/option-table.ts';
-import { type MemberTlsSettings, type TlsContext, tlsSettings } from './tls/options.ts';
+import { tlsOptionTable } from '../tls/option-table.ts';
+import { type MemberTlsSettings, type TlsContext, tlsSettings } from '../tls/options.ts';
 
 function oneOf(...values: readonly string[]): (value: string) => string | undefined {
   return (value) => (values.includes(value) ? undefined : `"${value}" is not one of ${values.join(', ')}`);

@@ -3,10 +3,10 @@ import type { NodeId } from '@flotilla/raft';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue } from '../transport/frame.ts';
 import type { CorruptionChecks } from '../corruption/corruption-checks.ts';
-import type { Departure } from './departure.ts';
-import type { Leases } from './leases.ts';
-import type { Reconfiguration } from './reconfiguration.ts';
-import type { PeerList } from './peer-list.ts';
+import type { Departure } from '../driver/departure.ts';
+import type { Leases } from '../driver/leases.ts';
+import type { Reconfiguration } from '../driver/reconfiguration.ts';
+import type { PeerList } from '../driver/peer-list.ts';
 
 export interface Answering {
   readonly leases: Leases;

@@ -14,10 +14,10 @@
 import { type Clock, OperatingError, messageOf } from '@flotilla/base';
 import type { Files } from '../log/files.ts';
 import { directoryOwner } from '../log/data-directory.ts';
-import type { BrainSettings } from '../options.ts';
+import type { BrainSettings } from '../config/options.ts';
 import type { KnownMember } from '../transport/transport.ts';
 import { settleAlone } from './force-new-cluster.ts';
-import { type ClusterMember, type Membership, byId } from './membership.ts';
+import { type ClusterMember, type Membership, byId } from '../cluster/membership.ts';
 
 /** A cluster as one of its members describes it. */
 export interface KnownCluster {

@@ -1,7 +1,7 @@
 /** The flags that turn corruption checks on: etcd's names and defaults. */
 import { durationMs, durationProblem } from '@flotilla/base';
 import type { OptionTable, OptionValues } from '@flotilla/base';
-import { type Gate, gatesHelp, parseGates } from '../feature-gates.ts';
+import { type Gate, gatesHelp, parseGates } from './feature-gates.ts';
 
 export const corruptionOptionTable = {
   'corrupt-check-time': {
