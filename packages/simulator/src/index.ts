@@ -10,7 +10,7 @@ export {
   rowOf,
   txnOutput,
   txnRequest,
-} from './linearizability/requests.ts';
+} from './checks/requests.ts';
 export { leaseName } from './checks/entry-inputs.ts';
 export {
   type Compare,

@@ -12,7 +12,7 @@ import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { revisionOf, txnRequest } from '../linearizability/requests.ts';
+import { revisionOf, txnRequest } from '../checks/requests.ts';
 import { decoded } from './streams.ts';
 
 type LeaderKey = v3electionpb.LeaderKey.$Properties;

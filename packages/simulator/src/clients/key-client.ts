@@ -18,7 +18,7 @@ import {
   rangeRequest,
   txnOutput,
   txnRequest,
-} from '../linearizability/requests.ts';
+} from '../checks/requests.ts';
 
 const neverAborted = new AbortController().signal;
 

@@ -9,7 +9,7 @@ import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, contextOf } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { rangeRequest, txnRequest } from '../linearizability/requests.ts';
+import { rangeRequest, txnRequest } from '../checks/requests.ts';
 import { decoded } from './streams.ts';
 
 const lockName = Buffer.from('lock');

@@ -11,7 +11,7 @@ import type { Chance } from '../environment/chance.ts';
 import { contextOf } from './calls.ts';
 import { callStream } from './streams.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { revisionOf, rowOf } from '../linearizability/requests.ts';
+import { revisionOf, rowOf } from '../checks/requests.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
 

@@ -1,7 +1,7 @@
 /** Compares a member's state with the ledger, and with the other members' states at the same entry. */
 import type { Member } from '@flotilla/brain';
 import { hashState } from '@flotilla/store';
-import { rangeOutput, rangeRequest } from '../linearizability/requests.ts';
+import { rangeOutput, rangeRequest } from '../checks/requests.ts';
 import type { KeyRow } from '../linearizability/etcd-model.ts';
 import type { RunContext } from './run-context.ts';
 

@@ -1,7 +1,7 @@
 /** Inputs of the model as requests on the wire, and responses as outputs of the model. */
 import { clampInteger, etcdserverpb, fromId, type mvccpb } from '@flotilla/wire';
-import { leaseName, textOfBytes } from '../checks/entry-inputs.ts';
-import type { Compare, EtcdOutput, KeyAnswer, KeyOperation, KeyRow } from './etcd-model.ts';
+import { leaseName, textOfBytes } from './entry-inputs.ts';
+import type { Compare, EtcdOutput, KeyAnswer, KeyOperation, KeyRow } from '../linearizability/etcd-model.ts';
 
 type Header = etcdserverpb.ResponseHeader.$Properties | null | undefined;
 
