@@ -3,9 +3,9 @@
  * disarm them, so that every member refuses the same entries.
  */
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
-import type { EntryType } from './entry.ts';
-import type { StoreErrorCode } from './errors.ts';
-import { putBytes } from './quota.ts';
+import type { EntryType } from './requests/entry.ts';
+import type { StoreErrorCode } from './requests/errors.ts';
+import { putBytes } from './requests/quota.ts';
 
 const { NONE, NOSPACE, CORRUPT } = etcdserverpb.AlarmType;
 

@@ -3,7 +3,7 @@
  * those are joined from ready-made bytes. The generated code encodes all others, after the header.
  */
 import { etcdserverpb } from '@flotilla/wire';
-import { framedLength, writeFramed } from './framing.ts';
+import { framedLength, writeFramed } from './encoding/framing.ts';
 import type { EntryResponse } from './store.ts';
 
 type ResponseOp = etcdserverpb.ResponseOp.$Properties;

@@ -1,6 +1,6 @@
 /** The replicated state machine and its persistence. */
 export type { Alarm } from './alarms.ts';
-export { costAtMost, costOf } from './quota.ts';
+export { costAtMost, costOf } from './requests/quota.ts';
 export { type RestoredState, restoreState } from './persistence/restore-state.ts';
 export type { StoredHash } from './persistence/stored-hash.ts';
 export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';
@@ -19,11 +19,11 @@ export {
   proposalName,
   maxCallerNameBytes,
   sourceOf,
-} from './entry.ts';
-export { type StoreError, type StoreErrorCode, etcdErrors, textOf, toRpcError } from './errors.ts';
-export { type LeaseRemainder, encodeLeaseCheckpoint, maxCheckpointLeases } from './leases/lease-checkpoint.ts';
+} from './requests/entry.ts';
+export { type StoreError, type StoreErrorCode, etcdErrors, textOf, toRpcError } from './requests/errors.ts';
+export { type LeaseRemainder, encodeLeaseCheckpoint, maxCheckpointLeases } from './requests/lease-checkpoint.ts';
 export { completeLeaseGrant, minLeaseTtlSeconds } from './leases/lease-grant.ts';
-export type { Lease, LeaseView } from './leases/lease-table.ts';
+export type { Lease, LeaseView } from './mvcc/lease-table.ts';
 export { type Lessor, type LessorOptions, type Renewal, checkpointStepMs, createLessor } from './leases/lessor.ts';
 export {
   type InitialMembership,
@@ -32,11 +32,11 @@ export {
   decodeMemberAdd,
   encodeMemberAdd,
 } from './membership.ts';
-export type { Answer, Outcome, Rejection } from './outcome.ts';
-export { type MemoryDatabases, type StoredBatch, createMemoryDatabases } from './persistence/memory-database.ts';
+export type { Answer, Outcome, Rejection } from './requests/outcome.ts';
+export { type MemoryDatabases, type StoredBatch, createMemoryDatabases } from './persistence/database/memory-database.ts';
 export type { DiskSpacePolicy } from './persistence/retrying-database.ts';
-export { isDiskFull, spent } from './persistence/disk-full.ts';
-export { type OpenDiskDatabaseOptions, openDiskDatabase } from './persistence/disk-database.ts';
+export { isDiskFull, spent } from './persistence/database/disk-full.ts';
+export { type OpenDiskDatabaseOptions, openDiskDatabase } from './persistence/database/disk-database.ts';
 export type {
   OpenDatabase,
   OpenDatabaseOptions,
@@ -44,8 +44,8 @@ export type {
   RowChange,
   StateDatabase,
   StateSnapshot,
-} from './persistence/state-database.ts';
-export type { CreateValueFile, ValueWriter } from './persistence/value-files.ts';
+} from './persistence/database/state-database.ts';
+export type { CreateValueFile, ValueWriter } from './persistence/database/value-files.ts';
 export { type StateDirectory, createMemoryStateDirectory, openStateDirectory } from './persistence/state-directory.ts';
 export {
   type EntryPosition,
@@ -65,9 +65,9 @@ export {
   isReadOnlyTxn,
   isSerializableTxn,
   maxLeaseTtlSeconds,
-} from './request-checks.ts';
+} from './requests/request-checks.ts';
 export type { Applied, CommittedEntry, EntryResponse, RangeResponse, Store, TxnResponse } from './store.ts';
-export { type SnapshotSummary, summarizeSnapshot } from './snapshot-summary.ts';
+export { type SnapshotSummary, summarizeSnapshot } from './persistence/snapshot-summary.ts';
 export { hashRevisions, hashState } from './state-hash.ts';
 export type { CompactionObserver } from './mvcc/keyspace.ts';
 export { OperationCounts } from './mvcc/operation-counts.ts';

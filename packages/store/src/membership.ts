@@ -7,9 +7,9 @@
  */
 import { assert } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
-import { readUint32, writeUint32 } from './bytes.ts';
-import { type EntryType, type MembershipEntryType, isMembershipEntry } from './entry.ts';
-import type { StoreErrorCode } from './errors.ts';
+import { readUint32, writeUint32 } from './encoding/bytes.ts';
+import { type EntryType, type MembershipEntryType, isMembershipEntry } from './requests/entry.ts';
+import type { StoreErrorCode } from './requests/errors.ts';
 
 /** The cluster's record of a member. */
 export interface MemberRecord {

@@ -9,10 +9,10 @@ import { applyAuth, authenticate } from './auth/apply-auth.ts';
 import { type AuthChanges, AuthState, type Caller } from './auth/auth-state.ts';
 import { rejectedEntry } from './auth/entry-access.ts';
 import { type Access, rejectedRange, rejectedTxn } from './auth/request-access.ts';
-import { type AuthEntryType, type EntryType, decodeEntry } from './entry.ts';
-import type { StoreErrorCode } from './errors.ts';
-import { decodeLeaseCheckpoint } from './leases/lease-checkpoint.ts';
-import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './leases/lease-table.ts';
+import { type AuthEntryType, type EntryType, decodeEntry } from './requests/entry.ts';
+import type { StoreErrorCode } from './requests/errors.ts';
+import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';
+import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './mvcc/lease-table.ts';
 import { MemberTable, type MembershipChanges } from './membership.ts';
 import { startCompaction } from './mvcc/compaction.ts';
 import { type EncodedHeader, encodedRange } from './mvcc/encoded-range.ts';
@@ -23,9 +23,9 @@ import { type SliceLimits, type SlicedRange, slicedRange } from './mvcc/sliced-r
 import { type TxnResponse, applyReadOnlyTxn, applyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
-import { type Outcome, reject } from './outcome.ts';
-import { maxLeaseTtlSeconds } from './request-checks.ts';
-import { decodePut, decodeTxn } from './request-decoding.ts';
+import { type Outcome, reject } from './requests/outcome.ts';
+import { maxLeaseTtlSeconds } from './requests/request-checks.ts';
+import { decodePut, decodeTxn } from './requests/request-decoding.ts';
 import type { Applied, CommittedEntry, EntryResponse, Store } from './store.ts';
 
 /** The changes that one call of `apply` made to everything but keys. */

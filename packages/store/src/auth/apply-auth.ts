@@ -6,9 +6,9 @@
  * auth revision.
  */
 import { authpb, etcdserverpb } from '@flotilla/wire';
-import { compareBytes, noBytes } from '../bytes.ts';
-import type { AuthEntryType } from '../entry.ts';
-import type { StoreErrorCode } from '../errors.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import type { AuthEntryType } from '../requests/entry.ts';
+import type { StoreErrorCode } from '../requests/errors.ts';
 import { type AuthState, type Role, root, sortNames } from './auth-state.ts';
 import { fromMessage, namesKeys, sameKeys, toMessage } from './permission.ts';
 

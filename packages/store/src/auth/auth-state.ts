@@ -7,8 +7,8 @@
  */
 import { assert } from '@flotilla/base';
 import { authpb } from '@flotilla/wire';
-import type { StoreErrorCode } from '../errors.ts';
-import { intervalOf } from '../interval.ts';
+import type { StoreErrorCode } from '../requests/errors.ts';
+import { intervalOf } from '../requests/interval.ts';
 import { KeyRanges } from './key-ranges.ts';
 import type { Permission } from './permission.ts';
 

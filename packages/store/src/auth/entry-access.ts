@@ -3,8 +3,8 @@
  * checked (lease grants, compactions, alarms), and entries that members propose for themselves.
  */
 import { etcdserverpb, toId } from '@flotilla/wire';
-import { type EntryType, isAuthEntry } from '../entry.ts';
-import type { StoreErrorCode } from '../errors.ts';
+import { type EntryType, isAuthEntry } from '../requests/entry.ts';
+import type { StoreErrorCode } from '../requests/errors.ts';
 import { type Access, rejectedDeleteRange, rejectedLeaseKeys, rejectedPut, rejectedTxn } from './request-access.ts';
 
 export function rejectedEntry(access: Access, type: EntryType, body: Uint8Array): StoreErrorCode | undefined {

@@ -5,8 +5,8 @@
  *
  * Invariant: ranges are sorted, and between two of them lies at least one key that is not granted.
  */
-import { compareBytes } from '../bytes.ts';
-import type { Interval } from '../interval.ts';
+import { compareBytes } from '../encoding/bytes.ts';
+import type { Interval } from '../requests/interval.ts';
 
 type Bounds = Pick<Interval, 'start' | 'end'>;
 

@@ -1,6 +1,6 @@
 /** A permission says what may be done with which keys. This file also converts it from and to its protobuf message. */
 import { authpb } from '@flotilla/wire';
-import { compareBytes, noBytes } from '../bytes.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
 
 export interface Permission {
   readonly type: authpb.Permission.Type;

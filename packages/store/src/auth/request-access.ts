@@ -1,7 +1,7 @@
 /** The permissions that each request needs. Each function returns the refusal, or undefined. The order of the checks is etcd's. */
 import { etcdserverpb, toId } from '@flotilla/wire';
-import type { StoreErrorCode } from '../errors.ts';
-import type { LeaseView } from '../leases/lease-table.ts';
+import type { StoreErrorCode } from '../requests/errors.ts';
+import type { LeaseView } from '../mvcc/lease-table.ts';
 import type { AuthView, Caller } from './auth-state.ts';
 
 type Rejected = StoreErrorCode | undefined;

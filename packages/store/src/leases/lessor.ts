@@ -15,8 +15,8 @@ import { type Clock, assert } from '@flotilla/base';
 import { StateMachine } from '../state-machine.ts';
 import type { Store } from '../store.ts';
 import { DueQueue } from './due-queue.ts';
-import type { LeaseRemainder } from './lease-checkpoint.ts';
-import type { Lease } from './lease-table.ts';
+import type { LeaseRemainder } from '../requests/lease-checkpoint.ts';
+import type { Lease } from '../mvcc/lease-table.ts';
 
 export interface LessorOptions {
   readonly clock: Clock;

@@ -5,11 +5,11 @@
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { withHeader } from '../answer-encoding.ts';
-import { framedLength, writeFramed } from '../framing.ts';
-import { intervalOf } from '../interval.ts';
-import type { Outcome } from '../outcome.ts';
+import { framedLength, writeFramed } from '../encoding/framing.ts';
+import { intervalOf } from '../requests/interval.ts';
+import type { Outcome } from '../requests/outcome.ts';
 import { type RangeRequest, type ReadView, findVersions, hasFilters, range, revisionOf } from './range.ts';
-import { varintLength, writeVarint } from './varint.ts';
+import { varintLength, writeVarint } from '../encoding/varint.ts';
 
 /** Makes the bytes of the `ResponseHeader` of a revision. */
 export type EncodedHeader = (revision: number) => Uint8Array;

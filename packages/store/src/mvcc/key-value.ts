@@ -4,8 +4,8 @@
  * watch's delete event.
  */
 import { fromId, type mvccpb } from '@flotilla/wire';
-import { noBytes } from '../bytes.ts';
-import { VarintReader, idLength, varintLength, writeId, writeVarint } from './varint.ts';
+import { noBytes } from '../encoding/bytes.ts';
+import { VarintReader, idLength, varintLength, writeId, writeVarint } from '../encoding/varint.ts';
 
 /** One version of a key. Version 0: a tombstone. */
 export interface KeyVersion {

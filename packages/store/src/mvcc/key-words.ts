@@ -8,7 +8,7 @@
  * Worked example. Of the keys /a/17, /a/21 and /a/21x the prefix is "/a/" and the words are "17\0\0", "21\0\0" and
  * "21x\0". A search for /a/20 finds its place by words alone; one for /a/21 also looks at the second key.
  */
-import { commonLength, noBytes } from '../bytes.ts';
+import { commonLength, noBytes } from '../encoding/bytes.ts';
 
 /** The list that the words belong to. */
 export interface KeyList {

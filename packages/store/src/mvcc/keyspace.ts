@@ -3,8 +3,8 @@
  * history. One writer; every change is given its revision by the caller.
  */
 import { assert } from '@flotilla/base';
-import type { LeaseTable } from '../leases/lease-table.ts';
-import { noBytes } from '../bytes.ts';
+import type { LeaseTable } from './lease-table.ts';
+import { noBytes } from '../encoding/bytes.ts';
 import { History, type PageArchive } from './history.ts';
 import { KeyHash } from './key-hash.ts';
 import { type KeyId, KeyTable, type NewVersion } from './key-table.ts';

@@ -8,7 +8,7 @@
  *         13  u32  length of the version
  *         17       the version, `mvccpb.KeyValue`
  */
-import { readUint32, readUint64, writeUint32, writeUint64 } from '../bytes.ts';
+import { readUint32, readUint64, writeUint32, writeUint64 } from '../encoding/bytes.ts';
 import type { Revision } from './superseded.ts';
 
 export const recordHeaderBytes = 17;

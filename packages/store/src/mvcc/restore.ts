@@ -2,7 +2,7 @@
  * Rebuilds the index from pages of history, fed in the order of revisions. Versions are copied as they are, without a
  * look at their values, and keys are sorted once, at the end.
  */
-import type { LeaseTable } from '../leases/lease-table.ts';
+import type { LeaseTable } from './lease-table.ts';
 import { compactIndex } from './compaction.ts';
 import type { KeyId } from './key-table.ts';
 import { VersionHead } from './key-value.ts';

@@ -12,15 +12,15 @@
  * once, and are answered in one step.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
-import { noBytes } from '../bytes.ts';
-import { type Framed, framedLength, writeFramed } from '../framing.ts';
-import { type Interval, intervalOf } from '../interval.ts';
-import { type Outcome, reject } from '../outcome.ts';
+import { noBytes } from '../encoding/bytes.ts';
+import { type Framed, framedLength, writeFramed } from '../encoding/framing.ts';
+import { type Interval, intervalOf } from '../requests/interval.ts';
+import { type Outcome, reject } from '../requests/outcome.ts';
 import { type EncodedHeader, encodedRange } from './encoded-range.ts';
 import type { KeyId } from './key-table.ts';
 import { decodeKeyVersion, encodeInto, encodedLength } from './key-value.ts';
 import { type RangeRequest, type ReadView, hasFilters, revisionOf } from './range.ts';
-import { varintLength, writeVarint } from './varint.ts';
+import { varintLength, writeVarint } from '../encoding/varint.ts';
 
 /** How much of a range is read in one step. */
 export interface SliceLimits {

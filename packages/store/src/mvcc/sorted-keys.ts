@@ -5,7 +5,7 @@
  * Invariants: no block is empty; `live` of a block is the number of its keys that are not deleted.
  */
 import { assert } from '@flotilla/base';
-import { compareBytes, noBytes } from '../bytes.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
 import type { KeyId, KeyTable } from './key-table.ts';
 import { type KeyList, KeyWords, wordOf } from './key-words.ts';
 

@@ -4,10 +4,10 @@
  */
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
-import { compareBytes, noBytes } from '../bytes.ts';
-import type { StoreErrorCode } from '../errors.ts';
-import { type Interval, contains, intervalOf } from '../interval.ts';
-import { type Outcome, reject } from '../outcome.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import type { StoreErrorCode } from '../requests/errors.ts';
+import { type Interval, contains, intervalOf } from '../requests/interval.ts';
+import { type Outcome, reject } from '../requests/outcome.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';
 import { type RangeRequest, type ReadView, range } from './range.ts';

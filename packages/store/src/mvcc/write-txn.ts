@@ -4,9 +4,9 @@
  */
 import { type etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
-import { compareBytes, noBytes } from '../bytes.ts';
-import { intervalOf } from '../interval.ts';
-import type { LeaseRecord } from '../leases/lease-table.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import { intervalOf } from '../requests/interval.ts';
+import type { LeaseRecord } from './lease-table.ts';
 import type { KeyId } from './key-table.ts';
 import { toMessage } from './key-value.ts';
 import type { Keyspace } from './keyspace.ts';

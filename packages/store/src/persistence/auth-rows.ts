@@ -2,8 +2,8 @@
 import type { AuthChanges, Role, User } from '../auth/auth-state.ts';
 import type { AppliedBatch } from '../state-machine.ts';
 import type { RowLedger } from './row-ledger.ts';
-import { authKey, encodeAuthSettings, encodeRole, encodeUser, roleKey, userKey } from './rows.ts';
-import type { RowChange } from './state-database.ts';
+import { authKey, encodeAuthSettings, encodeRole, encodeUser, roleKey, userKey } from './format/rows.ts';
+import type { RowChange } from './database/state-database.ts';
 
 /** When a row changed several times, the last change counts. */
 export function authRowChanges(ledger: RowLedger, batches: readonly AppliedBatch[]): RowChange[] {

@@ -6,7 +6,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { OperatingError } from '@flotilla/base';
-import { stateDamaged } from './rows.ts';
+import { stateDamaged } from './format/rows.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 const recordPattern = /^flotilla-state 1\ngeneration (\d+) ready\nchecksum ([0-9a-f]{8})\n$/;

@@ -21,8 +21,8 @@ import {
   openRow,
   pageKey,
   stateDamaged,
-} from './rows.ts';
-import type { Row, StateDatabase } from './state-database.ts';
+} from './format/rows.ts';
+import type { Row, StateDatabase } from './database/state-database.ts';
 
 export interface LoadedState {
   readonly machine: StateMachine;

@@ -2,8 +2,8 @@
 import { type InitialMembership, type MembershipChanges, MemberTable } from '../membership.ts';
 import type { AppliedBatch } from '../state-machine.ts';
 import type { RowLedger } from './row-ledger.ts';
-import { configKey, encodeMember, memberKey, removedMemberKey } from './rows.ts';
-import type { RowChange } from './state-database.ts';
+import { configKey, encodeMember, memberKey, removedMemberKey } from './format/rows.ts';
+import type { RowChange } from './database/state-database.ts';
 
 export function membershipRowChanges(ledger: RowLedger, batches: readonly AppliedBatch[]): RowChange[] {
   return batches.flatMap(({ membership }) => (membership ? rowChangesOf(ledger, membership) : []));

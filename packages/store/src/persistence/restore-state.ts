@@ -5,12 +5,12 @@
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { findGeneration, generationName, recordGeneration } from './generations.ts';
-import { openDiskDatabase } from './disk-database.ts';
+import { openDiskDatabase } from './database/disk-database.ts';
 import { initialMembershipRows } from './membership-rows.ts';
 import { RowLedger } from './row-ledger.ts';
-import { type Head, type RowName, nameOf, openRow } from './rows.ts';
+import { type Head, type RowName, nameOf, openRow } from './format/rows.ts';
 import { SnapshotReader, snapshotDamaged } from './snapshot-stream.ts';
-import type { RowChange } from './state-database.ts';
+import type { RowChange } from './database/state-database.ts';
 import { openStateDirectory } from './state-directory.ts';
 import { type EntryPosition, type OpenStateOptions, firstRows } from './state-files.ts';
 

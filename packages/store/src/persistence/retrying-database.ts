@@ -14,9 +14,9 @@
 import { join } from 'node:path';
 import { OperatingError, codeOf, endAll } from '@flotilla/base';
 import { generationName, recordGeneration } from './generations.ts';
-import { isDiskFull, spent } from './disk-full.ts';
-import { decodeHead, headKey, openRow, stateDamaged } from './rows.ts';
-import type { OpenDatabase, RowChange, StateDatabase, StateSnapshot } from './state-database.ts';
+import { isDiskFull, spent } from './database/disk-full.ts';
+import { decodeHead, headKey, openRow, stateDamaged } from './format/rows.ts';
+import type { OpenDatabase, RowChange, StateDatabase, StateSnapshot } from './database/state-database.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 /** The rule for writes that find no room on the disk of the state. */

@@ -2,10 +2,10 @@
  * The expected content of the database: count, bytes and sum of checksums of its rows, kept current with every batch. A
  * start adds up what it reads and compares: it notices any row that silently vanished, came back or changed.
  */
-import { bytesToText } from '../bytes.ts';
-import type { RowChange } from './state-database.ts';
-import type { RowMemory } from './row-memory.ts';
-import { type Head, sealRow } from './rows.ts';
+import { bytesToText } from '../encoding/bytes.ts';
+import type { RowChange } from './database/state-database.ts';
+import type { RowMemory } from './format/row-memory.ts';
+import { type Head, sealRow } from './format/rows.ts';
 
 interface LedgerRow {
   readonly checksum: number;

@@ -8,10 +8,10 @@
  * in it: the receiver writes its own.
  */
 import { OperatingError } from '@flotilla/base';
-import { readUint32, writeUint32 } from '../bytes.ts';
+import { readUint32, writeUint32 } from '../encoding/bytes.ts';
 import { RowLedger } from './row-ledger.ts';
-import { type Head, decodeHead, encodeHead, headBytes, headKey, openRow, sealRow } from './rows.ts';
-import type { Row, RowChange, StateSnapshot } from './state-database.ts';
+import { type Head, decodeHead, encodeHead, headBytes, headKey, openRow, sealRow } from './format/rows.ts';
+import type { Row, RowChange, StateSnapshot } from './database/state-database.ts';
 
 const magic = Buffer.from('FLOTSNAP');
 const streamVersion = 1;

@@ -23,8 +23,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { codeOf, syncDirectory } from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
-import type { MemoryDatabases } from './memory-database.ts';
-import type { SyncOptions } from './state-database.ts';
+import type { MemoryDatabases } from './database/memory-database.ts';
+import type { SyncOptions } from './database/state-database.ts';
 
 /** A seam, so that a simulator can hold the folder in memory. */
 export interface StateDirectory {

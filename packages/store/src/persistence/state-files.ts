@@ -1,12 +1,12 @@
 /** The files under a store: opening, writing behind, snapshots out and in. */
 import { join } from 'node:path';
 import type { Clock } from '@flotilla/base';
-import type { Outcome } from '../outcome.ts';
+import type { Outcome } from '../requests/outcome.ts';
 import { type StateMachine, emptyPosition } from '../state-machine.ts';
 import type { InitialMembership } from '../membership.ts';
 import type { Store } from '../store.ts';
 import { findGeneration, generationName, recordGeneration } from './generations.ts';
-import { openDiskDatabase } from './disk-database.ts';
+import { openDiskDatabase } from './database/disk-database.ts';
 import {
   RetryingDatabase,
   type NumberedDatabase,
@@ -16,7 +16,7 @@ import {
 } from './retrying-database.ts';
 import { initialMembershipRows } from './membership-rows.ts';
 import { loadState } from './load-state.ts';
-import { isDiskFull } from './disk-full.ts';
+import { isDiskFull } from './database/disk-full.ts';
 import { RowLedger } from './row-ledger.ts';
 import {
   type Head,
@@ -31,9 +31,9 @@ import {
   rejectedAt,
   sealRow,
   stateDamaged,
-} from './rows.ts';
+} from './format/rows.ts';
 import { SnapshotReader, snapshotBytes, snapshotDamaged, streamSnapshot } from './snapshot-stream.ts';
-import type { OpenDatabase, RowChange, StateDatabase } from './state-database.ts';
+import type { OpenDatabase, RowChange, StateDatabase } from './database/state-database.ts';
 import { type SizeMeter, createSizeMeter } from './size-meter.ts';
 import { type StateDirectory, openStateDirectory } from './state-directory.ts';
 import { StateWriter, defaultLagMs } from './state-writer.ts';

@@ -13,9 +13,9 @@ import type { AppliedBatch, StateMachine } from '../state-machine.ts';
 import { authRowChanges } from './auth-rows.ts';
 import { membershipRowChanges } from './membership-rows.ts';
 import type { RowLedger } from './row-ledger.ts';
-import { RowMemory } from './row-memory.ts';
-import { type Head, alarmKey, encodeHead, encodeLease, headKey, leaseKey, pageKey, sealRow } from './rows.ts';
-import type { RowChange, StateDatabase } from './state-database.ts';
+import { RowMemory } from './format/row-memory.ts';
+import { type Head, alarmKey, encodeHead, encodeLease, headKey, leaseKey, pageKey, sealRow } from './format/rows.ts';
+import type { RowChange, StateDatabase } from './database/state-database.ts';
 
 /** A batch is written once this many bytes wait, or after `lagMs`. Rare batches disturb the log's writes less. */
 const writeBytes = 1024 * 1024;

@@ -5,7 +5,7 @@
 import { decodeKeyVersion } from '../mvcc/key-value.ts';
 import type { Keyspace } from '../mvcc/keyspace.ts';
 import type { RecordCursor } from '../mvcc/page.ts';
-import { varintLength, writeVarint } from '../mvcc/varint.ts';
+import { varintLength, writeVarint } from '../encoding/varint.ts';
 
 const tags = { events: 0x5a, type: 0x08, kv: 0x12, prevKv: 0x1a } as const;
 const deleteType = 1;

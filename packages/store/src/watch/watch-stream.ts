@@ -7,9 +7,9 @@
  */
 import { type Clock, type Randomness, type Timer, assert } from '@flotilla/base';
 import { type Encoded, type ResponseSink, clampInteger, etcdserverpb } from '@flotilla/wire';
-import { textOf, toRpcError } from '../errors.ts';
-import { compareBytes, noBytes } from '../bytes.ts';
-import { type Interval, intervalOf } from '../interval.ts';
+import { textOf, toRpcError } from '../requests/errors.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import { type Interval, intervalOf } from '../requests/interval.ts';
 import { EventBatch, type WatchHeader, headerMessage } from './event-batch.ts';
 import { fragmentsOf } from './fragments.ts';
 import { Watcher, type WatcherSink } from './watcher.ts';

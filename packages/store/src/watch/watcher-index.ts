@@ -3,8 +3,8 @@
  * that a thousand watchers of one prefix cost one comparison. Watchers with the same interval and options form a
  * _class_, which is visited once.
  */
-import { bytesToText } from '../bytes.ts';
-import { type Interval, contains } from '../interval.ts';
+import { bytesToText } from '../encoding/bytes.ts';
+import { type Interval, contains } from '../requests/interval.ts';
 import type { Watcher } from './watcher.ts';
 
 /** Watchers of one interval that get the same events. */

@@ -1,5 +1,5 @@
 /** A subscription of a stream: what it asked for and how far it has come. */
-import type { Interval } from '../interval.ts';
+import type { Interval } from '../requests/interval.ts';
 import type { EventBatch } from './event-batch.ts';
 
 /** The receiver of a watcher's responses. */

@@ -11,7 +11,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { codeOf } from '@flotilla/base';
-import { stateDamaged, stateLocked } from '../rows.ts';
+import { stateDamaged, stateLocked } from '../format/rows.ts';
 import { loadCodecs } from './codecs.ts';
 import type { LevelFile } from './level-file.ts';
 import { liveTables } from './manifest.ts';

@@ -3,7 +3,7 @@
  * a number beyond the safe integers) sets `isOdd`; then discard everything that was read. The reader never loops for
  * ever.
  */
-import { noBytes } from '../../bytes.ts';
+import { noBytes } from '../../encoding/bytes.ts';
 
 export class FieldReader {
   isOdd = false;

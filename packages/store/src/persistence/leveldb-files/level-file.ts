@@ -1,5 +1,5 @@
 /** A file of LevelDB's, read whole. */
-import { stateDamaged } from '../rows.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { Codecs } from './codecs.ts';
 
 export interface LevelFile {

@@ -2,8 +2,8 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf, messageOf } from '@flotilla/base';
-import { noBytes } from '../../bytes.ts';
-import { stateDamaged } from '../rows.ts';
+import { noBytes } from '../../encoding/bytes.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { LiveTable } from './manifest.ts';
 
 interface TableFile {

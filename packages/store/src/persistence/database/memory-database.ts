@@ -3,8 +3,8 @@
  * remove the batches that a real database may lose, and open it again.
  */
 import { OperatingError } from '@flotilla/base';
-import { bytesToText, compareBytes } from '../bytes.ts';
-import { stateDamaged } from './rows.ts';
+import { bytesToText, compareBytes } from '../../encoding/bytes.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { OpenDatabase, Row, RowChange, StateDatabase } from './state-database.ts';
 
 export interface StoredBatch {

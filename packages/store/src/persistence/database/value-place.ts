@@ -6,9 +6,9 @@
  * No row's own key begins with such a byte, so a database without value files is one like any other.
  */
 import { assert } from '@flotilla/base';
-import { readUint32, readUint64, writeUint32, writeUint64 } from '../bytes.ts';
+import { readUint32, readUint64, writeUint32, writeUint64 } from '../../encoding/bytes.ts';
 import type { KeyRange } from './level-database.ts';
-import { stateDamaged } from './rows.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { Row } from './state-database.ts';
 
 /** Bytes of a value file. */

@@ -1,5 +1,5 @@
 /** Finds the live values in files that are mostly dead, and moves them a part at a time, so that the files can be deleted. */
-import { bytesToText } from '../bytes.ts';
+import { bytesToText } from '../../encoding/bytes.ts';
 import type { LiveValues } from './live-values.ts';
 import type { ValueFiles } from './value-files.ts';
 import type { PlacedRow } from './value-place.ts';

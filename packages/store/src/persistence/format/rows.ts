@@ -19,13 +19,13 @@
 import { crc32 } from 'node:zlib';
 import { OperatingError } from '@flotilla/base';
 import { authpb, etcdserverpb, fromUnsignedId } from '@flotilla/wire';
-import type { AuthSettings, Role, User } from '../auth/auth-state.ts';
-import { fromMessage, toMessage } from '../auth/permission.ts';
-import { readUint32, readUint64, writeUint32, writeUint64 } from '../bytes.ts';
-import type { Alarm } from '../alarms.ts';
-import type { MemberRecord } from '../membership.ts';
-import { type Lease, wholeLease } from '../leases/lease-table.ts';
-import type { Revision } from '../mvcc/superseded.ts';
+import type { AuthSettings, Role, User } from '../../auth/auth-state.ts';
+import { fromMessage, toMessage } from '../../auth/permission.ts';
+import { readUint32, readUint64, writeUint32, writeUint64 } from '../../encoding/bytes.ts';
+import type { Alarm } from '../../alarms.ts';
+import type { MemberRecord } from '../../membership.ts';
+import { type Lease, wholeLease } from '../../mvcc/lease-table.ts';
+import type { Revision } from '../../mvcc/superseded.ts';
 import type { RowMemory } from './row-memory.ts';
 
 /**

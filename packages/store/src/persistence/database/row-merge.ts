@@ -1,6 +1,6 @@
 /** Merges two sorted runs of rows. */
-import { compareBytes } from '../bytes.ts';
-import { stateDamaged } from './rows.ts';
+import { compareBytes } from '../../encoding/bytes.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { Row } from './state-database.ts';
 
 type Rows = AsyncGenerator<readonly Row[], void>;

@@ -5,8 +5,8 @@
  * Invariant: a live key's lease slot is 0 or that of a lease that counts the key among its keys.
  */
 import { assert } from '@flotilla/base';
-import { compareBytes } from '../bytes.ts';
-import type { KeyId } from '../mvcc/key-table.ts';
+import { compareBytes } from '../encoding/bytes.ts';
+import type { KeyId } from './key-table.ts';
 
 export interface Lease {
   readonly id: bigint;

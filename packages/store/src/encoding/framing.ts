@@ -1,5 +1,5 @@
 /** Protobuf fields whose content is bytes that are encoded already: tag, length, content. */
-import { varintLength, writeVarint } from './mvcc/varint.ts';
+import { varintLength, writeVarint } from './varint.ts';
 
 /** A tag of one byte and what follows its length. */
 export interface Framed {

@@ -24,8 +24,8 @@
  * no-op and not an entry of ours.
  */
 import { OperatingError, assert } from '@flotilla/base';
-import type { Caller } from './auth/auth-state.ts';
-import { readUint64, writeUint64 } from './bytes.ts';
+import type { Caller } from '../auth/auth-state.ts';
+import { readUint64, writeUint64 } from '../encoding/bytes.ts';
 
 const formatVersion = 1;
 const requestIdAt = 2;

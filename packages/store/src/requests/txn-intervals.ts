@@ -8,7 +8,7 @@
  * of one zero byte) counts against nothing.
  */
 import type { etcdserverpb } from '@flotilla/wire';
-import { bytesToText } from './bytes.ts';
+import { bytesToText } from '../encoding/bytes.ts';
 import type { StoreError } from './errors.ts';
 
 type RequestOp = etcdserverpb.RequestOp.$Properties;

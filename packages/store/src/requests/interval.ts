@@ -2,7 +2,7 @@
  * The keys that a request names, in etcd's convention: no range_end is the one key, a range_end of one
  * zero byte is every key from `key` on, anything else is [key, range_end).
  */
-import { compareBytes, noBytes } from './bytes.ts';
+import { compareBytes, noBytes } from '../encoding/bytes.ts';
 
 export interface Interval {
   readonly start: Uint8Array;

@@ -10,7 +10,7 @@ import { closeSync, openSync, readSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { codeOf, messageOf, syncDirectory } from '@flotilla/base';
-import { stateDamaged } from './rows.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { SyncOptions } from './state-database.ts';
 import type { ValuePlace } from './value-place.ts';
 

@@ -1,9 +1,9 @@
 /** LevelDB, as far as the state database needs it: rows by key, batches, snapshots. */
 import { Level } from 'level';
 import { OperatingError, assert, codeOf, messageOf, syncDirectory } from '@flotilla/base';
-import { checkTables } from './leveldb-files/check-tables.ts';
+import { checkTables } from '../leveldb-files/check-tables.ts';
 import { diskFull, spent, isDiskFullMessage } from './disk-full.ts';
-import { stateDamaged, stateLocked } from './rows.ts';
+import { stateDamaged, stateLocked } from '../format/rows.ts';
 import type {
   OpenDatabaseOptions,
   Row,

@@ -10,7 +10,7 @@
  * Numbers are big-endian.
  */
 import { assert } from '@flotilla/base';
-import { readUint64, writeUint64 } from '../bytes.ts';
+import { readUint64, writeUint64 } from '../encoding/bytes.ts';
 
 export interface LeaseRemainder {
   readonly id: bigint;

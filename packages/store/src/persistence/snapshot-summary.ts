@@ -1,8 +1,8 @@
 /** Reads the summary of a snapshot without building its state. */
 import { crc32 } from '@flotilla/base';
-import { RecordCursor } from './mvcc/page.ts';
-import { nameOf, openRow } from './persistence/rows.ts';
-import { SnapshotReader } from './persistence/snapshot-stream.ts';
+import { RecordCursor } from '../mvcc/page.ts';
+import { nameOf, openRow } from './format/rows.ts';
+import { SnapshotReader } from './snapshot-stream.ts';
 
 export interface SnapshotSummary {
   readonly revision: number;

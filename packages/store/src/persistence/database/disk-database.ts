@@ -11,11 +11,11 @@
  * Nothing is removed before the first synced batch: the caller may still refuse the database, and must then find it
  * unchanged.
  */
-import { bytesToText } from '../bytes.ts';
+import { bytesToText } from '../../encoding/bytes.ts';
 import { type LevelDatabase, type LevelSnapshot, openLevelDatabase } from './level-database.ts';
 import { LiveValues } from './live-values.ts';
 import { mergeRows } from './row-merge.ts';
-import { stateDamaged } from './rows.ts';
+import { stateDamaged } from '../format/rows.ts';
 import type { OpenDatabaseOptions, RowChange, StateDatabase, StateSnapshot } from './state-database.ts';
 import { ValueFiles, type ValueFilesOptions } from './value-files.ts';
 import { ValueMoves } from './value-moves.ts';
