@@ -5,20 +5,19 @@ import { bootstrapSigner } from './bootstrap-signer/index.ts';
 import { certificateApprovingController } from './certificate-approving/index.ts';
 import { certificateRequestCleaner } from './certificate-request-cleaner/index.ts';
 import { certificateSigningController } from './certificate-signing/index.ts';
-import { cloudNodeController } from './cloud-node/index.ts';
 import { cloudNodeLifecycleController } from './cloud-node-lifecycle/index.ts';
+import { cloudNodeController } from './cloud-node/index.ts';
 import { clusterRoleAggregationController } from './cluster-role-aggregation/index.ts';
-import type { ControllerDefinition } from './framework/controller.ts';
 import { cronJobController } from './cron-job/index.ts';
 import { daemonSetController } from './daemon-set/index.ts';
 import { deploymentController } from './deployment/index.ts';
 import { deviceTaintEvictionController } from './device-taint-eviction/index.ts';
 import { disruptionController } from './disruption/index.ts';
-import { legacyNames } from './legacy-names.ts';
-import { endpointSliceController } from './endpoint-slice/index.ts';
 import { endpointSliceMirroringController } from './endpoint-slice-mirroring/index.ts';
+import { endpointSliceController } from './endpoint-slice/index.ts';
 import { endpointsController } from './endpoints/index.ts';
 import { ephemeralVolumeController } from './ephemeral-volume/index.ts';
+import type { ControllerDefinition } from './framework/controller.ts';
 import { garbageCollector } from './garbage-collector/index.ts';
 import { horizontalPodAutoscalerController } from './horizontal-pod-autoscaler/index.ts';
 import { jobController } from './job/index.ts';
@@ -36,8 +35,8 @@ import { replicationController } from './replication-controller/index.ts';
 import { resourceClaimController } from './resource-claim/index.ts';
 import { resourceQuotaController } from './resource-quota/index.ts';
 import { rootCaPublisher } from './root-ca-publisher/index.ts';
-import { serviceAccountController } from './service-account/index.ts';
 import { serviceAccountTokenController } from './service-account-token/index.ts';
+import { serviceAccountController } from './service-account/index.ts';
 import { statefulSetController } from './stateful-set/index.ts';
 import { taintEvictionController } from './taint-eviction/index.ts';
 import { tokenCleaner } from './token-cleaner/index.ts';
@@ -125,3 +124,40 @@ export function unknownControllers(specs: readonly string[]): readonly string[] 
   const names = new Set(['*', ...allControllers.flatMap(({ name }) => [name, `-${name}`])]);
   return specs.filter((word) => !today([word]).every((name) => names.has(name)));
 }
+
+/** Names that controllers had before Kubernetes 1.28: `--controllers` takes them too, as kubeadm writes them. */
+const legacyNames: ReadonlyMap<string, string> = new Map([
+  ['attachdetach', 'persistentvolume-attach-detach-controller'],
+  ['bootstrapsigner', 'bootstrap-signer-controller'],
+  ['clusterrole-aggregation', 'clusterrole-aggregation-controller'],
+  ['cronjob', 'cronjob-controller'],
+  ['csrapproving', 'certificatesigningrequest-approving-controller'],
+  ['csrcleaner', 'certificatesigningrequest-cleaner-controller'],
+  ['csrsigning', 'certificatesigningrequest-signing-controller'],
+  ['daemonset', 'daemonset-controller'],
+  ['deployment', 'deployment-controller'],
+  ['disruption', 'disruption-controller'],
+  ['endpoint', 'endpoints-controller'],
+  ['endpointslice', 'endpointslice-controller'],
+  ['endpointslicemirroring', 'endpointslice-mirroring-controller'],
+  ['ephemeral-volume', 'ephemeral-volume-controller'],
+  ['garbagecollector', 'garbage-collector-controller'],
+  ['job', 'job-controller'],
+  ['namespace', 'namespace-controller'],
+  ['nodelifecycle', 'node-lifecycle-controller'],
+  ['persistentvolume-binder', 'persistentvolume-binder-controller'],
+  ['podgc', 'pod-garbage-collector-controller'],
+  ['pv-protection', 'persistentvolume-protection-controller'],
+  ['pvc-protection', 'persistentvolumeclaim-protection-controller'],
+  ['replicaset', 'replicaset-controller'],
+  ['replicationcontroller', 'replicationcontroller-controller'],
+  ['resource-claim-controller', 'resourceclaim-controller'],
+  ['resourcequota', 'resourcequota-controller'],
+  ['root-ca-cert-publisher', 'root-ca-certificate-publisher-controller'],
+  ['serviceaccount', 'serviceaccount-controller'],
+  ['serviceaccount-token', 'serviceaccount-token-controller'],
+  ['statefulset', 'statefulset-controller'],
+  ['tokencleaner', 'token-cleaner-controller'],
+  ['ttl', 'ttl-controller'],
+  ['ttl-after-finished', 'ttl-after-finished-controller'],
+]);

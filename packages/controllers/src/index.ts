@@ -6,7 +6,7 @@ export { type ControllersOptions, type RunningControllers, startControllers } fr
 export type { ControllerHealth } from './health/board.ts';
 export { clusterCidrsOf } from './node-ipam/cluster-cidrs.ts';
 export { serveControllersHealth } from './health/server.ts';
-export { localCloud } from './cloud/local/index.ts';
+export { localCloud } from './cloud/local.ts';
 export type { CloudProvider, Instance, Instances, LoadBalancers, Route, Routes } from './cloud/provider.ts';
 export { daemonPod, eligibilityOf } from './daemon-set/eligibility.ts';
 export { podOfTemplate } from './ownership/pod-writer.ts';

@@ -19,7 +19,7 @@ import {
 } from '@flotilla/api';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { byNode } from '../pod/by-node.ts';
+import { byNode } from '../pod/indexes.ts';
 import { byClaim } from '../volume-protection/claims-of-pod.ts';
 import { createAttacher, isAttached } from './attach.ts';
 import { createAttachmentWriter } from './attachment-writer.ts';

@@ -2,6 +2,7 @@
  * Approved requests to Kubernetes' own signers get their certificates, from the authority that
  * `--cluster-signing-cert-file` names. A request that its signer refuses gets the condition Failed.
  */
+import { X509Certificate } from 'node:crypto';
 import {
   type CertificateSigningRequest,
   type RequestedCertificate,
@@ -13,7 +14,6 @@ import { type CertificateTemplate, signCertificate } from '@flotilla/base/certif
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { signers } from './signers.ts';
 import { x509Usages } from './usages.ts';
-import { validityOf } from './validity.ts';
 
 function waitsForCertificate({ spec, status }: CertificateSigningRequest): boolean {
   const has = (wanted: string): boolean => status?.conditions?.some(({ type }) => type === wanted) === true;
@@ -66,4 +66,30 @@ function templateOf(
     ...uris.map((value) => ({ type: 'url', value }) as const),
   ];
   return { subject, publicKey, alternativeNames };
+}
+
+const minuteMs = 60_000;
+/** Clocks of other machines may be behind. */
+const backdateMs = 5 * minuteMs;
+/** A certificate with a shorter life than this gets its whole life from now, not from the backdated start. */
+const shortLifeMs = 8 * 60 * minuteMs;
+const shortestLifeMs = 10 * minuteMs;
+
+interface ValidityRequest {
+  readonly expirationSeconds: number | undefined;
+  readonly longestLifeMs: number;
+  readonly nowMs: number;
+  /** PEM: no certificate outlives that of its authority. */
+  readonly authority: string;
+}
+
+/** @throws Error when the authority's certificate has expired. */
+function validityOf(request: ValidityRequest): { readonly notBefore: Date; readonly notAfter: Date } {
+  const { nowMs, longestLifeMs, authority } = request;
+  const askedMs = request.expirationSeconds === undefined ? longestLifeMs : request.expirationSeconds * 1000;
+  const lifeMs = Math.min(Math.max(askedMs, shortestLifeMs), longestLifeMs);
+  const { validTo } = new X509Certificate(authority);
+  if (nowMs >= Date.parse(validTo)) throw new Error(`the signer has expired: ${validTo}`);
+  const endMs = nowMs + lifeMs - (lifeMs < shortLifeMs ? 0 : backdateMs);
+  return { notBefore: new Date(nowMs - backdateMs), notAfter: new Date(Math.min(endMs, Date.parse(validTo))) };
 }

@@ -1,13 +1,32 @@
-/**
- * A local load balancer is an address of this machine, which the proxies serve. The status of the services is the only lasting record of
- * the addresses that are taken.
- */
+/** The `local` cloud provider, for a cluster whose nodes all run on this machine. The nodes set their own routes. */
+import { hostname, machine } from 'node:os';
 import type { Service } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text } from '@flotilla/base';
-import type { LoadBalancers } from './provider.ts';
+import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text, parseIpv4Range } from '@flotilla/base';
+import type { CloudProvider, Instances, LoadBalancers } from './provider.ts';
 
-export function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]): LoadBalancers {
+const instances: Instances = {
+  describe: ({ metadata }) =>
+    Promise.resolve({ providerId: `local://${hostname()}/${metadata.name}`, type: `local.${machine()}` }),
+  // The machine of every node is the one that runs this code.
+  stateOf: () => Promise.resolve('running'),
+};
+
+/**
+ * @param loadBalancerRange addresses of this machine, such as `127.12.0.0/16`.
+ * @throws OperatingError `INVALID_OPTIONS` when that is no IPv4 range.
+ */
+export function localCloud(loadBalancerRange: string): CloudProvider {
+  const range = parseIpv4Range(loadBalancerRange);
+  if (!range) throw new OperatingError('INVALID_OPTIONS', `"${loadBalancerRange}" is not an IPv4 CIDR`);
+  return { instances, loadBalancers: (services) => localLoadBalancers(range, services) };
+}
+
+/**
+ * A local load balancer is an address of this machine, served by the proxies. Service status is the only durable record
+ * of the addresses in use.
+ */
+function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]): LoadBalancers {
   /** Service → the address that it got in this term; its status may not show the address yet. */
   const given = new Map<string, string>();
 

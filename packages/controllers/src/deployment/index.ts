@@ -1,11 +1,12 @@
 /** Deployment: moves the pods from the old template's ReplicaSets to the new one's, within the Deployment's limits. */
-import { deployments, pods, replicaSets } from '@flotilla/api';
-import { keyOf } from '@flotilla/api-client';
+import { type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
+import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { controllerAmong, dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
+import { controllerAmong, dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { createStatusWriter } from '../ownership/status-writer.ts';
-import { removeOldReplicaSets } from './cleanup.ts';
+import { revisionOf } from './annotations.ts';
+import { replicasOf } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
 import { deadlineInMs, isComplete } from './progress.ts';
 import { isResized, resizeAll } from './proportional.ts';
@@ -70,4 +71,26 @@ async function advance(step: Step): Promise<void> {
     await rollOn(step);
   }
   if (isComplete(deployment, deployment.status ?? {})) await removeOldReplicaSets(step);
+}
+
+/** Deletes empty old ReplicaSets beyond `revisionHistoryLimit`, oldest revision first. */
+async function removeOldReplicaSets({ context, rollout, signal }: Step): Promise<void> {
+  const limit = rollout.deployment.spec.revisionHistoryLimit ?? 10;
+  const removable = rollout.old.filter(isRemovable).sort((a, b) => revisionOf(a) - revisionOf(b));
+  const alive = rollout.old.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  for (const { metadata } of removable.slice(0, Math.max(0, alive.length - limit))) {
+    const { name, namespace, uid = '' } = metadata;
+    try {
+      const options = { preconditions: { uid } };
+      await context.client.resource(replicaSets).delete({ name, namespace }, options, { signal });
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
+  }
+}
+
+function isRemovable({ metadata, spec, status }: ReplicaSet): boolean {
+  const observed = (metadata.generation ?? 0) <= (status?.observedGeneration ?? 0);
+  const empty = replicasOf(spec) === 0 && (status?.replicas ?? 0) === 0;
+  return empty && observed && metadata.deletionTimestamp === undefined;
 }

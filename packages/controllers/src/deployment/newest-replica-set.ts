@@ -7,19 +7,18 @@ import {
   type Deployment,
   type LabelSelector,
   type ReplicaSet,
+  controllerReference,
   deepEqual,
   deployments,
+  isControlledBy,
   podTemplateHash,
   replicaSets,
-  controllerReference,
-  isControlledBy,
 } from '@flotilla/api';
 import { isAlreadyExists, keyOf } from '@flotilla/api-client';
 import { newestAnnotations, revisionAnnotation, revisionOf } from './annotations.ts';
 import { boundsOf, replicasOf } from './bounds.ts';
-import { type Rollout, wantedBy } from './replica-sets.ts';
+import { type Rollout, hasTemplateOf, podTemplateHashLabel, wantedBy } from './replica-sets.ts';
 import { type Step, tellScaled, updateReplicaSet } from './sizing.ts';
-import { hasTemplateOf, podTemplateHashLabel } from './template-hash.ts';
 
 /** The size that the newest ReplicaSet may have now, given what the others still hold. */
 export function newestSize({ deployment, newest, old }: Rollout): number {

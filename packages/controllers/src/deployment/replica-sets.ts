@@ -2,9 +2,8 @@
  * The ReplicaSets of a deployment as one reconcile sees them: the newest (the one of the current template, once it exists) and
  * the old ones. `Rollout` is changed in place as the reconcile writes, so that later steps count with what earlier ones did.
  */
-import type { Deployment, ReplicaSet } from '@flotilla/api';
+import { type Deployment, type PodTemplateSpec, type ReplicaSet, deepEqual } from '@flotilla/api';
 import { replicasOf } from './bounds.ts';
-import { hasTemplateOf } from './template-hash.ts';
 
 export interface Rollout {
   deployment: Deployment;
@@ -51,4 +50,17 @@ export function availableOf(replicaSets: readonly ReplicaSet[]): number {
 
 export function sum(replicaSets: readonly ReplicaSet[], measure: (replicaSet: ReplicaSet) => number): number {
   return replicaSets.reduce((total, replicaSet) => total + measure(replicaSet), 0);
+}
+
+/** Distinguishes the pods of one template from those of another. */
+export const podTemplateHashLabel = 'pod-template-hash';
+
+/** Whether the ReplicaSet was made from the deployment's template; the hash label itself does not count. */
+export function hasTemplateOf(replicaSet: ReplicaSet, deployment: Deployment): boolean {
+  return deepEqual(withoutHash(replicaSet.spec.template), withoutHash(deployment.spec.template));
+}
+
+function withoutHash(template: PodTemplateSpec): PodTemplateSpec {
+  const { [podTemplateHashLabel]: _, ...labels } = template.metadata.labels ?? {};
+  return { ...template, metadata: { ...template.metadata, labels } };
 }

@@ -2,12 +2,20 @@
  * Device taint eviction: a pod is deleted when one of its devices has a NoExecute taint, and the claim's toleration is over. The time counts
  * from the taint's `timeAdded`, so a new leader continues the count.
  */
-import { isFinished, isTerminating, pods, resourceClaims, resourceSlices } from '@flotilla/api';
+import {
+  isFinished,
+  isTerminating,
+  pods,
+  resourceClaims,
+  resourceSlices,
+  type resourceV1,
+  tolerates,
+} from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
+import type { Caches, Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { markPod, removePod } from '../pod/removal.ts';
 import { type ResourceClaim, byResourceClaim, resourceClaimsOf } from '../resource-claim/claims-of-pod.ts';
-import { claimsByPool, evictionTimeMs, slicesByPool } from './eviction-time.ts';
 
 const condition = {
   type: 'DisruptionTarget',
@@ -61,3 +69,46 @@ export const deviceTaintEvictionController: ControllerDefinition = {
     };
   },
 };
+
+type Allocated = resourceV1.DeviceRequestAllocationResult;
+
+const allocatedTo = ({ status }: ResourceClaim): readonly Allocated[] => status?.allocation?.devices?.results ?? [];
+const poolOf = ({ driver, pool }: Allocated): string => `${driver} ${pool}`;
+
+const slicesByPool: Index<resourceV1.ResourceSlice> = {
+  name: 'pool',
+  valuesOf: ({ spec }) => [`${spec.driver} ${spec.pool.name}`],
+};
+
+const claimsByPool: Index<ResourceClaim> = { name: 'pool', valuesOf: (claim) => allocatedTo(claim).map(poolOf) };
+
+/** When the claim's pods must be evicted, in milliseconds since the epoch. Infinity if every taint is tolerated forever. */
+function evictionTimeMs(caches: Caches, claim: ResourceClaim): number {
+  const times = allocatedTo(claim).flatMap((allocated) =>
+    taintsOf(caches, allocated)
+      .filter(({ effect }) => effect === 'NoExecute')
+      .map((taint) => (Date.parse(taint.timeAdded ?? '') || 0) + toleratedMs(taint, allocated)),
+  );
+  return Math.min(...times);
+}
+
+/** Only the newest generation of a pool counts: its older slices are about to be removed. */
+function taintsOf(caches: Caches, allocated: Allocated): readonly resourceV1.DeviceTaint[] {
+  const slices = caches.of(resourceSlices).find(slicesByPool, poolOf(allocated));
+  const newest = Math.max(...slices.map(({ spec }) => spec.pool.generation));
+  return slices
+    .filter(({ spec }) => spec.pool.generation === newest)
+    .flatMap(({ spec }) => spec.devices?.find(({ name }) => name === allocated.device)?.taints ?? []);
+}
+
+/**
+ * The tolerations are those that the scheduler copied into the allocation. A matching toleration without a time lasts for ever; otherwise
+ * the shortest time decides. A time counts only in a toleration that names the effect NoExecute.
+ */
+function toleratedMs(taint: resourceV1.DeviceTaint, { tolerations = [] }: Allocated): number {
+  const seconds = tolerations
+    .filter((toleration) => tolerates([toleration], taint))
+    .map(({ effect, tolerationSeconds = Infinity }) => (effect === 'NoExecute' ? tolerationSeconds : Infinity));
+  if (seconds.includes(Infinity)) return Infinity;
+  return seconds.length === 0 ? 0 : Math.max(0, Math.min(...seconds)) * 1000;
+}

@@ -14,10 +14,9 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../framework/controller.ts';
 import type { AddressFamily } from '../endpoint-slice/endpoints.ts';
-import { managedByLabel, serviceNameLabel } from '../endpoint-slice/labels.ts';
-import { sliceName } from '../endpoint-slice/metadata.ts';
+import { managedByLabel, serviceNameLabel, sliceName } from '../endpoint-slice/metadata.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 
 const managedByThisController = 'endpointslicemirroring-controller.k8s.io';
 const skipLabel = 'endpointslice.kubernetes.io/skip-mirror';

@@ -3,6 +3,7 @@ import {
   type EndpointSlice,
   type Pod,
   type Service,
+  controllerReference,
   endpointSlices,
   matchesLabels,
   nodes,
@@ -10,7 +11,6 @@ import {
   requirementsOfMap,
   sameWhenStored,
   services,
-  controllerReference,
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches, Index } from '../caches/caches.ts';
@@ -18,9 +18,8 @@ import type { Concerns, ControllerDefinition } from '../framework/controller.ts'
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { labelValues, selectedPods } from '../pod/indexes.ts';
 import { type AddressFamily, endpointGroups } from './endpoints.ts';
-import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabel } from './labels.ts';
+import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabel, sliceName } from './metadata.ts';
 import { type PlacedSlice, hasPorts, place } from './placement.ts';
-import { sliceName } from './metadata.ts';
 
 /** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;

@@ -1,17 +1,23 @@
-/**
- * Names of slices: the service's name and a hash of the slice's purpose, so a repeated create cannot make a second
- * slice.
- */
+/** The labels and names of EndpointSlices. */
 import { createHash } from 'node:crypto';
 import type { EndpointPort, KubeObject } from '@flotilla/api';
 import type { AddressFamily } from './endpoints.ts';
+
+/** The labels by which others find the slices of a service. */
+export const serviceNameLabel = 'kubernetes.io/service-name';
+export const managedByLabel = 'endpointslice.kubernetes.io/managed-by';
+export const managedByThisController = 'endpointslice-controller.k8s.io';
+export const headlessLabel = 'service.kubernetes.io/headless';
 
 interface Purpose {
   readonly family: AddressFamily;
   readonly ports: readonly EndpointPort[];
 }
 
-/** @param taken names that are in use already: the next free one is given. */
+/**
+ * The Service's name plus a hash of the slice's family and ports, so a retried create cannot make a second slice.
+ * @param taken names to skip
+ */
 export function sliceName({ metadata }: KubeObject, purpose: Purpose, taken: ReadonlySet<string>): string {
   for (let ordinal = 0; ; ordinal++) {
     const text = JSON.stringify([metadata.uid, purpose.family, purpose.ports, ordinal]);

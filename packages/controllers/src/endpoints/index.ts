@@ -14,10 +14,10 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../framework/controller.ts';
 import { endpointGroups } from '../endpoint-slice/endpoints.ts';
 import { servicesOf } from '../endpoint-slice/index.ts';
-import { headlessLabel } from '../endpoint-slice/labels.ts';
+import { headlessLabel } from '../endpoint-slice/metadata.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
 import { selectedPods } from '../pod/indexes.ts';
 
 export const managedByLabel = 'endpoints.kubernetes.io/managed-by';

@@ -2,9 +2,9 @@
  * The collector's writes. Each applies only to the version that the cache shows. An object that is already gone is no
  * error.
  */
-import { type KubeObject } from '@flotilla/api';
+import type { KubeObject } from '@flotilla/api';
 import { type ApiClient, isConflict, isNotFound } from '@flotilla/api-client';
-import { withoutOwners } from '../ownership/owner-references.ts';
+import { withoutOwners } from '../ownership/claim.ts';
 import type { Placed } from './graph.ts';
 
 export const foregroundFinalizer = 'foregroundDeletion';

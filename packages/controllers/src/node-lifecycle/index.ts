@@ -3,15 +3,14 @@
  * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
  * fast nodes are emptied.
  */
-import { type Lease, type Node, type Pod, leases, nodes, pods, timestamp } from '@flotilla/api';
+import { type Lease, type Node, type Pod, type StringMap, leases, nodes, pods, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { byNode } from '../pod/by-node.ts';
+import { byNode } from '../pod/indexes.ts';
 import { markPod } from '../pod/removal.ts';
 import { isReady } from '../pod/state.ts';
 import { readyOf, unknownConditions } from './conditions.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
-import { withArchitectureLabels } from './labels.ts';
 import { hasEvictingTaint, healthTaintOf, wantedTaints } from './taints.ts';
 import { type Zones, createZones } from './zones.ts';
 
@@ -120,4 +119,20 @@ async function markPodsNotReady(
   const ready = caches.of(pods).find(byNode, node.metadata.name).filter(isReady);
   const mark = (pod: Pod): Promise<void> => markPod(client, { pod, condition, nowMs: clock.wallMs() }, signal);
   await Promise.all(ready.map(mark));
+}
+
+/** Deprecated labels that are kept equal to the current ones, for old node selectors. */
+const oldNames: Readonly<Record<string, string>> = {
+  'kubernetes.io/os': 'beta.kubernetes.io/os',
+  'kubernetes.io/arch': 'beta.kubernetes.io/arch',
+};
+
+/** The node's labels as they should be; undefined when they are so already. */
+function withArchitectureLabels({ metadata }: Node): StringMap | undefined {
+  const { labels = {} } = metadata;
+  const missing = Object.entries(oldNames).flatMap(([name, oldName]) => {
+    const value = labels[name];
+    return value === undefined || labels[oldName] === value ? [] : [[oldName, value] as const];
+  });
+  return missing.length === 0 ? undefined : { ...labels, ...Object.fromEntries(missing) };
 }

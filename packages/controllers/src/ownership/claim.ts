@@ -6,13 +6,13 @@
 import {
   type KubeObject,
   type LabelRequirements,
+  type OwnerReference,
   controllerOf,
   controllerReference,
   isControlledBy,
+  matchesLabels,
 } from '@flotilla/api';
-import { matchesLabels } from '@flotilla/api';
 import { type ResourceClient, isNotFound } from '@flotilla/api-client';
-import { withOwner, withoutOwners } from './owner-references.ts';
 
 export interface Claim<T extends KubeObject> {
   readonly owner: KubeObject;
@@ -61,4 +61,15 @@ async function orGone<T>(write: Promise<T>): Promise<T | undefined> {
     if (isNotFound(error)) return undefined;
     throw error;
   }
+}
+
+function withOwner<T extends KubeObject>(object: T, reference: OwnerReference): T {
+  const ownerReferences = [...(object.metadata.ownerReferences ?? []), reference];
+  return { ...object, metadata: { ...object.metadata, ownerReferences } };
+}
+
+/** The object without its references to those owners. */
+export function withoutOwners<T extends KubeObject>(object: T, uids: ReadonlySet<string>): T {
+  const ownerReferences = (object.metadata.ownerReferences ?? []).filter(({ uid }) => !uids.has(uid));
+  return { ...object, metadata: { ...object.metadata, ownerReferences } };
 }

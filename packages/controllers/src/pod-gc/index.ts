@@ -8,7 +8,7 @@ import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
-import { byNode } from '../pod/by-node.ts';
+import { byNode } from '../pod/indexes.ts';
 import { markPod, removePod } from '../pod/removal.ts';
 
 /** The one key of this controller: each run looks at all pods that may have to go. */

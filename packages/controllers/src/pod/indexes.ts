@@ -1,6 +1,12 @@
-/** Finds the pods of a selector by an index, so that the cost of one service or budget does not grow with the other pods of its namespace. */
+/** Pod indexes, so that the cost of a lookup does not grow with the number of unrelated pods. */
 import { type LabelRequirements, type Pod, matchesLabels, pods } from '@flotilla/api';
 import type { Caches, Index } from '../caches/caches.ts';
+
+/** Pods by the node that they are bound to. */
+export const byNode: Index<Pod> = {
+  name: 'node',
+  valuesOf: ({ spec }) => (spec.nodeName === undefined || spec.nodeName === '' ? [] : [spec.nodeName]),
+};
 
 /** One index value for each label. */
 export function labelValues(namespace: string | undefined, labels: Pod['metadata']['labels']): readonly string[] {

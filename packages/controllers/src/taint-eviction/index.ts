@@ -4,14 +4,23 @@
  * The time of the toleration begins when the pod and the taint are first on the same node. Taints of the cluster have a time, so a new
  * leader continues the count. A taint that a user made has none, and counts from the moment when this term first saw it.
  */
-import { type Node, type Pod, type Taint, controllerOf, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
+import {
+  type Node,
+  type Pod,
+  type Taint,
+  controllerOf,
+  isFinished,
+  isTerminating,
+  nodes,
+  pods,
+  tolerates,
+} from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { unreachableTaint } from '../node-lifecycle/taints.ts';
-import { byNode } from '../pod/by-node.ts';
+import { notReadyTaint, unreachableTaint } from '../node-lifecycle/taints.ts';
+import { byNode } from '../pod/indexes.ts';
 import { markPod, removePod } from '../pod/removal.ts';
 import { conditionOf } from '../pod/state.ts';
-import { evictingTaints, toleratedMs } from './tolerations.ts';
 
 export const taintEvictionController: ControllerDefinition = {
   name: 'taint-eviction-controller',
@@ -79,4 +88,19 @@ async function evict(
   const force = isUnreachable && controllerOf(pod)?.kind !== 'StatefulSet';
   if (isTerminating(pod) && !force) return;
   await removePod(client, pod, { graceSeconds: force ? 0 : undefined, signal });
+}
+
+function evictingTaints({ spec }: Node): readonly Taint[] {
+  return (spec.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
+}
+
+/**
+ * For how long the pod tolerates the taint, milliseconds: the first toleration that matches decides. Without a matching
+ * toleration, a pod stays for `defaultSeconds` on a node that is not ready or unreachable, and leaves at once for any
+ * other taint.
+ */
+function toleratedMs(taint: Taint, { spec }: Pod, defaultSeconds: number): number {
+  const toleration = (spec.tolerations ?? []).find((one) => tolerates([one], taint));
+  if (toleration) return Math.max(0, toleration.tolerationSeconds ?? Infinity) * 1000;
+  return taint.key === notReadyTaint || taint.key === unreachableTaint ? defaultSeconds * 1000 : 0;
 }
