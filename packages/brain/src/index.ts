@@ -3,11 +3,18 @@
  * health and metrics.
  */
 export { Authentication, type AuthenticationOptions } from './auth/authentication.ts';
-export { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './services/auth-guard.ts';
+export {
+  type Guards,
+  clusterGuards,
+  guarded,
+  kvGuards,
+  leaseGuards,
+  maintenanceGuards,
+} from './services/auth-guard.ts';
 export { type Brain, startBrain } from './brain.ts';
 export { gatewayRoutes } from './gateway/routes.ts';
 export { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
-export { type AutoCompactionRule, startAutoCompaction } from './driver/auto-compaction.ts';
+export { startAutoCompaction } from './driver/auto-compaction.ts';
 export { Campaigning } from './driver/campaigning.ts';
 export { CommitNotifier } from './driver/commit-notifier.ts';
 export { startTicking } from './driver/ticking.ts';
@@ -31,6 +38,7 @@ export { type Member, startMember } from './member/member.ts';
 export type { MemberEnvironment } from './member/environment.ts';
 export { type BrainMetrics, createBrainMetrics } from './metrics/metrics.ts';
 export {
+  type AutoCompactionRule,
   type BrainOptionValues,
   type BrainSettings,
   brainOptionTable,

@@ -16,7 +16,14 @@ import {
   maintenanceService,
   watchService,
 } from '@flotilla/wire';
-import { type Guards, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from './services/auth-guard.ts';
+import {
+  type Guards,
+  clusterGuards,
+  guarded,
+  kvGuards,
+  leaseGuards,
+  maintenanceGuards,
+} from './services/auth-guard.ts';
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';

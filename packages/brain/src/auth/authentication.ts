@@ -6,7 +6,18 @@ import { type AuthView, type Caller, toRpcError } from '@flotilla/store';
 import type { CallContext } from '@flotilla/wire';
 import type { StateMachine } from '../driver/state-machine.ts';
 import type { Passwords } from './passwords.ts';
-import type { Tokens } from './tokens.ts';
+
+/** Issues and verifies auth tokens. Implemented by `simple-tokens.ts` and `jwt-tokens.ts`. */
+export interface Tokens {
+  /** Returns the user of a token, or undefined when the token is not valid. */
+  callerOf(token: string): Promise<Caller | undefined>;
+  /**
+   * A token for a user whose password was found right.
+   * @param session.authRevision the auth revision at which the password was checked
+   * @throws RpcError when the user is gone, or no token can be issued.
+   */
+  issue(session: { readonly user: string; readonly authRevision: number }): Promise<string>;
+}
 
 export interface AuthenticationOptions {
   readonly machine: Pick<StateMachine, 'store'>;

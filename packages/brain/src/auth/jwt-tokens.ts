@@ -9,7 +9,7 @@ import { toRpcError } from '@flotilla/store';
 import { clampInteger } from '@flotilla/wire';
 import { SignJWT, jwtVerify } from 'jose';
 import type { JwtSettings } from '../config/token-options.ts';
-import type { Tokens } from './tokens.ts';
+import type { Tokens } from './authentication.ts';
 
 type Key = KeyObject | Uint8Array;
 

@@ -8,7 +8,7 @@ import { etcdserverpb } from '@flotilla/wire';
 import type { Proposals } from '../driver/proposals.ts';
 import type { Reads } from '../driver/reads.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
-import type { Tokens } from './tokens.ts';
+import type { Tokens } from './authentication.ts';
 
 const letters = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
 const prefixLetters = 16;

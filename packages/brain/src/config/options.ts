@@ -6,17 +6,13 @@ import {
   OperatingError,
   type OptionTable,
   type OptionValues,
-  logLevels,
-  parseOptions,
   durationMs,
   durationProblem,
+  logLevels,
+  parseOptions,
 } from '@flotilla/base';
 import { type RpcServerKind, rpcServerKinds } from '@flotilla/wire';
-import { type ConnectionSettings, connectionOptionTable, connectionSettings } from './connection-options.ts';
-import { type Discovery, discoveryOf, discoveryOptionTable } from './discovery-options.ts';
-import { type TokenSettings, parseTokenOptions } from './token-options.ts';
 import { type Membership, membershipOf, parseInitialCluster } from '../cluster/membership.ts';
-import type { AutoCompactionRule } from '../driver/auto-compaction.ts';
 import {
   addressOf,
   clientUrlProblem,
@@ -26,11 +22,18 @@ import {
   socketOf,
   urlProblem,
 } from '../cluster/urls.ts';
-import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } from './corruption-options.ts';
-import { type FeatureGates, parseGates } from './feature-gates.ts';
-import { idleFlags, idleOptionTable } from './idle-options.ts';
 import { tlsOptionTable } from '../tls/option-table.ts';
 import { type MemberTlsSettings, type TlsContext, tlsSettings } from '../tls/options.ts';
+import { type ConnectionSettings, connectionOptionTable, connectionSettings } from './connection-options.ts';
+import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } from './corruption-options.ts';
+import { type Discovery, discoveryOf, discoveryOptionTable } from './discovery-options.ts';
+import { type FeatureGates, parseGates } from './feature-gates.ts';
+import { idleFlags, idleOptionTable } from './idle-options.ts';
+import { type TokenSettings, parseTokenOptions } from './token-options.ts';
+
+export type AutoCompactionRule =
+  | { readonly mode: 'periodic'; readonly periodMs: number }
+  | { readonly mode: 'revision'; readonly retention: number };
 
 function oneOf(...values: readonly string[]): (value: string) => string | undefined {
   return (value) => (values.includes(value) ? undefined : `"${value}" is not one of ${values.join(', ')}`);

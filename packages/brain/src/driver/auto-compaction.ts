@@ -8,14 +8,11 @@
  */
 import type { Clock, Logger, Timer } from '@flotilla/base';
 import { isRpcError } from '@flotilla/wire';
+import type { AutoCompactionRule } from '../config/options.ts';
 
 const hourMs = 3_600_000;
 const revisionIntervalMs = 5 * 60 * 1000;
 const samplesPerInterval = 10;
-
-export type AutoCompactionRule =
-  | { readonly mode: 'periodic'; readonly periodMs: number }
-  | { readonly mode: 'revision'; readonly retention: number };
 
 export interface AutoCompactionOptions {
   readonly rule: AutoCompactionRule;

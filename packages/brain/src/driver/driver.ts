@@ -6,7 +6,6 @@
  */
 import type { Clock } from '@flotilla/base';
 import type { Message, Raft, Ready } from '@flotilla/raft';
-import type { Lag } from '../member/environment.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Applier } from './applier.ts';
 import { CommitNotifier } from './commit-notifier.ts';
@@ -18,6 +17,14 @@ import type { Reads } from './reads.ts';
 import type { SnapshotReceiver, SnapshotSender } from './snapshots.ts';
 import type { Ticking } from './ticking.ts';
 import { Turns, type TurnsOptions } from './turns.ts';
+
+/** The longest delays of the work that follows the log, in milliseconds. */
+export interface Lag {
+  readonly witnessMs: number;
+  readonly stateMs: number;
+  /** The delay of a new commit index on its way to the other members. */
+  readonly newsMs: number;
+}
 
 export interface DriverParts {
   readonly raft: Raft;

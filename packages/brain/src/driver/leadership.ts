@@ -1,6 +1,7 @@
 /** Tracks the current leader and since when it leads, and notifies listeners of a change. */
 import type { Clock } from '@flotilla/base';
 import { type NodeId, type SoftState, noNode } from '@flotilla/raft';
+import type { StoreErrorCode } from '@flotilla/store';
 
 export class Leadership {
   readonly #clock: Clock;
@@ -74,4 +75,19 @@ export class Leadership {
       signal?.addEventListener('abort', finish, { once: true });
     });
   }
+}
+
+/** Why a request got no answer in time, in etcd's words. */
+export function timeoutReason(given: {
+  readonly startedMs: number;
+  readonly leadership: Leadership;
+  readonly electionTimeoutMs: number;
+  readonly self: NodeId;
+  readonly connected: (id: NodeId) => boolean;
+}): StoreErrorCode {
+  const { startedMs, leadership, electionTimeoutMs, self, connected } = given;
+  if (!leadership.known) return 'timeout';
+  const lostMs = leadership.sinceMs - 2 * electionTimeoutMs;
+  if (startedMs > lostMs && startedMs < leadership.sinceMs) return 'timeoutLeaderFailure';
+  return leadership.leader !== self && !connected(leadership.leader) ? 'timeoutConnectionLost' : 'timeout';
 }

@@ -4,6 +4,7 @@
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import {
+  type CompactionObserver,
   type Lessor,
   type OpenedState,
   OperationCounts,
@@ -12,9 +13,8 @@ import {
   createWatchHub,
   toRpcError,
 } from '@flotilla/store';
+import type { BrainMetrics, CompactionMetrics } from '../metrics/metrics.ts';
 import { Sessions } from './sessions.ts';
-import type { BrainMetrics } from '../metrics/metrics.ts';
-import { compactionTimes } from './compaction-times.ts';
 
 export interface StateMachineOptions {
   readonly clock: Clock;
@@ -124,4 +124,27 @@ export class StateMachine {
     this.#lessor.close();
     await this.#opened.state.close();
   }
+}
+
+/** Measures the compactions of a keyspace. */
+function compactionTimes(metrics: CompactionMetrics, clock: Clock): CompactionObserver {
+  let beganMs = 0;
+  let sliceBeganMs = 0;
+  return {
+    began() {
+      beganMs = clock.monotonicMs();
+    },
+    sliceBegan() {
+      sliceBeganMs = clock.monotonicMs();
+    },
+    sliceEnded() {
+      const tookMs = clock.monotonicMs() - sliceBeganMs;
+      metrics.indexPauseMs.observe(tookMs);
+      metrics.pauseMs.observe(tookMs);
+    },
+    ended() {
+      metrics.totalMs.observe(clock.monotonicMs() - beganMs);
+      metrics.last.set(Math.floor(clock.wallMs() / 1000));
+    },
+  };
 }

@@ -19,13 +19,11 @@ import {
   runPushed,
 } from '@flotilla/wire';
 import { type JsonCodec, JsonMismatch, jsonCodec } from '@flotilla/wire/json';
-import { GatewayContext } from './context.ts';
-import type { Exchange, Reply } from './exchange.ts';
+import { type Exchange, GatewayContext, type Reply } from './exchange.ts';
 import type { HandlerMap } from './handler-map.ts';
 import { errorBodyOf, httpStatusOf, statusOf } from './http-status.ts';
-import { readJsonValues } from './json-requests.ts';
+import { GatewayRequests, type ReceivedRequest, readJsonValues } from './json-requests.ts';
 import { LineSink } from './line-sink.ts';
-import { GatewayRequests, type ReceivedRequest } from './requests.ts';
 import { gatewayRoutes } from './routes.ts';
 
 export interface GatewayOptions {

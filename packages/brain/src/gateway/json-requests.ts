@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { messageOf } from '@flotilla/base';
-import { RpcError, StatusCode } from '@flotilla/wire';
+import { type CallObserver, type RequestStream, RpcError, StatusCode } from '@flotilla/wire';
 
 /** @throws RpcError for what is no JSON, and for a value that is longer than `maxBytes`. */
 export async function* readJsonValues(body: AsyncIterable<string>, maxBytes: number): AsyncGenerator<unknown, void> {
@@ -94,3 +94,30 @@ class JsonSplitter {
 }
 
 const [quote, backslash, openBrace, closeBrace] = [0x22, 0x5c, 0x7b, 0x7d];
+
+/** A request and the bytes of its protobuf form. */
+export interface ReceivedRequest {
+  readonly message: unknown;
+  readonly bytes: Uint8Array;
+}
+
+export class GatewayRequests implements RequestStream<unknown> {
+  readonly #received: AsyncIterable<ReceivedRequest>;
+  readonly #observer: CallObserver;
+
+  constructor(received: AsyncIterable<ReceivedRequest>, observer: CallObserver) {
+    this.#received = received;
+    this.#observer = observer;
+  }
+
+  async forEach(take: (request: unknown) => void): Promise<void> {
+    for await (const message of this) take(message);
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
+    for await (const { message } of this.#received) {
+      this.#observer.received();
+      yield message;
+    }
+  }
+}

@@ -1,6 +1,11 @@
 /** How much room the disk of a directory has. */
 import { statfs } from 'node:fs/promises';
-import type { DiskSpace } from '../member/environment.ts';
+
+/** The room on a disk. */
+export interface DiskSpace {
+  /** Whether the free space is less than the state's database may need to finish its work. */
+  isLow(): boolean | Promise<boolean>;
+}
 
 /** The space that the state's database may need at once, with the log beside it. A small disk keeps a part of itself free. */
 const reserveBytes = 64 * 1024 * 1024;

@@ -2,23 +2,11 @@
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { Raft, RaftOptions } from '@flotilla/raft';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
+import type { Lag } from '../driver/driver.ts';
+import type { DiskSpace } from '../log/disk-space.ts';
 import type { Files } from '../log/files.ts';
 import type { BrainMetrics } from '../metrics/metrics.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
-
-/** The room on a disk. */
-export interface DiskSpace {
-  /** Whether the free space is less than the state's database may need to finish its work. */
-  isLow(): boolean | Promise<boolean>;
-}
-
-/** The longest delays of the work that follows the log, in milliseconds. */
-export interface Lag {
-  readonly witnessMs: number;
-  readonly stateMs: number;
-  /** The delay of a new commit index on its way to the other members. */
-  readonly newsMs: number;
-}
 
 /** The world outside, as far as a member touches it. */
 export interface MemberEnvironment {

@@ -5,9 +5,9 @@
  * batch fails anyway, the batch waits here for a retry. The log holds every change that waits here.
  */
 import type { Clock, Logger } from '@flotilla/base';
-import type { OpenDatabase, StateDatabase, DiskSpacePolicy } from '@flotilla/store';
+import type { DiskSpacePolicy, OpenDatabase, StateDatabase } from '@flotilla/store';
 import { DiskSpaceWait } from '../log/disk-space-wait.ts';
-import type { DiskSpace } from './environment.ts';
+import type { DiskSpace } from '../log/disk-space.ts';
 
 const lookMs = 250;
 /** Each try may open the whole state anew. */

@@ -4,6 +4,7 @@
  */
 import { OperatingError, type TaskGroup, assert, createTaskGroup } from '@flotilla/base';
 import { type NodeId, type Raft, encodeConfig } from '@flotilla/raft';
+import type { BrainSettings } from '../config/options.ts';
 import { CorruptionChecks } from '../corruption/corruption-checks.ts';
 import { Applier } from '../driver/applier.ts';
 import { Campaigning } from '../driver/campaigning.ts';
@@ -11,28 +12,26 @@ import { Compaction } from '../driver/compaction.ts';
 import { Departure } from '../driver/departure.ts';
 import { Driver } from '../driver/driver.ts';
 import { Handover } from '../driver/handover.ts';
-import { Leadership } from '../driver/leadership.ts';
+import { Leadership, timeoutReason } from '../driver/leadership.ts';
 import { LeaseCheckpoints } from '../driver/lease-checkpoints.ts';
 import { Leases } from '../driver/leases.ts';
 import { LogWriter } from '../driver/log-writer.ts';
+import { PeerList } from '../driver/peer-list.ts';
 import { Proposals } from '../driver/proposals.ts';
-import { answerQuery } from './peer-queries.ts';
 import { Reads } from '../driver/reads.ts';
 import { ReconfigurationRules } from '../driver/reconfiguration-rules.ts';
 import { Reconfiguration } from '../driver/reconfiguration.ts';
-import { PeerList } from '../driver/peer-list.ts';
 import { SnapshotReceiver, SnapshotSender } from '../driver/snapshots.ts';
 import { SpaceQuota } from '../driver/space-quota.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
-import { timeoutReason } from '../driver/timeout-reason.ts';
 import type { DurableLog } from '../log/durable-log.ts';
 import { recordRemoval, removedError } from '../log/removal.ts';
-import type { BrainSettings } from '../config/options.ts';
 import { rolledBackText } from '../transport/rollback.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
+import type { MemberEnvironment } from './environment.ts';
 import type { Failure } from './failure.ts';
 import type { HeldState } from './held-state.ts';
-import type { MemberEnvironment } from './environment.ts';
+import { answerQuery } from './peer-queries.ts';
 
 /** The foundation under all parts of a member: the content of its disk, and the world around it. */
 export interface MemberCore {

@@ -1,15 +1,14 @@
 /** A member's metrics, under etcd's names, in a registry of its own. Gauges are read when somebody asks. */
 import { Counter, Gauge, Histogram, Registry, addProcessMetrics } from '@flotilla/base/metrics';
 import type { Alarm, MembershipView } from '@flotilla/store';
-import { addAlarmMetric } from './alarm-metric.ts';
-import { addGateMetric } from './feature-gate-metric.ts';
-import type { Gate } from '../config/feature-gates.ts';
+import { etcdserverpb } from '@flotilla/wire';
+import { clusterLevel, serverVersion } from '../cluster/version.ts';
+import { type Gate, gates } from '../config/feature-gates.ts';
 import { GatheredHistogram } from './gathered-histogram.ts';
 import { type MemberGauges, addGauges } from './member-gauges.ts';
 import { PeerConnections, addKnownPeers } from './peer-metrics.ts';
 import { type RequestMetrics, requestMetrics } from './request-durations.ts';
-import { type Tally, TalliedCounter, talliedGauge } from './tallied-counter.ts';
-import { clusterLevel, serverVersion } from '../cluster/version.ts';
+import { TalliedCounter, type Tally, talliedGauge } from './tallied-counter.ts';
 
 export interface BrainMetrics {
   readonly registry: Registry;
@@ -271,4 +270,31 @@ function healthMetrics(registry: Registry): HealthMetrics {
       registers,
     }),
   };
+}
+
+/** The active alarms of all members, as a metric with etcd's name and labels. It is computed when it is scraped. */
+function addAlarmMetric(registry: Registry, list: () => readonly Alarm[]): void {
+  const active: Gauge<'server_id' | 'alarm_type'> = new Gauge({
+    name: 'etcd_debugging_server_alarms',
+    help: 'Alarms for every member in the cluster: 1 for each active alarm.',
+    labelNames: ['server_id', 'alarm_type'],
+    registers: [registry],
+    collect() {
+      active.reset();
+      for (const { memberId, type } of list()) {
+        active.set({ server_id: memberId.toString(16), alarm_type: etcdserverpb.AlarmType[type] ?? String(type) }, 1);
+      }
+    },
+  });
+}
+
+/** The feature gates that change something here, as a metric: etcd's name and labels. */
+function addGateMetric(registry: Registry, on: ReadonlySet<Gate>): void {
+  const enabled = new Gauge({
+    name: 'etcd_server_feature_enabled',
+    help: 'Whether a feature is enabled: 1 is enabled, 0 is not.',
+    labelNames: ['name', 'stage'],
+    registers: [registry],
+  });
+  for (const name of gates) enabled.set({ name, stage: 'ALPHA' }, on.has(name) ? 1 : 0);
 }

@@ -1,6 +1,8 @@
 /** `etcdserverpb.KV`: reads from local state after a ReadIndex round, writes through the log. */
 import {
   type AnsweredType,
+  type Caller,
+  type Outcome,
   type StoreError,
   checkDeleteRange,
   checkPut,
@@ -15,13 +17,14 @@ import {
   type CallContext,
   Encoded,
   type Handlers,
+  RpcError,
+  StatusCode,
   clampInteger,
   type etcdserverpb,
   type kvService,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { rangeStream } from './range-stream.ts';
-import { answerRange } from './sliced-range.ts';
 import { requireLeader } from './require-leader.ts';
 import { answered, encodedHeaderOf, headerOf } from './response-header.ts';
 
@@ -105,4 +108,34 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
 
 function reject(error: StoreError | undefined): void {
   if (error) throw toRpcError(error.code);
+}
+
+interface RangeCall {
+  readonly request: etcdserverpb.RangeRequest.$Properties;
+  readonly context: CallContext;
+  readonly caller: Caller | undefined;
+}
+
+/**
+ * Answers a Range from local state in slices, so that a large one does not block the event loop. Returns the chunks of
+ * the encoded response. Starts over if a snapshot is installed meanwhile.
+ * @throws RpcError CANCELLED if the client has gone away.
+ */
+async function answerRange(
+  { machine }: Member,
+  headerOf: ReturnType<typeof encodedHeaderOf>,
+  { request, context, caller }: RangeCall,
+): Promise<Outcome<readonly Uint8Array[]>> {
+  for (;;) {
+    const { store } = machine;
+    const slices = store.slicedRange(request, headerOf, { caller });
+    let step = slices.next();
+    while (step.done !== true) {
+      await machine.nextSlice();
+      if (context.signal.aborted) throw new RpcError(StatusCode.CANCELLED, 'context canceled');
+      if (machine.store !== store) break;
+      step = slices.next();
+    }
+    if (step.done === true) return step.value;
+  }
 }

@@ -3,15 +3,16 @@ import type { Histogram } from '@flotilla/base/metrics';
 import { type Alarm, toRpcError } from '@flotilla/store';
 import {
   type Handlers,
+  RpcError,
+  StatusCode,
   clampInteger,
   etcdserverpb,
   fromUnsignedId,
   type maintenanceService,
   toId,
 } from '@flotilla/wire';
-import type { Member } from '../member/member.ts';
 import { clusterLevel, serverVersion, storageVersion } from '../cluster/version.ts';
-import { checkDowngrade } from './downgrade.ts';
+import type { Member } from '../member/member.ts';
 import { isLearner } from './learner-rules.ts';
 import { requireLeader } from './require-leader.ts';
 import { answered, headerOf } from './response-header.ts';
@@ -133,4 +134,28 @@ async function moveLeader(
     case 'timedOut':
       throw toRpcError('timeoutLeaderTransfer');
   }
+}
+
+const { VALIDATE, ENABLE, CANCEL } = etcdserverpb.DowngradeRequest.DowngradeAction;
+
+/**
+ * Flotilla has no earlier minor version, so no downgrade target is valid. Cancelling succeeds although no downgrade is in
+ * progress, as it does since etcd 3.6 (`v3_server.go`).
+ * @throws RpcError for any action but CANCEL.
+ */
+function checkDowngrade({ action, version }: etcdserverpb.DowngradeRequest): void {
+  switch (action) {
+    case VALIDATE:
+    case ENABLE:
+      throw toRpcError(isVersion(version) ? 'invalidDowngradeVersion' : 'wrongDowngradeVersionFormat');
+    case CANCEL:
+      return;
+    default:
+      throw new RpcError(StatusCode.UNKNOWN, 'etcdserver: unknown method');
+  }
+}
+
+/** `3.6` or `3.6.0`, with what else a semantic version may have. */
+function isVersion(text: string): boolean {
+  return /^\d+\.\d+(\.\d+(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?)?$/.test(text);
 }

@@ -5,7 +5,6 @@ import { addressOf } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
 import { createFrameEncoder } from './frame.ts';
 import { type Disconnection, type PeerAddress, PeerLink } from './peer-link.ts';
-import { measureRoundTrips } from './round-trips.ts';
 import type { Peer, PeerReceiver, PeerTransport } from './transport.ts';
 
 export interface GrpcTransportOptions {
@@ -106,4 +105,29 @@ function byReceiver(messages: readonly Message[]): Map<NodeId, Message[]> {
     else lists.set(message.to, [message]);
   }
   return lists;
+}
+
+/** Servers count pings that come sooner than 5 s after each other. */
+const pingPeriodMs = 6_000;
+
+interface RoundTripsOptions {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** Returns the members that are reachable now. */
+  readonly connected: () => readonly NodeId[];
+  readonly ping: (to: NodeId, onAnswer: () => void) => void;
+  readonly onRoundTrip: (to: NodeId, seconds: number) => void;
+}
+
+/**
+ * Measures the round-trip time to each peer until the signal is aborted. A ping on the existing stream is nearly free; a
+ * call would take milliseconds on both members and delay writes. An unreachable peer is reported by its link, not here.
+ */
+function measureRoundTrips({ clock, signal, connected, ping, onRoundTrip }: RoundTripsOptions): void {
+  const measure = (to: NodeId): void => {
+    const beganMs = clock.monotonicMs();
+    ping(to, () => onRoundTrip(to, (clock.monotonicMs() - beganMs) / 1000));
+  };
+  const timer = clock.every(pingPeriodMs, () => connected().forEach(measure), { unref: true });
+  signal.addEventListener('abort', () => timer.cancel(), { once: true });
 }

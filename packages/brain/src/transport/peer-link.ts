@@ -2,11 +2,13 @@
  * The link to one other member: a stream of frames that is opened again whenever it ends. While there is none, messages
  * are dropped. A broken stream together with a port that refuses connections is reported as a dead process.
  */
+import net from 'node:net';
 import {
   type Backoff,
   type Clock,
   type Logger,
   type Randomness,
+  codeOf,
   createBackoff,
   messageOf,
   sleep,
@@ -17,7 +19,6 @@ import type { CallerTls } from '../tls/caller-tls.ts';
 import { decodeValue, encodeFrames } from './frame.ts';
 import { PeerDialer } from './peer-dialer.ts';
 import { helloMetadata, peerService, removedText } from './peer-service.ts';
-import { probePort } from './port-probe.ts';
 import type { PeerReceiver, SnapshotTransfer } from './transport.ts';
 
 /** The most bytes that may wait for the other member. Further messages are dropped, which raft always allows. */
@@ -204,4 +205,25 @@ export class PeerLink {
     const [lastIndex, peerUrls] = [receiver.lastSyncedIndex(), receiver.peerUrls()];
     return helloMetadata({ clusterId, from: self, to: peer.id, lastIndex, peerUrls });
   }
+}
+
+/** `refused` is a definite answer of the other machine; anything else but success is `silent`. */
+type PortState = 'open' | 'refused' | 'silent';
+
+/** A refused connection is the second half of the evidence that a peer's process is dead. */
+function probePort(address: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<PortState> {
+  return new Promise((resolve) => {
+    const socket = net.connect(address);
+    const finish = (state: PortState): void => {
+      signal.removeEventListener('abort', abort);
+      socket.destroy();
+      resolve(state);
+    };
+    const abort = (): void => finish('silent');
+    socket.once('connect', () => finish('open'));
+    socket.once('error', (error) => finish(codeOf(error) === 'ECONNREFUSED' ? 'refused' : 'silent'));
+    socket.setTimeout(1000, () => finish('silent'));
+    signal.addEventListener('abort', abort, { once: true });
+    if (signal.aborted) abort();
+  });
 }
