@@ -3,13 +3,12 @@
  * those are joined from ready-made bytes. The generated code encodes all others, after the header.
  */
 import { etcdserverpb } from '@flotilla/wire';
-import { framedLength, writeFramed } from './encoding/framing.ts';
+import { framedLength, headerTag, withHeader, writeFramed } from './encoding/framing.ts';
 import type { EntryResponse } from './store.ts';
 
 type ResponseOp = etcdserverpb.ResponseOp.$Properties;
 type TxnResponse = etcdserverpb.TxnResponse.$Properties;
 
-const headerTag = 0x0a;
 const txnTags = { succeeded: 0x10, responses: 0x1a } as const;
 
 /** Entries whose answers are encoded here. */
@@ -27,14 +26,6 @@ export function encodeAnswer(type: AnsweredType, response: EntryResponse, header
     case 'txn':
       return encodeTxn(response, header);
   }
-}
-
-/** Puts the header in front of a message that was encoded without it. */
-export function withHeader(header: Uint8Array, rest: Uint8Array | undefined): Uint8Array {
-  const bytes = Buffer.allocUnsafe(framedLength(header.length) + (rest?.length ?? 0));
-  const at = writeFramed(bytes, 0, { tag: headerTag, content: header });
-  if (rest) bytes.set(rest, at);
-  return bytes;
 }
 
 function encodeTxn({ succeeded, responses }: TxnResponse, header: Uint8Array): Uint8Array {

@@ -5,10 +5,11 @@ export { type RestoredState, restoreState } from './persistence/restore-state.ts
 export type { StoredHash } from './persistence/stored-hash.ts';
 export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';
 export { permissionsOf } from './auth/apply-auth.ts';
-export { type AuthObserver, type AuthView, type Caller, type Role, type User, root } from './auth/auth-state.ts';
+export { type AuthObserver, type AuthView, type Role, type User, root } from './auth/auth-state.ts';
 export { rejectedLeaseKeys } from './auth/request-access.ts';
 export {
   type AuthEntryType,
+  type Caller,
   type Entry,
   type EntrySource,
   type EntryType,
@@ -16,15 +17,21 @@ export {
   decodeEntry,
   encodeEntry,
   isFrom,
-  proposalName,
   maxCallerNameBytes,
+  proposalName,
   sourceOf,
 } from './requests/entry.ts';
-export { type StoreError, type StoreErrorCode, etcdErrors, textOf, toRpcError } from './requests/errors.ts';
 export { type LeaseRemainder, encodeLeaseCheckpoint, maxCheckpointLeases } from './requests/lease-checkpoint.ts';
-export { completeLeaseGrant, minLeaseTtlSeconds } from './leases/lease-grant.ts';
 export type { Lease, LeaseView } from './mvcc/lease-table.ts';
-export { type Lessor, type LessorOptions, type Renewal, checkpointStepMs, createLessor } from './leases/lessor.ts';
+export {
+  type Lessor,
+  type LessorOptions,
+  type Renewal,
+  checkpointStepMs,
+  completeLeaseGrant,
+  createLessor,
+  minLeaseTtlSeconds,
+} from './leases/lessor.ts';
 export {
   type InitialMembership,
   type MemberRecord,
@@ -32,8 +39,21 @@ export {
   decodeMemberAdd,
   encodeMemberAdd,
 } from './membership.ts';
-export type { Answer, Outcome, Rejection } from './requests/outcome.ts';
-export { type MemoryDatabases, type StoredBatch, createMemoryDatabases } from './persistence/database/memory-database.ts';
+export {
+  type Answer,
+  type Outcome,
+  type Rejection,
+  type StoreError,
+  type StoreErrorCode,
+  etcdErrors,
+  textOf,
+  toRpcError,
+} from './requests/errors.ts';
+export {
+  type MemoryDatabases,
+  type StoredBatch,
+  createMemoryDatabases,
+} from './persistence/database/memory-database.ts';
 export type { DiskSpacePolicy } from './persistence/retrying-database.ts';
 export { isDiskFull, spent } from './persistence/database/disk-full.ts';
 export { type OpenDiskDatabaseOptions, openDiskDatabase } from './persistence/database/disk-database.ts';
@@ -71,7 +91,7 @@ export { type SnapshotSummary, summarizeSnapshot } from './persistence/snapshot-
 export { hashRevisions, hashState } from './state-hash.ts';
 export type { CompactionObserver } from './mvcc/keyspace.ts';
 export { OperationCounts } from './mvcc/operation-counts.ts';
-export { createStore } from './create-store.ts';
+export { createStore } from './state-machine.ts';
 export { type WatchHub, type WatchHubOptions, createWatchHub } from './watch/watch-hub.ts';
 export type { WatchHeader } from './watch/event-batch.ts';
 export type { WatchStream, WatchStreamOptions } from './watch/watch-stream.ts';

@@ -6,24 +6,22 @@ import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, fromId, fromUnsignedId, toId } from '@flotilla/wire';
 import { type AlarmChange, AlarmTable, applyAlarm, forbiddenBy } from './alarms.ts';
 import { applyAuth, authenticate } from './auth/apply-auth.ts';
-import { type AuthChanges, AuthState, type Caller } from './auth/auth-state.ts';
-import { rejectedEntry } from './auth/entry-access.ts';
-import { type Access, rejectedRange, rejectedTxn } from './auth/request-access.ts';
-import { type AuthEntryType, type EntryType, decodeEntry } from './requests/entry.ts';
-import type { StoreErrorCode } from './requests/errors.ts';
-import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';
-import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './mvcc/lease-table.ts';
+import { type AuthChanges, AuthState } from './auth/auth-state.ts';
+import { type Access, rejectedEntry, rejectedRange, rejectedTxn } from './auth/request-access.ts';
 import { MemberTable, type MembershipChanges } from './membership.ts';
 import { startCompaction } from './mvcc/compaction.ts';
 import { type EncodedHeader, encodedRange } from './mvcc/encoded-range.ts';
 import type { PageArchive } from './mvcc/history.ts';
 import { type CompactionObserver, Keyspace } from './mvcc/keyspace.ts';
+import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './mvcc/lease-table.ts';
+import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { type RangeResponse, type ReadView, range } from './mvcc/range.ts';
 import { type SliceLimits, type SlicedRange, slicedRange } from './mvcc/sliced-range.ts';
 import { type TxnResponse, applyReadOnlyTxn, applyTxn, rejectedSinglePut } from './mvcc/txn.ts';
-import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
-import { type Outcome, reject } from './requests/outcome.ts';
+import { type AuthEntryType, type Caller, type EntryType, decodeEntry } from './requests/entry.ts';
+import { type Outcome, type StoreErrorCode, reject } from './requests/errors.ts';
+import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';
 import { maxLeaseTtlSeconds } from './requests/request-checks.ts';
 import { decodePut, decodeTxn } from './requests/request-decoding.ts';
 import type { Applied, CommittedEntry, EntryResponse, Store } from './store.ts';
@@ -372,4 +370,9 @@ export class StateMachine implements Store {
     this.#appliedIndex = index;
     this.#appliedTerm = term;
   }
+}
+
+/** A store without files, for tests and simulations: empty, whole in memory, compacted at once. */
+export function createStore(): Store {
+  return new StateMachine();
 }

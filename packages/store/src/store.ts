@@ -1,14 +1,14 @@
 /** The interface of a store. `state-machine.ts` implements it. */
 import type { etcdserverpb } from '@flotilla/wire';
 import type { Alarm } from './alarms.ts';
-import type { AuthView, Caller } from './auth/auth-state.ts';
-import type { EntryType } from './requests/entry.ts';
-import type { LeaseView } from './mvcc/lease-table.ts';
+import type { AuthView } from './auth/auth-state.ts';
 import type { MembershipView } from './membership.ts';
 import type { CompactionObserver } from './mvcc/keyspace.ts';
+import type { LeaseView } from './mvcc/lease-table.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
 import type { SliceLimits, SlicedRange } from './mvcc/sliced-range.ts';
-import type { Outcome } from './requests/outcome.ts';
+import type { Caller, EntryType } from './requests/entry.ts';
+import type { Outcome } from './requests/errors.ts';
 
 /** A committed log entry. Data of length 0 is raft's no-op. */
 export interface CommittedEntry {

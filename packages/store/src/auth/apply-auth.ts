@@ -1,6 +1,6 @@
 /**
  * The entries that change users, roles and whether authentication is on. Each rule returns the refusal, which changed
- * nothing, or undefined. Whether the caller may ask for it was checked before (`entry-access.ts`).
+ * nothing, or undefined. Whether the caller may ask for it was checked before (`request-access.ts`).
  *
  * Source: etcd's auth store. As there, granting a role again, enabling twice and disabling twice succeed without a new
  * auth revision.

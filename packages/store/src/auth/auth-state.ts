@@ -7,6 +7,7 @@
  */
 import { assert } from '@flotilla/base';
 import { authpb } from '@flotilla/wire';
+import type { Caller } from '../requests/entry.ts';
 import type { StoreErrorCode } from '../requests/errors.ts';
 import { intervalOf } from '../requests/interval.ts';
 import { KeyRanges } from './key-ranges.ts';
@@ -28,12 +29,6 @@ export interface Role {
   readonly name: string;
   /** Sorted by key. */
   readonly permissions: readonly Permission[];
-}
-
-/** The user who makes a request, and the auth revision at which the member identified that user. */
-export interface Caller {
-  readonly name: string;
-  readonly authRevision: number;
 }
 
 /** The keys of a request, as it names them. */

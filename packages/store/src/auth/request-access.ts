@@ -1,8 +1,9 @@
 /** The permissions that each request needs. Each function returns the refusal, or undefined. The order of the checks is etcd's. */
 import { etcdserverpb, toId } from '@flotilla/wire';
-import type { StoreErrorCode } from '../requests/errors.ts';
 import type { LeaseView } from '../mvcc/lease-table.ts';
-import type { AuthView, Caller } from './auth-state.ts';
+import { type Caller, type EntryType, isAuthEntry } from '../requests/entry.ts';
+import type { StoreErrorCode } from '../requests/errors.ts';
+import type { AuthView } from './auth-state.ts';
 
 type Rejected = StoreErrorCode | undefined;
 type RequestOp = etcdserverpb.RequestOp.$Properties;
@@ -65,4 +66,24 @@ export function rejectedLeaseKeys({ auth, leases, caller }: Access, id: bigint, 
     if (rejected) return rejected;
   }
   return undefined;
+}
+
+/**
+ * Checks the caller's permission to apply an entry. Two groups always pass: entries that their service has already
+ * checked (lease grants, compactions, alarms), and entries that members propose for themselves.
+ */
+export function rejectedEntry(access: Access, type: EntryType, body: Uint8Array): StoreErrorCode | undefined {
+  if (isAuthEntry(type)) return access.auth.rejectedAdmin(access.caller);
+  switch (type) {
+    case 'put':
+      return rejectedPut(access, etcdserverpb.PutRequest.decode(body));
+    case 'deleteRange':
+      return rejectedDeleteRange(access, etcdserverpb.DeleteRangeRequest.decode(body));
+    case 'txn':
+      return rejectedTxn(access, etcdserverpb.TxnRequest.decode(body));
+    case 'leaseRevoke':
+      return rejectedLeaseKeys(access, toId(etcdserverpb.LeaseRevokeRequest.decode(body).ID), 'write');
+    default:
+      return undefined;
+  }
 }

@@ -19,3 +19,14 @@ export function writeFramed(target: Uint8Array, offset: number, { tag, content }
   target.set(content, at);
   return at + content.length;
 }
+
+/** The tag of the `header` field, which is field 1 of every response. */
+export const headerTag = 0x0a;
+
+/** Puts the header in front of a message that was encoded without it. */
+export function withHeader(header: Uint8Array, rest: Uint8Array | undefined): Uint8Array {
+  const bytes = Buffer.allocUnsafe(framedLength(header.length) + (rest?.length ?? 0));
+  const at = writeFramed(bytes, 0, { tag: headerTag, content: header });
+  if (rest) bytes.set(rest, at);
+  return bytes;
+}

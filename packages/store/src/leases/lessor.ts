@@ -11,12 +11,13 @@
  * for one client after another client was told that it ended. A lease without a lowering has its whole TTL in the log,
  * whether or not this leader's pending proposals commit.
  */
-import { type Clock, assert } from '@flotilla/base';
+import { type Clock, type Randomness, assert } from '@flotilla/base';
+import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
+import type { Lease } from '../mvcc/lease-table.ts';
+import type { LeaseRemainder } from '../requests/lease-checkpoint.ts';
 import { StateMachine } from '../state-machine.ts';
 import type { Store } from '../store.ts';
 import { DueQueue } from './due-queue.ts';
-import type { LeaseRemainder } from '../requests/lease-checkpoint.ts';
-import type { Lease } from '../mvcc/lease-table.ts';
 
 export interface LessorOptions {
   readonly clock: Clock;
@@ -252,4 +253,30 @@ function spread(expiries: readonly Due[]): Due[] {
     inWindow++;
     return { id, atMs: inWindow <= expiriesPerSecond ? atMs : Math.max(atMs, windowMs + inWindow * slotMs) };
   });
+}
+
+/**
+ * The shortest TTL a server grants, seconds: one and a half election timeouts, rounded up.
+ * @param heartbeatMs length of a tick.
+ */
+export function minLeaseTtlSeconds(options: { electionTicks: number; heartbeatMs: number }): number {
+  return Math.ceil((Math.floor((3 * options.electionTicks) / 2) * options.heartbeatMs) / 1000);
+}
+
+/**
+ * Completes a grant before it is proposed, so that every member applies the same one: raises the TTL to the minimum, and
+ * draws a positive 63-bit id if the client gave none.
+ */
+export function completeLeaseGrant(
+  request: etcdserverpb.LeaseGrantRequest.$Properties,
+  options: { minTtlSeconds: number; randomness: Randomness; isTaken(id: bigint): boolean },
+): etcdserverpb.LeaseGrantRequest.$Properties {
+  assert(options.minTtlSeconds >= 1, 'a lease lives for at least a second');
+  let id = toId(request.ID);
+  while (id === 0n || (toId(request.ID) === 0n && options.isTaken(id))) id = drawId(options.randomness);
+  return { TTL: Math.max(options.minTtlSeconds, clampInteger(request.TTL)), ID: fromId(id) };
+}
+
+function drawId(randomness: Randomness): bigint {
+  return Buffer.from(randomness.bytes(8)).readBigUInt64BE() & 0x7fff_ffff_ffff_ffffn;
 }

@@ -4,12 +4,11 @@
  * messages instead.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
-import { withHeader } from '../answer-encoding.ts';
-import { framedLength, writeFramed } from '../encoding/framing.ts';
-import { intervalOf } from '../requests/interval.ts';
-import type { Outcome } from '../requests/outcome.ts';
-import { type RangeRequest, type ReadView, findVersions, hasFilters, range, revisionOf } from './range.ts';
+import { framedLength, withHeader, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
+import type { Outcome } from '../requests/errors.ts';
+import { intervalOf } from '../requests/interval.ts';
+import { type RangeRequest, type ReadView, findVersions, hasFilters, range, revisionOf } from './range.ts';
 
 /** Makes the bytes of the `ResponseHeader` of a revision. */
 export type EncodedHeader = (revision: number) => Uint8Array;

@@ -1,10 +1,10 @@
 /** Answers a Range from a keyspace as of one moment. */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import { type Outcome, type Rejection, reject } from '../requests/errors.ts';
 import { type Interval, intervalOf } from '../requests/interval.ts';
-import { type Outcome, type Rejection, reject } from '../requests/outcome.ts';
-import { type KeyVersion, toMessage } from './key-value.ts';
 import type { KeyId } from './key-table.ts';
+import { type KeyVersion, toMessage } from './key-value.ts';
 import type { Keyspace } from './keyspace.ts';
 
 export type RangeRequest = etcdserverpb.RangeRequest.$Properties;

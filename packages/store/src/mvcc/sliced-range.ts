@@ -14,13 +14,13 @@
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { noBytes } from '../encoding/bytes.ts';
 import { type Framed, framedLength, writeFramed } from '../encoding/framing.ts';
+import { varintLength, writeVarint } from '../encoding/varint.ts';
+import { type Outcome, reject } from '../requests/errors.ts';
 import { type Interval, intervalOf } from '../requests/interval.ts';
-import { type Outcome, reject } from '../requests/outcome.ts';
 import { type EncodedHeader, encodedRange } from './encoded-range.ts';
 import type { KeyId } from './key-table.ts';
 import { decodeKeyVersion, encodeInto, encodedLength } from './key-value.ts';
 import { type RangeRequest, type ReadView, hasFilters, revisionOf } from './range.ts';
-import { varintLength, writeVarint } from '../encoding/varint.ts';
 
 /** How much of a range is read in one step. */
 export interface SliceLimits {

@@ -2,12 +2,11 @@
  * Txn: choose the path, check it, run it. The path is chosen and checked against the state before the txn, so a
  * refusal means that nothing happened; the operations then run in order and see each other's writes.
  */
-import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
+import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
-import type { StoreErrorCode } from '../requests/errors.ts';
+import { type Outcome, type StoreErrorCode, reject } from '../requests/errors.ts';
 import { type Interval, contains, intervalOf } from '../requests/interval.ts';
-import { type Outcome, reject } from '../requests/outcome.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';
 import { type RangeRequest, type ReadView, range } from './range.ts';

@@ -1,23 +1,13 @@
 /** The files under a store: opening, writing behind, snapshots out and in. */
 import { join } from 'node:path';
 import type { Clock } from '@flotilla/base';
-import type { Outcome } from '../requests/outcome.ts';
-import { type StateMachine, emptyPosition } from '../state-machine.ts';
 import type { InitialMembership } from '../membership.ts';
+import type { Outcome } from '../requests/errors.ts';
+import { type StateMachine, emptyPosition } from '../state-machine.ts';
 import type { Store } from '../store.ts';
-import { findGeneration, generationName, recordGeneration } from './generations.ts';
 import { openDiskDatabase } from './database/disk-database.ts';
-import {
-  RetryingDatabase,
-  type NumberedDatabase,
-  type DiskSpacePolicy,
-  failFast,
-  retryOnDiskFull,
-} from './retrying-database.ts';
-import { initialMembershipRows } from './membership-rows.ts';
-import { loadState } from './load-state.ts';
 import { isDiskFull } from './database/disk-full.ts';
-import { RowLedger } from './row-ledger.ts';
+import type { OpenDatabase, RowChange, StateDatabase } from './database/state-database.ts';
 import {
   type Head,
   type Identity,
@@ -32,9 +22,19 @@ import {
   sealRow,
   stateDamaged,
 } from './format/rows.ts';
-import { SnapshotReader, snapshotBytes, snapshotDamaged, streamSnapshot } from './snapshot-stream.ts';
-import type { OpenDatabase, RowChange, StateDatabase } from './database/state-database.ts';
+import { findGeneration, generationName, recordGeneration } from './generations.ts';
+import { loadState } from './load-state.ts';
+import { initialMembershipRows } from './membership-rows.ts';
+import {
+  type DiskSpacePolicy,
+  type NumberedDatabase,
+  RetryingDatabase,
+  failFast,
+  retryOnDiskFull,
+} from './retrying-database.ts';
+import { RowLedger } from './row-ledger.ts';
 import { type SizeMeter, createSizeMeter } from './size-meter.ts';
+import { SnapshotReader, snapshotBytes, snapshotDamaged, streamSnapshot } from './snapshot-stream.ts';
 import { type StateDirectory, openStateDirectory } from './state-directory.ts';
 import { StateWriter, defaultLagMs } from './state-writer.ts';
 import { type HashRange, type StoredHash, hashStored } from './stored-hash.ts';

@@ -8,14 +8,29 @@
  * lack versions without recording the compaction that dropped them.
  */
 import { type Clock, OperatingError, type Timer, codeOf, messageOf } from '@flotilla/base';
+import type { AuthChanges, Role, User } from '../auth/auth-state.ts';
 import { type Compaction, startCompaction } from '../mvcc/compaction.ts';
 import type { AppliedBatch, StateMachine } from '../state-machine.ts';
-import { authRowChanges } from './auth-rows.ts';
+import type { RowChange, StateDatabase } from './database/state-database.ts';
+import { RowMemory } from './format/row-memory.ts';
+import {
+  type Head,
+  alarmKey,
+  authKey,
+  encodeAuthSettings,
+  encodeHead,
+  encodeLease,
+  encodeRole,
+  encodeUser,
+  headKey,
+  leaseKey,
+  pageKey,
+  roleKey,
+  sealRow,
+  userKey,
+} from './format/rows.ts';
 import { membershipRowChanges } from './membership-rows.ts';
 import type { RowLedger } from './row-ledger.ts';
-import { RowMemory } from './format/row-memory.ts';
-import { type Head, alarmKey, encodeHead, encodeLease, headKey, leaseKey, pageKey, sealRow } from './format/rows.ts';
-import type { RowChange, StateDatabase } from './database/state-database.ts';
 
 /** A batch is written once this many bytes wait, or after `lagMs`. Rare batches disturb the log's writes less. */
 const writeBytes = 1024 * 1024;
@@ -305,4 +320,22 @@ function changesRows({ leases, alarms, membership, auth }: AppliedBatch): boolea
 function writeFailure(error: unknown): OperatingError {
   const message = `the applied state could not be written (${messageOf(error)}): free some disk space, then restart`;
   return new OperatingError('STATE_WRITE_FAILED', message, { cause: error });
+}
+
+/** When a row changed several times, the last change counts. */
+function authRowChanges(ledger: RowLedger, batches: readonly AppliedBatch[]): RowChange[] {
+  const changed = batches.flatMap(({ auth }): AuthChanges[] => (auth ? [auth] : []));
+  if (changed.length === 0) return [];
+  const users = new Map<string, User | undefined>(changed.flatMap((changes) => [...changes.users]));
+  const roles = new Map<string, Role | undefined>(changed.flatMap((changes) => [...changes.roles]));
+  const settings = changed.findLast((changes) => changes.settings)?.settings;
+  return [
+    ...[...users].map(([name, user]) => rowChange(ledger, userKey(name), user && encodeUser(user))),
+    ...[...roles].map(([name, role]) => rowChange(ledger, roleKey(name), role && encodeRole(role))),
+    ...(settings ? [ledger.put(authKey, encodeAuthSettings(settings))] : []),
+  ];
+}
+
+function rowChange(ledger: RowLedger, key: Uint8Array, content: Uint8Array | undefined): RowChange {
+  return content ? ledger.put(key, content) : ledger.delete(key);
 }

@@ -6,11 +6,11 @@
  */
 import { crc32 } from 'node:zlib';
 import { RecordCursor } from '../mvcc/page.ts';
-import { type Outcome, reject } from '../requests/outcome.ts';
-import type { StateMachine } from '../state-machine.ts';
+import { type Outcome, reject } from '../requests/errors.ts';
 import { isKept } from '../state-hash.ts';
-import { decodeHead, headKey, nameOf, openRow, stateDamaged } from './format/rows.ts';
+import type { StateMachine } from '../state-machine.ts';
 import type { StateDatabase, StateSnapshot } from './database/state-database.ts';
+import { decodeHead, headKey, nameOf, openRow, stateDamaged } from './format/rows.ts';
 
 export interface StoredHash {
   /** The hash of the changes up to `revision`. */

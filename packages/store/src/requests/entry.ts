@@ -14,7 +14,7 @@
  * The body depends on the type:
  * - put, deleteRange, txn, compact, alarm: the client's own protobuf request
  * - leaseGrant, leaseRevoke: the request as the handler completed it
- * - leaseCheckpoint: see `leases/lease-checkpoint.ts`
+ * - leaseCheckpoint: see `lease-checkpoint.ts`
  * - memberAttributes: an etcdserverpb.Member
  * - users and roles: the client's request, with a hash in place of the password
  * - authenticate: an InternalAuthenticateRequest
@@ -24,8 +24,13 @@
  * no-op and not an entry of ours.
  */
 import { OperatingError, assert } from '@flotilla/base';
-import type { Caller } from '../auth/auth-state.ts';
 import { readUint64, writeUint64 } from '../encoding/bytes.ts';
+
+/** The user who makes a request, and the auth revision at which the member identified that user. */
+export interface Caller {
+  readonly name: string;
+  readonly authRevision: number;
+}
 
 const formatVersion = 1;
 const requestIdAt = 2;

@@ -7,11 +7,10 @@
  */
 import { type Clock, type Randomness, type Timer, assert } from '@flotilla/base';
 import { type Encoded, type ResponseSink, clampInteger, etcdserverpb } from '@flotilla/wire';
-import { textOf, toRpcError } from '../requests/errors.ts';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import { textOf, toRpcError } from '../requests/errors.ts';
 import { type Interval, intervalOf } from '../requests/interval.ts';
-import { EventBatch, type WatchHeader, headerMessage } from './event-batch.ts';
-import { fragmentsOf } from './fragments.ts';
+import { EventBatch, type FramedEvent, type WatchHeader, headerMessage } from './event-batch.ts';
 import { Watcher, type WatcherSink } from './watcher.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
@@ -304,4 +303,24 @@ function isAt(watcher: Watcher, revision: number): boolean {
 /** As a range, but an empty key is the smallest one. */
 function watchInterval({ key, range_end }: CreateRequest): Interval {
   return intervalOf(key?.length ? key : Buffer.from([0]), range_end);
+}
+
+/** Splits events over responses no larger than a limit; each has at least one event, and the order is kept. */
+function fragmentsOf(events: readonly FramedEvent[], maxBytes: number): readonly (readonly FramedEvent[])[] {
+  const total = events.reduce((sum, event) => sum + event.bytes.length, 0);
+  if (total < maxBytes || events.length < 2) return [events];
+  const fragments: FramedEvent[][] = [];
+  let current: FramedEvent[] = [];
+  let bytes = 0;
+  for (const event of events) {
+    if (current.length > 0 && bytes + event.bytes.length >= maxBytes) {
+      fragments.push(current);
+      current = [];
+      bytes = 0;
+    }
+    current.push(event);
+    bytes += event.bytes.length;
+  }
+  fragments.push(current);
+  return fragments;
 }
