@@ -12,8 +12,8 @@
  * a second.
  */
 import type { IpFamily } from '@flotilla/base';
-import { familySyntax } from './family-syntax.ts';
 import { type NftTable, createNftTable } from './nft-table.ts';
+import { familySyntax } from './ruleset.ts';
 
 /** The bit in the mark of a connection that could have gone to another endpoint. */
 export const hasChoiceMark = 0x8000;

@@ -2,6 +2,22 @@
  * The state of one table of nftables as plain data, and the commands that lead from one state to the next. What has not changed is not
  * touched.
  */
+import type { IpFamily } from '@flotilla/base';
+
+/** The words of nftables that differ between the IP families. A table belongs to one family: so services and policies have two tables each. */
+export interface FamilySyntax {
+  /** The family of a table, and the header whose fields a rule reads. */
+  readonly ip: string;
+  /** The type of its addresses in sets. */
+  readonly address: string;
+  /** The field that says which protocol follows. Kernels do not accept `meta l4proto` in sets of ranges. */
+  readonly protocol: string;
+}
+
+export const familySyntax: Readonly<Record<IpFamily, FamilySyntax>> = {
+  IPv4: { ip: 'ip', address: 'ipv4_addr', protocol: 'ip protocol' },
+  IPv6: { ip: 'ip6', address: 'ipv6_addr', protocol: 'ip6 nexthdr' },
+};
 
 /**
  * A part of a table, such as all that one route needs. A part that has not changed is the same object as before. Parts may share a set, a

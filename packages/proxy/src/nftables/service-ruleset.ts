@@ -13,9 +13,8 @@ import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { addressRanges, addressText, merged } from '../table/ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
-import { type FamilySyntax, familySyntax } from './family-syntax.ts';
 import type { NftTableOptions } from './nft-table.ts';
-import type { Part } from './ruleset.ts';
+import { type FamilySyntax, type Part, familySyntax } from './ruleset.ts';
 
 /** The first number of endpoints for clients in the cluster, for a route where other clients have different endpoints. */
 const insideNumbers = 0x2000;

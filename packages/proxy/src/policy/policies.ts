@@ -1,8 +1,7 @@
 /** Enforces the network policies of a node. It looks at the cluster's pods only once there is a policy. */
-import { endpointSlices, namespaces, networkPolicies, nodes, pods } from '@flotilla/api';
+import { type EndpointSlice, type Pod, endpointSlices, namespaces, networkPolicies, nodes, pods } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, createInformer } from '@flotilla/api-client';
 import { type Clock, type IpFamily, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
-import { dnsServersAsPods, dnsSlices } from './dns-servers.ts';
 import { createPolicyTable, createSourceTable, policyRuleset } from './policy-table.ts';
 
 export interface PoliciesOptions {
@@ -92,3 +91,27 @@ export function keepPolicies(
 }
 
 const retryMs = 5_000;
+
+const dnsNamespace = 'kube-system';
+
+/** Selects the slices of the cluster's DNS service. */
+const dnsSlices = { namespace: dnsNamespace, labelSelector: 'kubernetes.io/service-name=kube-dns' };
+
+/**
+ * Most egress policies allow DNS by selecting the `k8s-app: kube-dns` pods of `kube-system`. The DNS servers of
+ * `flotilla up` are not pods, so this returns a stand-in pod, without a node, for each of them.
+ */
+function dnsServersAsPods(slices: readonly EndpointSlice[]): readonly Pod[] {
+  return slices.flatMap(({ endpoints, ports }) => {
+    const named = ports.map(({ name, protocol, port = 0 }) => ({ name, protocol, containerPort: port }));
+    return endpoints
+      .filter(({ targetRef }) => !targetRef)
+      .map(({ addresses: [podIP] }) => ({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name: 'kube-dns', namespace: dnsNamespace, labels: { 'k8s-app': 'kube-dns' } },
+        spec: { containers: [{ name: 'dns', ports: named }] },
+        status: { podIP },
+      }));
+  });
+}

@@ -3,13 +3,11 @@
  * traffic. Traffic from the node to its own pods does not pass these rules, so probes always work.
  */
 import type { IpFamily } from '@flotilla/base';
-import { type FamilySyntax, familySyntax } from '../nftables/family-syntax.ts';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
-import type { Part } from '../nftables/ruleset.ts';
-import { addressText, portText } from '../table/ranges.ts';
+import { type FamilySyntax, type Part, familySyntax } from '../nftables/ruleset.ts';
+import { type Range, addressRanges, addressText, includes, merged, portText } from '../table/ranges.ts';
 import type { Allowed } from './permissions.ts';
-import { type PolicyInput, podRules } from './pod-rules.ts';
-import { unknownPods } from './unknown-pods.ts';
+import { type PolicyInput, isolates, placesOf, podRules } from './pod-rules.ts';
 
 /** The last rule of a chain drops, because a rule that reads a port is skipped for a packet that is too short to have one. */
 function skeleton({ ip, address, protocol }: FamilySyntax): string {
@@ -91,4 +89,25 @@ export function policyRuleset(input: PolicyInput, podCidrs: readonly string[]): 
   for (const range of unknown.egress) add('mute-if-unknown', addressText(range, family));
   for (const address of unknown.known) add('known', address);
   return [{ sets: new Map(), chains: new Map(), elements }];
+}
+
+/**
+ * The rules know a pod by the address in its status, and its containers may run before the proxy has seen that address. Any policy might
+ * select such a pod. So the node's unknown addresses are closed in each direction for which there is a policy.
+ */
+interface UnknownPods {
+  /** The ranges in which an unknown address may receive nothing. */
+  readonly ingress: readonly Range[];
+  /** The ranges in which an unknown address may send nothing. */
+  readonly egress: readonly Range[];
+  /** The addresses of pods in the node's ranges. Some plugins give such addresses to pods of other nodes too. */
+  readonly known: readonly string[];
+}
+
+/** @param podCidrs the node's ranges for its pods */
+function unknownPods({ policies, pods, family }: PolicyInput, podCidrs: readonly string[]): UnknownPods {
+  const ranges = merged(podCidrs.flatMap((cidr) => addressRanges(cidr, family)));
+  const closed = (type: 'Ingress' | 'Egress') => (policies.some((policy) => isolates(policy, type)) ? ranges : []);
+  const known = placesOf(pods, family).filter(({ number }) => includes(ranges, number));
+  return { ingress: closed('Ingress'), egress: closed('Egress'), known: known.map(({ address }) => address) };
 }
