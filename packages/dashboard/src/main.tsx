@@ -1,14 +1,14 @@
 /** The frame of the dashboard: the bar at the top, the keys, and the page that the address names. */
 import { type VNode, render } from 'preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { pathOf } from './objects/kinds.ts';
+import { linkTo, useRoute } from './objects/route.ts';
 import { EventsPage } from './pages/events.tsx';
 import { ObjectPage } from './pages/object/page.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PodsPage } from './pages/pods.tsx';
 import { WorkloadsPage } from './pages/workloads.tsx';
 import { NamespaceChoice } from './parts/namespace-choice.tsx';
-import { ThemeSwitch } from './parts/theme-switch.tsx';
-import { linkTo, useRoute } from './objects/route.ts';
 
 const pages = [
   { page: 'overview', title: 'Overview', Page: OverviewPage },
@@ -62,3 +62,21 @@ function onKey(event: KeyboardEvent): void {
 
 addEventListener('keydown', onKey);
 render(<Dashboard />, document.body);
+
+/** Toggle dark mode. The system decides until the user does. */
+function ThemeSwitch(): VNode {
+  const [chosen, setChosen] = useState(() => localStorage.getItem('theme') ?? '');
+  useLayoutEffect(() => {
+    document.documentElement.style.colorScheme = chosen;
+    localStorage.setItem('theme', chosen);
+  }, [chosen]);
+  const toggle = (): void => {
+    const isDark = chosen === '' ? matchMedia('(prefers-color-scheme: dark)').matches : chosen === 'dark';
+    setChosen(isDark ? 'light' : 'dark');
+  };
+  return (
+    <button aria-label="Toggle dark mode" title="Toggle dark mode" onClick={toggle}>
+      ◐
+    </button>
+  );
+}
