@@ -1,10 +1,10 @@
 /** The sockets that receive questions: one port, over UDP and TCP. */
-import { once } from 'node:events';
 import { type Socket as DatagramSocket, type SocketOptions, createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { type Server, type Socket, createServer } from 'node:net';
 import { type EndStep, type Logger, codeOf, messageOf } from '@flotilla/base';
-import { readMessages, withLength } from '../protocol/transports.ts';
-import type { Protocol, Responder } from './responder.ts';
+import { type Protocol, readMessages, withLength } from '../protocol/transports.ts';
+import type { Responder } from './responder.ts';
 
 export interface ListenOptions {
   readonly address: string;

@@ -3,14 +3,13 @@
  * forwarded to other servers, and their answers are passed on unchanged.
  */
 import { randomInt } from 'node:crypto';
-import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet, type Question } from 'dns-packet';
 import { type Zone, ttl } from '../cluster/zone.ts';
-import type { Forwarder } from '../upstream/forwarder.ts';
 import { responseCodeBits } from '../protocol/message.ts';
-import { truncatedToFit } from './truncation.ts';
+import { type Protocol, truncatedToFit } from '../protocol/transports.ts';
+import type { Forwarder } from '../upstream/forwarder.ts';
 import { createAnswerCache } from './answer-cache.ts';
 
-export type Protocol = 'udp' | 'tcp';
+import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet, type Question } from 'dns-packet';
 
 export interface Responder {
   /** @returns undefined for a message that gets no answer; a promise where another server must be asked first. */

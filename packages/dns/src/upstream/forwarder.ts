@@ -3,8 +3,8 @@
  * while it is cached.
  */
 import type { Clock, Logger } from '@flotilla/base';
-import type { Protocol } from '../server/responder.ts';
 import { ageAnswer, isSmallEnoughToKeep, lifetimeSeconds, questionKey } from '../protocol/message.ts';
+import type { Protocol } from '../protocol/transports.ts';
 import { askServer } from './upstream.ts';
 
 export interface Forwarder {

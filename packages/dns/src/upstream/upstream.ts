@@ -2,9 +2,8 @@
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { type Clock, dialTcp } from '@flotilla/base';
-import type { Protocol } from '../server/responder.ts';
-import { readMessages, withLength } from '../protocol/transports.ts';
 import { lifetimes, questionText, responseCodeBits } from '../protocol/message.ts';
+import { type Protocol, readMessages, withLength } from '../protocol/transports.ts';
 
 export interface ServerPlace {
   readonly host: string;
