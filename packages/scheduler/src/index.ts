@@ -20,12 +20,13 @@ export {
 } from './explain/snapshot.ts';
 export type { ClusterEvent, EventsOfInterest, QueueingHint } from './framework/cluster-event.ts';
 export { Nominations } from './framework/nominations.ts';
-export type { Namespaces, PluginContext } from './framework/plugin-context.ts';
 export {
   type AnyPlugin,
+  type Namespaces,
   type PermitResult,
   type Placement,
   type Plugin,
+  type PluginContext,
   type PostFilterResult,
   type PreFilterResult,
   type PreScoreResult,

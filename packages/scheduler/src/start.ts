@@ -24,12 +24,12 @@ import {
 } from '@flotilla/base';
 import { type ProfilePlan, composeProfile, planProfile } from './config/compose-profile.ts';
 import { type SchedulerConfiguration, defaultConfiguration } from './config/configuration.ts';
-import type { PluginContext } from './framework/plugin-context.ts';
+import type { PluginContext } from './framework/plugin.ts';
+import { schedulingKinds } from './framework/scheduling-kinds.ts';
 import type { SchedulerMetrics } from './metrics.ts';
 import { leanPod } from './nodes/lean-pod.ts';
 import { createPodReports } from './pod-reports.ts';
 import { runScheduler } from './scheduler.ts';
-import { schedulingKinds } from './framework/scheduling-kinds.ts';
 
 export interface StartSchedulerOptions {
   /** The caller closes the client, after the scheduler. */

@@ -14,8 +14,7 @@ import {
   record,
   text,
 } from '@flotilla/base/schema';
-import type { PluginContext } from '../framework/plugin-context.ts';
-import type { AnyPlugin } from '../framework/plugin.ts';
+import type { AnyPlugin, PluginContext } from '../framework/plugin.ts';
 import { defaultBinder } from '../plugins/default-binder/default-binder.ts';
 import { defaultPreemption } from '../plugins/default-preemption/default-preemption.ts';
 import { imageLocality } from '../plugins/image-locality/image-locality.ts';

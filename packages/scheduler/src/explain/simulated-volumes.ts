@@ -16,7 +16,7 @@ import {
   storageClasses,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { PluginContext } from '../framework/plugin-context.ts';
+import type { PluginContext } from '../framework/plugin.ts';
 import { claimStateOf } from '../plugins/volume-binding/claim-state.ts';
 import { hasProvisioner, volumeChooser } from '../plugins/volume-binding/node-volumes.ts';
 import { type ClusterSnapshot, contextOf } from './snapshot.ts';

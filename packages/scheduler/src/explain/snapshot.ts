@@ -6,21 +6,21 @@ import { setMaxListeners } from 'node:events';
 import {
   type Kind,
   type KubeObject,
+  type Node,
+  type Pod,
   isFinished,
   isTerminating,
   namespaces,
   nodes as nodeKind,
   parseApiVersion,
-  type Node,
-  type Pod,
   pods as podKind,
 } from '@flotilla/api';
 import { type ApiClient, type Indexer, createIndexer, keyOf } from '@flotilla/api-client';
 import { type Randomness, createManualClock, silentLogger, systemRandomness } from '@flotilla/base';
 import { Nominations } from '../framework/nominations.ts';
-import type { PluginContext } from '../framework/plugin-context.ts';
-import { NodeTable } from '../nodes/node-table.ts';
+import type { PluginContext } from '../framework/plugin.ts';
 import { schedulingKinds } from '../framework/scheduling-kinds.ts';
+import { NodeTable } from '../nodes/node-table.ts';
 
 export interface ClusterSnapshot {
   /** The objects of a kind by plural; only kinds that scheduling reads. */

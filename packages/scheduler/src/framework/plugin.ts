@@ -11,7 +11,9 @@
  * until the node changes, and serve all pods with the same signature. A plugin without one is asked anew in every cycle, about
  * as many nodes as it takes to find a best one.
  */
-import type { Pod } from '@flotilla/api';
+import type { KubeObject, Pod, StringMap } from '@flotilla/api';
+import type { ApiClient, EventRecorder, ReadonlyIndexer, ResourceType } from '@flotilla/api-client';
+import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { EventsOfInterest } from './cluster-event.ts';
 import type { Diagnosis, PluginRejection, Rejection } from './rejection.ts';
@@ -119,3 +121,21 @@ export type AnyPlugin = Plugin<any, any>;
 
 /** The best score a node can get from one plugin. */
 export const maxNodeScore = 100;
+
+export interface Namespaces {
+  names(): readonly string[];
+  labelsOf(namespace: string): StringMap | undefined;
+}
+
+/** A plugin's access to the cluster beyond the node table: caches to read, and a client to write. */
+export interface PluginContext {
+  /** The client's writes carry the leader's fence. */
+  readonly client: ApiClient;
+  /** The cache of a kind that the scheduler watches. */
+  cache<T extends KubeObject>(type: ResourceType<T>): ReadonlyIndexer<T>;
+  readonly namespaces: Namespaces;
+  readonly recorder: EventRecorder;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly logger: Logger;
+}

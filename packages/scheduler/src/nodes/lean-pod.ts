@@ -115,3 +115,13 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
     },
   };
 }
+
+/** Memoizes a function of a pod's spec. Pending pods of one template share their spec, and so the result. */
+export function oncePerSpec<T>(compute: (spec: PodSpec) => T): (pod: Pod) => T {
+  const known = new WeakMap<PodSpec, T>();
+  return ({ spec }) => {
+    const value = known.get(spec) ?? compute(spec);
+    known.set(spec, value);
+    return value;
+  };
+}

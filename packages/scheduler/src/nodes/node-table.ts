@@ -11,15 +11,13 @@
 import { type Node, type Pod, type Taint, deepEqual } from '@flotilla/api';
 import { assert, createBoundedMap } from '@flotilla/base';
 import { AffinityTerms } from './affinity-terms.ts';
-import { amountOf } from './amount.ts';
 import { ImageIndex } from './image-index.ts';
-import { PodCounts, type PodSelection } from './pod-counts.ts';
-import { type PodRequests, requestsOf } from './pod-requests.ts';
+import { PodCounts, type PodSelection, UsedClaims } from './pod-counts.ts';
+import { type PodRequests, amountOf, requestsOf } from './pod-requests.ts';
 import { type ResourceColumn, ResourceColumns } from './resource-columns.ts';
 import { RowChanges } from './row-changes.ts';
 import type { PodsByRow } from './row-counts.ts';
 import { TopologyDomains } from './topology-domains.ts';
-import { UsedClaims } from './used-claims.ts';
 
 /** A pod that counts on a node. */
 export interface Place {

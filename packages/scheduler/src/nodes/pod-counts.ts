@@ -3,10 +3,11 @@
  * scan of all pods, and then one addition for each change.
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
 import { createBoundedMap } from '@flotilla/base';
+import { claimsOf } from '../volumes/pod-claims.ts';
 import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
-import { Tally } from './tally.ts';
 
 export interface PodSelection {
   /** A key that is equal exactly for equal selections. */
@@ -73,5 +74,36 @@ export class PodCounts {
       ({ key, operator, values }) =>
         operator !== 'in' || [...values].some((value) => this.#labeled.has(`${key}=${value}`)),
     );
+  }
+}
+
+/** Counts by key. A key whose count is back at 0 takes no memory. */
+class Tally {
+  readonly #counts = new Map<string, number>();
+
+  add(key: string, amount: 1 | -1): void {
+    const count = (this.#counts.get(key) ?? 0) + amount;
+    if (count === 0) this.#counts.delete(key);
+    else this.#counts.set(key, count);
+  }
+
+  has(key: string): boolean {
+    return this.#counts.has(key);
+  }
+}
+
+/** The claims that placed pods use. A search for victims asks about a claim once for each node, and must not scan all pods. */
+export class UsedClaims {
+  readonly #users = new Tally();
+
+  /** Counts the claims of a pod that was placed, or removed. */
+  count(pod: Pod, amount: 1 | -1): void {
+    if (!pod.spec.volumes) return;
+    for (const { name } of claimsOf(pod)) this.#users.add(nameKey({ namespace: pod.metadata.namespace, name }), amount);
+  }
+
+  /** @param key the claim's `namespace/name` */
+  isUsed(key: string): boolean {
+    return this.#users.has(key);
   }
 }

@@ -4,9 +4,16 @@
  * all that follow it. The overhead comes on top. While a pod is resized, a container counts with the larger of what it asks and
  * what it has.
  */
-import type { Container, ContainerStatus, Pod, PodSpec, ResourceList } from '@flotilla/api';
+import {
+  type Container,
+  type ContainerStatus,
+  type Pod,
+  type PodSpec,
+  type ResourceList,
+  quantityMillis,
+  quantityUnits,
+} from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
-import { amountOf } from './amount.ts';
 
 /** Resource name → amount: cpu in thousandths, everything else in whole units (bytes, devices). */
 export type Requests = ReadonlyMap<string, number>;
@@ -145,4 +152,9 @@ function addTo(sums: Map<string, number>, amounts: Requests): void {
 
 function raiseTo(sums: Map<string, number>, resource: string, amount: number): void {
   sums.set(resource, Math.max(sums.get(resource) ?? 0, amount));
+}
+
+/** A quantity in the unit in which columns hold it: cpu in thousandths, everything else in whole units (bytes, devices). */
+export function amountOf(resource: string, quantity: string): number {
+  return resource === 'cpu' ? quantityMillis(quantity) : quantityUnits(quantity);
 }

@@ -3,8 +3,7 @@
  * A request counts only on a node that offers the resource. A pod may name any number of resources, and must not make columns.
  */
 import type { ResourceList } from '@flotilla/api';
-import { amountOf } from './amount.ts';
-import type { PodRequests } from './pod-requests.ts';
+import { type PodRequests, amountOf } from './pod-requests.ts';
 
 /** One resource over all nodes: cpu in thousandths, everything else in whole units. */
 export interface ResourceColumn {

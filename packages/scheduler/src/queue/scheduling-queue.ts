@@ -27,8 +27,7 @@ import type { AnyPlugin, QueuedPod } from '../framework/plugin.ts';
 import type { Profile } from '../framework/profile.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { type Heap, createHeap } from './heap.ts';
-import { UnschedulablePods } from './unschedulable-pods.ts';
-import type { Waiting } from './waiting.ts';
+import { UnschedulablePods, type Waiting } from './unschedulable-pods.ts';
 
 export interface SchedulingQueueOptions {
   /** Pods of other schedulers are never put here. The first profile sorts the queue. */

@@ -3,8 +3,22 @@
  * costs nothing, however many pods wait.
  */
 import type { ClusterEvent, EventsOfInterest, QueueingHint } from '../framework/cluster-event.ts';
+import type { QueuedPod } from '../framework/plugin.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
-import type { Waiting } from './waiting.ts';
+
+/** A pod in the scheduling queue. */
+export interface Waiting extends QueuedPod {
+  readonly key: string;
+  /** The time of the last try; the back-off counts from there. */
+  readonly triedMs: number;
+  /**
+   * In backoff: the end of the back-off. In unschedulable: the time of the next try without any event. Monotonic
+   * milliseconds.
+   */
+  readonly dueMs: number;
+  /** The plugins that refused it last. */
+  readonly rejectedBy: ReadonlySet<string>;
+}
 
 interface Group {
   readonly members: Map<string, Waiting>;

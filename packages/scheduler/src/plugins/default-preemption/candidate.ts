@@ -1,10 +1,9 @@
 /** One node on which room could be made, and the choice between several. */
-import type { Pod, PodDisruptionBudget } from '@flotilla/api';
+import { type Pod, type PodDisruptionBudget, matchesLabels, requirementsOf } from '@flotilla/api';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { UnschedulablePod } from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
 import type { Place } from '../../nodes/node-table.ts';
-import { splitByBudget } from './budgets.ts';
 
 export interface Candidate {
   readonly row: number;
@@ -92,4 +91,33 @@ export function bestCandidate(candidates: readonly Candidate[]): Candidate | und
   // Prefer the victims that have run for the shortest time, because they lose the least work.
   const latest = left.reduce((a, candidate) => (earliestStart(candidate) > a ? earliestStart(candidate) : a), '');
   return left.find((candidate) => earliestStart(candidate) === latest);
+}
+
+/**
+ * Splits the victims by whether a disruption budget still allows their eviction. Earlier victims in the list use up a
+ * budget first.
+ */
+function splitByBudget(
+  victims: readonly Place[],
+  budgets: readonly PodDisruptionBudget[],
+): { readonly violating: readonly Place[]; readonly allowed: readonly Place[] } {
+  const violating: Place[] = [];
+  const allowed: Place[] = [];
+  const left = new Map(budgets.map((budget) => [budget, budget.status?.disruptionsAllowed ?? 0]));
+  for (const place of victims) {
+    const concerned = budgets.filter((budget) => concerns(budget, place));
+    for (const budget of concerned) left.set(budget, (left.get(budget) ?? 0) - 1);
+    const breaks = concerned.some((budget) => (left.get(budget) ?? 0) < 0);
+    (breaks ? violating : allowed).push(place);
+  }
+  return { violating, allowed };
+}
+
+function concerns({ metadata, spec, status }: PodDisruptionBudget, { pod }: Place): boolean {
+  const { namespace, name, labels } = pod.metadata;
+  if (metadata.namespace !== namespace || labels === undefined || spec.selector === undefined) return false;
+  // The budget has counted this pod's eviction already.
+  if (status?.disruptedPods?.[name] !== undefined) return false;
+  const selector = requirementsOf(spec.selector);
+  return selector.length > 0 && matchesLabels(selector, labels);
 }

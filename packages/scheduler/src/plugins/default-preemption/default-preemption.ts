@@ -5,8 +5,7 @@
 import { type Pod, podDisruptionBudgets } from '@flotilla/api';
 import { countedReasons } from '../../framework/diagnosis.ts';
 import { priorityOf } from '../../framework/nominations.ts';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import type { Placement, Plugin, PostFilterResult, UnschedulablePod } from '../../framework/plugin.ts';
+import type { Placement, Plugin, PluginContext, PostFilterResult, UnschedulablePod } from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
 import { isPreempted } from '../../nodes/preempted.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';

@@ -1,8 +1,7 @@
 /** Ends a victim of preemption, and says why on the pod and in an event. */
 import { type Pod, pods, timestamp } from '@flotilla/api';
 import { isConflict, isNotFound } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import type { Placement } from '../../framework/plugin.ts';
+import type { Placement, PluginContext } from '../../framework/plugin.ts';
 import { preemptedCondition } from '../../nodes/preempted.ts';
 
 /** @param preemptor the pod that gets the victim's place, and the node */

@@ -3,9 +3,9 @@
  * have counts less, so that a first node does not attract all replicas.
  */
 import type { Pod } from '@flotilla/api';
-import type { NodeTable } from '../../nodes/node-table.ts';
-import { oncePerSpec } from '../../nodes/once-per-spec.ts';
 import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
+import { oncePerSpec } from '../../nodes/lean-pod.ts';
+import type { NodeTable } from '../../nodes/node-table.ts';
 
 const mebibyte = 1024 * 1024;
 /** Fewer bytes than this are no reason to prefer a node. */

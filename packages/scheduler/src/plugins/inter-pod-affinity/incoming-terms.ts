@@ -1,6 +1,6 @@
 /** The affinity terms of a new pod, compiled once for each pod. */
 import { type Pod, matchesLabels } from '@flotilla/api';
-import type { Namespaces } from '../../framework/plugin-context.ts';
+import type { Namespaces } from '../../framework/plugin.ts';
 import type { PodSelection } from '../../nodes/pod-counts.ts';
 import { type PodTerm, compileTerm } from '../../nodes/pod-term.ts';
 

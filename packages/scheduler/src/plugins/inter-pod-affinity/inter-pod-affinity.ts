@@ -5,8 +5,7 @@
 import type { Pod } from '@flotilla/api';
 import type { EventsOfInterest } from '../../framework/cluster-event.ts';
 import { boundsOf } from '../../framework/normalize.ts';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
+import { type Plugin, type PluginContext, maxNodeScore } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { type PodTerm, termSelects } from '../../nodes/pod-term.ts';

@@ -5,8 +5,8 @@
 import {
   type Node,
   type NodeAffinity,
-  type Pod,
   type NodeMatcher,
+  type Pod,
   namedNodes,
   requiredNodeMatcher,
   selectorMatcher,
@@ -16,7 +16,7 @@ import type { NodeHint } from '../../framework/cluster-event.ts';
 import { normalizeProportional } from '../../framework/normalize.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import { oncePerSpec } from '../../nodes/once-per-spec.ts';
+import { oncePerSpec } from '../../nodes/lean-pod.ts';
 
 const rejection: Rejection = { reasons: ["node(s) didn't match Pod's node affinity/selector"], resolvable: false };
 const addedRejection: Rejection = {

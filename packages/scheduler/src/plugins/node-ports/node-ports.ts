@@ -2,7 +2,7 @@
 import type { Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import { oncePerSpec } from '../../nodes/once-per-spec.ts';
+import { oncePerSpec } from '../../nodes/lean-pod.ts';
 
 const rejection: Rejection = {
   reasons: ["node(s) didn't have free ports for the requested pod ports"],

@@ -5,12 +5,11 @@ import {
   csiNodes,
   persistentVolumeClaims,
   persistentVolumes,
-  storageClasses,
   storageClassOf,
+  storageClasses,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import type { Plugin } from '../../framework/plugin.ts';
+import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import type { Place } from '../../nodes/node-table.ts';
 import { type CsiVolume, csiDriverOf, csiVolumeOf } from '../../volumes/csi-volume.ts';

@@ -12,7 +12,7 @@ import {
   statefulSets,
 } from '@flotilla/api';
 import { nameKey, namespaceIndex } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
+import type { PluginContext } from '../../framework/plugin.ts';
 
 /** Requirements that select the pod's group; undefined when no service and no owner selects the pod. */
 export function groupSelectorOf({ cache }: Pick<PluginContext, 'cache'>) {

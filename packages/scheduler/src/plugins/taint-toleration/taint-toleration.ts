@@ -7,7 +7,7 @@ import type { NodeHint } from '../../framework/cluster-event.ts';
 import { normalizeInverted } from '../../framework/normalize.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import { oncePerSpec } from '../../nodes/once-per-spec.ts';
+import { oncePerSpec } from '../../nodes/lean-pod.ts';
 
 const rejection: Rejection = { reasons: ['node(s) had untolerated taint(s)'], resolvable: false };
 

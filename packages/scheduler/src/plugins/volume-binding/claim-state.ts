@@ -9,7 +9,7 @@ import {
   storageClasses,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
+import type { PluginContext } from '../../framework/plugin.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 
 export type ClaimState =

@@ -14,12 +14,12 @@ import {
   quantityUnits,
   requirementsOf,
   selectedNodeAnnotation,
+  selectorMatcher,
   storageClassOf,
   storageClasses,
-  selectorMatcher,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
+import type { PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import type { ClaimState } from './claim-state.ts';
 

@@ -15,8 +15,7 @@ import {
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { OperatingError, sleep } from '@flotilla/base';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import type { Placement, Plugin } from '../../framework/plugin.ts';
+import type { Placement, Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 import { type ClaimState, claimStateOf } from './claim-state.ts';

@@ -4,8 +4,7 @@
  */
 import { type Pod, type Volume, persistentVolumeClaims } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import type { Plugin } from '../../framework/plugin.ts';
+import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 

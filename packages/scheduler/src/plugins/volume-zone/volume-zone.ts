@@ -1,8 +1,7 @@
 /** VolumeZone: a volume with zone or region labels can be used only there. */
 import { type Pod, type StringMap, persistentVolumeClaims, persistentVolumes } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import type { PluginContext } from '../../framework/plugin-context.ts';
-import type { Plugin } from '../../framework/plugin.ts';
+import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 
