@@ -4,6 +4,7 @@
  */
 import type { NodeId } from '@flotilla/raft';
 import { configText } from '../checks/membership-model.ts';
+import type { Drive } from '../disk/drive.ts';
 import type { Volume, VolumeCopy } from '../disk/volume.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { MemberRun } from './member-run.ts';
@@ -107,5 +108,39 @@ export class DiskFaults {
     this.#runContext.marks.hit(mark);
     this.#isLost = true;
     return true;
+  }
+}
+
+/** The way in which a member ended when nobody had killed it. */
+export type EndKind = 'refuses to start' | 'stops' | 'does not stop in good order';
+
+/** Errors with which a member may stop when its drive has failed. Every other one is a bug. */
+const diskFailures = new Set(['LOG_WRITE_FAILED', 'STATE_WRITE_FAILED', 'EIO']);
+/** A running member survives a full disk. A member that starts or stops may fail with one of these codes. */
+const diskFullErrors = new Set([
+  ...diskFailures,
+  'ENOSPC',
+  'DATA_NO_ROOM',
+  'DATA_DIRECTORY',
+  'STATE_DISK_FULL',
+  'STATE_SPENT',
+]);
+
+/** A member may stop or fail to start only if its drive failed or was full during this run of the member. */
+export class DriveFailures {
+  readonly #drive: Drive;
+  readonly #before: { readonly failures: number; readonly rejections: number };
+
+  /** Create it when a run of the member begins. */
+  constructor(drive: Drive) {
+    this.#drive = drive;
+    this.#before = { failures: drive.failures, rejections: drive.rejections };
+  }
+
+  explain(code: string, how: EndKind): boolean {
+    const hasFailed = this.#drive.failures > this.#before.failures && diskFailures.has(code);
+    const ranOutOfSpace =
+      this.#drive.rejections > this.#before.rejections && diskFullErrors.has(code) && how !== 'stops';
+    return hasFailed || ranOutOfSpace;
   }
 }

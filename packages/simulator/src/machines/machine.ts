@@ -10,17 +10,16 @@ import {
 } from '@flotilla/brain';
 import { Drive, type DriveSpeed } from '../disk/drive.ts';
 import { Volume } from '../disk/volume.ts';
-import type { PeerPorts } from '../network/peers.ts';
 import { Chance } from '../environment/chance.ts';
 import { Process } from '../environment/process.ts';
-import { DiskFaults } from './disk-faults.ts';
-import { DriveFailures, type EndKind } from './drive-failures.ts';
-import type { MemberRun } from './member-run.ts';
-import { memberEnvironmentOf } from './member-environment.ts';
+import type { PeerPorts } from '../network/peers.ts';
 import { type FaultPoint, FaultPoints } from '../plan/fault-points.ts';
+import { DiskFaults, DriveFailures, type EndKind } from './disk-faults.ts';
+import { memberEnvironmentOf } from './member-environment.ts';
+import type { MemberRun } from './member-run.ts';
+import type { RunContext } from './run-context.ts';
 import { servicesOf } from './services.ts';
 import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
-import type { RunContext } from './run-context.ts';
 
 /** A newcomer that could not join is started again after this time. */
 const joinAgainMs = 400;

@@ -413,7 +413,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a newcomer believes one answer',
-    file: 'brain/dist/cluster/joining.js',
+    file: 'brain/dist/bootstrap/joining.js',
     find: 'const problem = problemOf(agreement, heard);',
     replace: 'const problem = undefined;',
     needs: 'changing members',

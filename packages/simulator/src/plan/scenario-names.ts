@@ -1,4 +1,4 @@
-/** Chooses the plot of a seed, and adapts the plan to that plot. See `plots.ts`. */
+/** Chooses the plot of a seed, and adapts the plan to that plot. See `run/scenarios.ts`. */
 import type { Chance } from '../environment/chance.ts';
 import type { Plan } from './plan.ts';
 

@@ -3,8 +3,8 @@
  * may break. Liveness phase: nothing goes wrong any more; within a bounded time the cluster must serve again, all members must
  * agree, every watcher must have seen everything, and every lease that nobody renews must end.
  */
-import { type BrainMetrics, createBrainMetrics } from '@flotilla/brain';
 import { seededRandomness } from '@flotilla/base';
+import { type BrainMetrics, createBrainMetrics } from '@flotilla/brain';
 import { CommitPace } from '../checks/commit-pace.ts';
 import { DurableLogs } from '../checks/durable-logs.ts';
 import { Ledger } from '../checks/ledger.ts';
@@ -23,22 +23,21 @@ import { MembershipClient } from '../clients/membership-client.ts';
 import { SpaceClient } from '../clients/space-client.ts';
 import { WatchClient } from '../clients/watch-client.ts';
 import type { DriveSpeed } from '../disk/drive.ts';
-import { checkEtcdHistory } from '../linearizability/etcd-check.ts';
-import { Network } from '../network/network.ts';
-import { PeerPorts } from '../network/peers.ts';
 import { Chance } from '../environment/chance.ts';
 import { type MarkCounts, Marks } from '../environment/marks.ts';
 import { Scheduler } from '../environment/scheduler.ts';
 import { Trace } from '../environment/trace.ts';
-import { CatchingUp } from './catching-up.ts';
+import { checkEtcdHistory } from '../linearizability/etcd-check.ts';
 import { Fleet } from '../machines/fleet.ts';
-import { healingBounds } from './healing.ts';
 import { Machine } from '../machines/machine.ts';
-import { Nemesis } from './nemesis.ts';
-import { type Plan, drawPlan } from '../plan/plan.ts';
-import { Scenarios } from './scenarios.ts';
-import type { ProfileName } from '../plan/profiles.ts';
 import type { RunContext } from '../machines/run-context.ts';
+import { Network } from '../network/network.ts';
+import { PeerPorts } from '../network/peers.ts';
+import { type Plan, drawPlan } from '../plan/plan.ts';
+import type { ProfileName } from '../plan/profiles.ts';
+import { CatchingUp, healingBounds } from './healing.ts';
+import { Nemesis } from './nemesis.ts';
+import { Scenarios } from './scenarios.ts';
 
 /** Plain data: it also travels between threads. */
 export interface RunReport {
