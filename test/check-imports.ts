@@ -131,16 +131,8 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
 const knownProblems: Readonly<Record<string, number>> = {
   api: 11,
   'api-client': 1,
-  brain: 7,
   cli: 7,
-  controllers: 46,
-  dashboard: 3,
-  dns: 1,
   kubelet: 8,
-  proxy: 4,
-  scheduler: 1,
-  simulator: 1,
-  store: 5,
   wire: 3,
 };
 
