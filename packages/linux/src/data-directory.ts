@@ -5,7 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from './durable-file.ts';
+import { isRecord, readJson, writeJson } from './atomic-file.ts';
 
 export interface DirectoryOwner {
   readonly clusterId: string;

@@ -6,7 +6,7 @@
 import { rm } from 'node:fs/promises';
 import { codeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { newUserSpace } from './user-space.ts';
+import { newUserSpace } from './user-namespace.ts';
 import { toolEnvironment } from './tools.ts';
 
 /** Succeeds when there is nothing. Rejects with Node's own errors. */

@@ -6,7 +6,7 @@ import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, mess
 import { defaultOutputLimits, type NodeRuntime, type OutputLimits } from '@flotilla/cri';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
-import { createToldNotices } from '../told-notices.ts';
+import { createToldNotices } from '../notice-queue.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { createCriContainers } from './cri-containers.ts';
 import { failed, openCriClient } from './cri-client.ts';

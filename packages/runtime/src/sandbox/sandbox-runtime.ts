@@ -16,14 +16,14 @@ import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
 import { processStats } from '../process/process-stats.ts';
 import { processStreaming } from '../process/process-streaming.ts';
-import { openNamespaces } from './namespaces.ts';
-import { podDialer } from './pod-dialer.ts';
-import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod-links.ts';
-import { openNodeNetwork } from './pod-network.ts';
-import { hasProgram } from './machine-programs.ts';
-import { makeStarter } from './starter.ts';
-import { createToldNotices } from '../told-notices.ts';
-import type { World } from './world.ts';
+import { openNamespaces } from './isolation.ts';
+import { podDialer } from './pod/pod-dialer.ts';
+import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod/pod-links.ts';
+import { openNodeNetwork } from './pod/pod-network.ts';
+import { hasProgram } from './container/machine-programs.ts';
+import { makeStarter } from './container/starter.ts';
+import { createToldNotices } from '../notice-queue.ts';
+import type { World } from '../namespaces/cluster-namespaces.ts';
 
 export interface SandboxRuntimeOptions {
   readonly world: World;

@@ -10,7 +10,7 @@ import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, system
 import type { RuntimeService } from '@flotilla/cri';
 import { leaveLastWill, missingPackages } from '@flotilla/linux';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
-import { type OwnWorld, openWorld } from './world.ts';
+import { type OwnWorld, openWorld } from '../namespaces/cluster-namespaces.ts';
 
 /** Why sandboxed pods do not work here. Both fields are sentences without a full stop. */
 export interface SandboxRefusal {

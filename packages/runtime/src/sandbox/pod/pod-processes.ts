@@ -4,7 +4,7 @@
  * kill that child.
  */
 import { existsSync } from 'node:fs';
-import type { World } from './world.ts';
+import type { World } from '../../namespaces/cluster-namespaces.ts';
 
 /** `unshare` keeps the namespace at a file, as `ip netns` does with networks. */
 const openScript = `set -e

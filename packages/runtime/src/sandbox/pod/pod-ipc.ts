@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import type { PodSandboxConfig } from '@flotilla/cri';
-import type { World } from './world.ts';
+import type { World } from '../../namespaces/cluster-namespaces.ts';
 
 /** Options of the file system at `/dev/shm`, as containerd mounts it. */
 export const sharedMemoryOptions = 'mode=1777,size=64m,nosuid,nodev,noexec';

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { type DialTarget, type IpFamily, OperatingError, assert } from '@flotilla/base';
 import { type ChildProcess, type StdioOptions, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
-import { type World, enterWorld } from './world.ts';
+import { type World, enterWorld } from './cluster-namespaces.ts';
 
 export interface LeavingDatagram {
   /** The same for all datagrams from one address and port to one target. */

@@ -4,8 +4,8 @@
  */
 import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
 import type { Ipv6Place } from '@flotilla/network';
-import type { OwnWorld } from './world.ts';
-import { nodeNetworkName } from './world.ts';
+import type { OwnWorld } from './cluster-namespaces.ts';
+import { nodeNetworkName } from './cluster-namespaces.ts';
 
 export interface WorldNode {
   readonly name: string;

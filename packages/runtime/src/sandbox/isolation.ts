@@ -6,14 +6,14 @@ import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { ContainerConfig, Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
 import { firstOfNamespace, mountOf, sendSignal, signalGroup, type UserSpace, userSpaceRemedy } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
-import { firstProgram, followsMachine, notedExitCode, programBeside } from './container-program.ts';
-import { keepImage } from './image-root.ts';
-import { prepareImageVolumes } from './image-volumes.ts';
-import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod-ipc.ts';
-import type { PodLinks } from './pod-links.ts';
-import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod-processes.ts';
-import { pathsToCover } from './private-paths.ts';
-import { enterContainer, enterWorld, podNetwork, type World } from './world.ts';
+import { firstProgram, followsMachine, notedExitCode, programBeside } from './container/container-program.ts';
+import { keepImage } from './container/image-root.ts';
+import { prepareImageVolumes } from './container/image-volumes.ts';
+import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
+import type { PodLinks } from './pod/pod-links.ts';
+import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod/pod-processes.ts';
+import { pathsToCover } from './container/private-paths.ts';
+import { enterContainer, enterWorld, podNetwork, type World } from '../namespaces/cluster-namespaces.ts';
 
 export interface NamespacesOptions {
   readonly world: World;

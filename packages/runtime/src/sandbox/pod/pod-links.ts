@@ -2,9 +2,9 @@
 import { endAfter, endAll } from '@flotilla/base';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import type { Cni } from '@flotilla/network';
-import type { AddressPool } from '../process/address-pool.ts';
+import type { AddressPool } from '../../process/address-pool.ts';
 import { addPodLink, removePodLink, removePodNetwork } from './pod-network.ts';
-import { type World, podNetwork } from './world.ts';
+import { type World, podNetwork } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLinks {
   /** Makes the pod's network namespace, and connects it. @returns the pod's addresses */

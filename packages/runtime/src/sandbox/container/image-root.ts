@@ -9,7 +9,7 @@ import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, symlink
 import { join } from 'node:path';
 import { isRecord, readJson, writeJson } from '@flotilla/linux';
 import { type PreparedImage, whiteoutsName } from '@flotilla/oci';
-import type { ContainerPlace } from '../process/isolation.ts';
+import type { ContainerPlace } from '../../process/isolation.ts';
 import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot, type RootPlace } from './container-root.ts';
 import { starterPath } from './starter.ts';
 

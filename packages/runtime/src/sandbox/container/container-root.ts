@@ -22,8 +22,8 @@ import {
 import { dirname, isAbsolute, join, normalize } from 'node:path';
 import type { Mount } from '@flotilla/cri';
 import { lockedOptions } from '@flotilla/linux';
-import type { ContainerPlace } from '../process/isolation.ts';
-import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from './pod-ipc.ts';
+import type { ContainerPlace } from '../../process/isolation.ts';
+import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
 /** The directory in which containers find the running Node, unless it lies on their PATH anyway. */
 const nodeDirectory = '/node';

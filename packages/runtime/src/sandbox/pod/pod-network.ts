@@ -2,7 +2,7 @@
  * The network of a node in a world: a pod has a network namespace and a link of its own, and the node routes between the links. There is
  * no bridge, so that all traffic between pods passes the node's routing.
  */
-import type { World } from './world.ts';
+import type { World } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLink {
   /** Name of the pod's network namespace. */

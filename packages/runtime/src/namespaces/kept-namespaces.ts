@@ -17,7 +17,7 @@ import {
   toolEnvironment,
   writeJson,
 } from '@flotilla/linux';
-import { type OwnWorld, reachWorld } from './world.ts';
+import { type OwnWorld, reachWorld } from './cluster-namespaces.ts';
 
 export interface KeptWorld {
   readonly world: OwnWorld;

@@ -6,7 +6,7 @@
 import type { Server } from 'node:net';
 import { type EndStep, type IpFamily, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
 import { type TransparentDatagrams, openTransparentDatagrams, openTransparentListener } from './transparent-sockets.ts';
-import type { World } from './world.ts';
+import type { World } from './cluster-namespaces.ts';
 
 export interface WayOutOptions {
   readonly family: IpFamily;

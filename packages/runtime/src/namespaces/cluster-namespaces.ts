@@ -26,7 +26,7 @@ import {
   type ProcessIdentity,
   toolEnvironment,
 } from '@flotilla/linux';
-import { findWorldCgroup, makeWorldCgroup } from './world-cgroup.ts';
+import { findWorldCgroup, makeWorldCgroup } from './cluster-cgroup.ts';
 
 /** A world as the runtime of a node sees it. */
 export interface World {

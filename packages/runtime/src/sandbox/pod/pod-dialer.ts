@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import type { RuntimeService, StreamingService } from '@flotilla/cri';
 import { createSocketMaker } from '@flotilla/linux';
-import { enterWorld, podNetwork, type World } from './world.ts';
+import { enterWorld, podNetwork, type World } from '../../namespaces/cluster-namespaces.ts';
 
 export function podDialer(world: World, containers: RuntimeService): StreamingService['dialPod'] {
   return async ({ pod_sandbox_id: id, port }, options) => {
