@@ -8,7 +8,7 @@ import { pods } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
-import { openSandboxRuntime, openWorld } from '@flotilla/runtime';
+import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
 import { startContainerd, testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { type KubeletBench, main, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -62,9 +62,9 @@ function openSandboxKubelet(scope: Teardown, archive: string): Promise<KubeletBe
       const library = openImageLibrary({ directory: imageDirectory, clock: systemClock });
       await library.load(archive);
       await library.close();
-      const world = await openWorld();
+      const namespaces = await openClusterNamespaces();
       const runtime = await openSandboxRuntime({
-        world,
+        namespaces,
         directory: join(dataDirectory, 'runtime'),
         owner: { clusterId, nodeName },
         podCidr: '10.244.0.0/24',
@@ -72,7 +72,7 @@ function openSandboxKubelet(scope: Teardown, archive: string): Promise<KubeletBe
         clock: systemClock,
         logger,
       });
-      return { ...runtime, close: () => endAll([() => runtime.close(), () => world.close()]) };
+      return { ...runtime, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
     },
   });
 }

@@ -2,7 +2,7 @@
  * The cost of a service in the kernel: exchanges through its address and directly with its endpoint, in alternating rounds; new connections among 10,000
  * services and among 10; and how soon 10,000 services are in force. The client is a pod, and its endpoint is on another node.
  */
-import { tryWorld } from '@flotilla/runtime';
+import { tryClusterNamespaces } from '@flotilla/runtime';
 import { OperatingError } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
@@ -156,14 +156,14 @@ async function inRounds({ round }: Comparison, rounds: number): Promise<Pair> {
 
 /** A world of its own with so many services, whose endpoint echoes. @returns the node for the proxy, and a pod on it */
 async function openNode(scope: Teardown, count: number): Promise<Record<'node' | 'pod', Actor>> {
-  const trial = await tryWorld();
+  const trial = await tryClusterNamespaces();
   if (!trial.works) throw new OperatingError('BENCH_PLATFORM', `${trial.reason}; ${trial.remedy}`);
-  scope.teardown(() => trial.world.close());
-  const { node, otherNode } = await openServiceNetwork(scope, trial.world);
+  scope.teardown(() => trial.namespaces.close());
+  const { node, otherNode } = await openServiceNetwork(scope, trial.namespaces);
   await otherNode.follow({ what: 'echo', place: { host: far[0], port } });
   await node.follow({ what: 'apply', objects: objectsOf(count) });
   const addresses = { IPv4: '10.244.0.2', IPv6: 'fd00:10:244::2' };
-  return { node, pod: await addPod(scope, trial.world, { name: 'client', nodeName: 'n0', addresses }) };
+  return { node, pod: await addPod(scope, trial.namespaces, { name: 'client', nodeName: 'n0', addresses }) };
 }
 
 /** Gives a service another endpoint. @returns milliseconds until that one answers */

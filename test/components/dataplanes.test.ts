@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import type { ContainerPort, Endpoint, EndpointSlice, Pod, Service, ServicePort, ServiceSpec } from '@flotilla/api';
-import { tryWorld } from '@flotilla/runtime';
+import { tryClusterNamespaces } from '@flotilla/runtime';
 import {
   type Actor,
   type ServiceNetwork,
@@ -335,12 +335,12 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
 // Each dataplane has its own namespaces.
 t.jobs = 2;
 for (const mode of ['nftables', 'userspace'] as const) {
-  const trial = await tryWorld();
+  const trial = await tryClusterNamespaces();
   const skip = trial.works ? false : `${trial.reason}; ${trial.remedy}`;
   t.test(`services by ${mode}`, { skip }, async (t) => {
     assert(trial.works);
-    t.teardown(() => trial.world.close());
-    const network = await openServiceNetwork(t, trial.world);
+    t.teardown(() => trial.namespaces.close());
+    const network = await openServiceNetwork(t, trial.namespaces);
     const nodePortAddresses = [nodeAddress, nodeAddress6];
     await network.node.follow({
       what: 'proxy',

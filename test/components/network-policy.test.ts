@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { ipNumber } from '@flotilla/base';
-import { tryWorld } from '@flotilla/runtime';
+import { tryClusterNamespaces } from '@flotilla/runtime';
 import { type PodRules, podRules } from '@flotilla/proxy';
 import { type Actor, addPod, openServiceNetwork, podRanges } from '../e2e/support/service-network.ts';
 import { missingTools } from '../e2e/support/tools.ts';
@@ -150,15 +150,15 @@ async function arrives({ sender, receiver }: Pair, python: string): Promise<bool
   return (await received()) !== before;
 }
 
-const trial = await tryWorld();
+const trial = await tryClusterNamespaces();
 const skip = trial.works ? missingTools('nft') : `${trial.reason}; ${trial.remedy}`;
-if (trial.works) t.teardown(() => trial.world.close());
+if (trial.works) t.teardown(() => trial.namespaces.close());
 
 t.test('the kernel lets pass what policies allow, and nothing else', { skip }, async (t) => {
   assert(trial.works);
-  const { node, otherNode, outside } = await openServiceNetwork(t, trial.world);
+  const { node, otherNode, outside } = await openServiceNetwork(t, trial.namespaces);
   const actors = new Map([[outsider.name, outside]]);
-  for (const place of podPlaces) actors.set(place.name, await addPod(t, trial.world, place));
+  for (const place of podPlaces) actors.set(place.name, await addPod(t, trial.namespaces, place));
   for (const { name, addresses } of [outsider, ...podPlaces]) {
     for (const host of Object.values(addresses)) {
       for (const [transport, port] of askedPorts) {

@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Pod, clusterRoleBindings, clusterRoles, nodes, pods } from '@flotilla/api';
 import { kubeconfigOf } from '@flotilla/api-client';
-import { enterNetwork, nodeNetwork, openWorld, trySandbox } from '@flotilla/runtime';
+import { enterNetwork, nodeNetwork, openClusterNamespaces, trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { flotillaCommand, runCommand } from '../e2e/support/cluster.ts';
 import { selfSigned, startTestApiServer, tokens } from './api-server.ts';
@@ -71,14 +71,14 @@ async function openMachines(t: Test) {
   };
   const api = await startTestApiServer({ admissionPlugins: { enabled: [], disabled: ['ServiceAccount'] } });
   t.teardown(() => api.stop());
-  const world = await openWorld();
-  t.teardown(() => world.close());
-  await world.run(wiring, Object.values(addresses));
-  const door = await world.listen({ host: '192.0.2.1', port: 6443 });
+  const namespaces = await openClusterNamespaces();
+  t.teardown(() => namespaces.close());
+  await namespaces.run(wiring, Object.values(addresses));
+  const door = await namespaces.listen({ host: '192.0.2.1', port: 6443 });
   door.on('connection', (socket) => {
     pipeline(socket, connect(Number(new URL(api.url).port), '127.0.0.1'), socket, () => socket.destroy());
   });
-  const outside = await world.listen({ host: '192.0.2.1', port: 80 });
+  const outside = await namespaces.listen({ host: '192.0.2.1', port: 80 });
   outside.on('connection', (socket) => {
     socket.on('error', () => socket.destroy());
     socket.once('data', () => socket.end(`HTTP/1.0 200 OK\r\n\r\n${socket.remoteAddress}`));
@@ -95,7 +95,7 @@ async function openMachines(t: Test) {
   keep('cni-n3/10-pods.conflist', JSON.stringify({ cniVersion: '0.4.0', name: 'leases', plugins }));
   const pair = await selfSigned();
   const [cert, key] = [keep('cert', pair.cert), keep('key', pair.key)];
-  const enter = (name: Machine) => enterNetwork({ ...world, network: nodeNetwork(world.identity.pid, name) });
+  const enter = (name: Machine) => enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, name) });
 
   /** @returns what ends the kubelet */
   const startKubelet = (name: Machine, routes = 'auto') => {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { createManualClock, silentLogger } from '@flotilla/base';
 import { forwardOutward } from '@flotilla/cli';
-import { enterNetwork, nodeNetwork, openWorld, openWorldNodes } from '@flotilla/runtime';
+import { createNodeNetworks, enterNetwork, nodeNetwork, openClusterNamespaces } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 
 const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };
@@ -71,8 +71,8 @@ async function check(test: Test): Promise<void> {
   changeMachine('link set lo up');
   for (const host of hosts) changeMachine(`address add ${host} dev lo`);
   const senders = await startServers(test);
-  const world = await openWorld();
-  await openWorldNodes(world, { ...network, gateway: '10.243.0.1/24', serviceCidr: network.serviceRange });
+  const world = await openClusterNamespaces();
+  await createNodeNetworks(world, { ...network, gateway: '10.243.0.1/24', serviceCidr: network.serviceRange });
   const clock = createManualClock();
   const open = (): ReturnType<typeof forwardOutward> => forwardOutward(world, network, { clock, logger: silentLogger });
   let close = await open();

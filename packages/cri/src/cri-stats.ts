@@ -1,5 +1,5 @@
 /** The resources that containers use, as in the statistics of CRI v1's RuntimeService. Counters only rise while a container runs. */
-import type { DiskUse, NetworkInterfaceUsage } from '@flotilla/linux';
+import type { DirectoryUsage, NetworkInterfaceUsage } from '@flotilla/linux';
 import type { ContainerFilter, ContainerMetadata } from './cri.ts';
 
 export interface CpuUsage {
@@ -44,5 +44,5 @@ export interface StatsService {
    * The room that a container's own files take on the disk, volumes aside. CRI has it in the statistics; it is a call of its own here because
    * some runtimes have to look at every file.
    */
-  writableLayer(request: { readonly container_id: string }): Promise<DiskUse>;
+  writableLayer(request: { readonly container_id: string }): Promise<DirectoryUsage>;
 }

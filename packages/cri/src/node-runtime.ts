@@ -45,7 +45,7 @@ export interface NodeRuntime {
   /** Fields of pods that the runtime can't honour, e.g. `SecurityContext.privileged`; the kubelet tells the pods' owners. */
   readonly ignores: readonly string[];
   /** Fields without which a pod must not run, e.g. `PodSpec.hostUsers`; the kubelet starts no container of such a pod. */
-  readonly refuses: readonly string[];
+  readonly rejects: readonly string[];
   /** Connects to a pod, at its address or at one that it is served at, from where its network can be reached. */
   readonly dial: Dial;
   /** Yields facts for the owners of pods, each once; the kubelet makes events of them. Ends with the signal. */

@@ -22,7 +22,7 @@ import {
 } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { claimDirectory, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
-import { createPodRoutes, type Ipv6Place, type PodRouteSettings } from '@flotilla/network';
+import { createPodRoutes, type NodeIpv6, type PodRouteSettings } from '@flotilla/network';
 import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
 import { configurationOf, kubeletDefaults } from './configuration.ts';
 import { createEvictions } from './eviction/evictions.ts';
@@ -66,7 +66,7 @@ export interface KubeletOptions {
   /** Range of the addresses that the runtime gives to pods, as the Node says it. */
   readonly podCidr: string | undefined;
   /** The IPv6 address and range, in a dual-stack cluster. */
-  readonly ipv6?: Ipv6Place | undefined;
+  readonly ipv6?: NodeIpv6 | undefined;
   /** Routes to the pods of other nodes, for a kubelet on a machine of its own. Default: the kubelet sets no routes. */
   readonly podRoutes?: PodRouteSettings | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
@@ -170,7 +170,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
     plainProcesses,
     mountsImages: options.runtime.mountsImages === true,
     ignores: options.runtime.ignores,
-    refuses: options.runtime.refuses,
+    rejects: options.runtime.rejects,
     configWatches,
     randomness: systemRandomness,
     hasProgram: (program) => options.runtime.hasProgram?.(program) ?? false,

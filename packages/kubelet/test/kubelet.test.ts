@@ -4,7 +4,7 @@ import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { events, leases, nodes, pods, services } from '@flotilla/api';
-import { diskUseOf } from '@flotilla/linux';
+import { directoryUsageOf } from '@flotilla/linux';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet, sh, logOf } from './support/kubelet-bench.ts';
 import { processRuns, until } from '@flotilla/runtime/test/support/runtime-bench';
@@ -253,7 +253,7 @@ t.test(
       },
     });
     await until(() => existsSync(done));
-    t.ok((await diskUseOf(bench.directory)).inodes > 25);
+    t.ok((await directoryUsageOf(bench.directory)).inodes > 25);
     await bench.client.resource(pods).delete({ name: 'odd', namespace: 'default' });
     await until(async () => (await bench.pod('odd')) === undefined);
   },

@@ -7,11 +7,11 @@ import { dirname } from 'node:path';
 import { codeOf } from '@flotilla/base';
 
 export function writeJson(path: string, value: unknown): void {
-  writeWhole(path, JSON.stringify(value));
+  writeAtomically(path, JSON.stringify(value));
 }
 
 /** Only the owner may read the file. */
-export function writeWhole(path: string, text: string): void {
+export function writeAtomically(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
   renameSync(`${path}.tmp`, path);

@@ -9,7 +9,7 @@ import { markHandled } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
-export interface LastWill {
+export interface CleanupHook {
   /** The script runs when no process holds this pipe any more. */
   readonly lifeline: Writable;
   /** Runs the script now, and resolves at its end. Idempotent. */
@@ -17,7 +17,7 @@ export interface LastWill {
 }
 
 /** The script finds `args` in $1, $2 and so on. */
-export function leaveLastWill(script: string, args: readonly string[]): LastWill {
+export function registerCleanupHook(script: string, args: readonly string[]): CleanupHook {
   // A service manager sends SIGTERM to all processes of a service at once.
   const child = spawn('sh', ['-c', `trap '' HUP INT TERM\nread -r line\n${script}`, 'sh', ...args], {
     env: toolEnvironment(),

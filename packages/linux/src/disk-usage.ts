@@ -4,21 +4,21 @@ import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 
-export interface DiskUse {
+export interface DirectoryUsage {
   readonly bytes: number;
   readonly inodes: number;
 }
 
-export const noUse: DiskUse = { bytes: 0, inodes: 0 };
+export const noUsage: DirectoryUsage = { bytes: 0, inodes: 0 };
 
-export function addUses(a: DiskUse, b: DiskUse): DiskUse {
+export function addUsage(a: DirectoryUsage, b: DirectoryUsage): DirectoryUsage {
   return { bytes: a.bytes + b.bytes, inodes: a.inodes + b.inodes };
 }
 
 /** Bytes of a block in `stat`, whatever the file system's own blocks are. */
 const blockBytes = 512;
 
-export async function diskUseOf(path: string): Promise<DiskUse> {
+export async function directoryUsageOf(path: string): Promise<DirectoryUsage> {
   try {
     return await walked(path);
   } catch (error) {
@@ -33,13 +33,13 @@ async function du(path: string, unit: string): Promise<number> {
   return Number.parseInt(stdout, 10) || 0;
 }
 
-async function walked(path: string): Promise<DiskUse> {
-  let total = noUse;
+async function walked(path: string): Promise<DirectoryUsage> {
+  let total = noUsage;
   const waiting = [path];
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     const stats = await ifReadable(lstat(next));
     if (!stats) continue;
-    total = addUses(total, { bytes: stats.blocks * blockBytes, inodes: 1 });
+    total = addUsage(total, { bytes: stats.blocks * blockBytes, inodes: 1 });
     if (!stats.isDirectory()) continue;
     for (const name of (await ifReadable(readdir(next))) ?? []) waiting.push(join(next, name));
   }

@@ -50,7 +50,7 @@ export function isRunning(identity: ProcessIdentity): boolean {
  * The first process of a container that `leader` has started in a world: a process of the world has two pids, one for
  * each PID namespace, and a process of a container has three. Undefined before there is one.
  */
-export function firstOfNamespace(leader: ProcessIdentity): number | undefined {
+export function initOfNamespace(leader: ProcessIdentity): number | undefined {
   for (let pid: number | undefined = leader.pid; pid !== undefined; pid = firstChild(pid)) {
     const numbers = /^NSpid:\s+(.*)$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1]?.split(/\s+/) ?? [];
     if (numbers.length > 2) return pid;

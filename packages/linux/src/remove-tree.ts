@@ -6,7 +6,7 @@
 import { rm } from 'node:fs/promises';
 import { codeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { newUserSpace } from './user-namespace.ts';
+import { newUserNamespaceArgs } from './user-namespace.ts';
 import { toolEnvironment } from './tools.ts';
 
 /** Succeeds when there is nothing. Rejects with Node's own errors. */
@@ -16,7 +16,7 @@ export async function removeTree(path: string): Promise<void> {
   } catch (error) {
     if (process.platform !== 'linux' || !['EACCES', 'EPERM', 'ENOTEMPTY', 'ENAMETOOLONG'].includes(codeOf(error) ?? ''))
       throw error;
-    const { code } = await runProgram(['unshare', ...newUserSpace(), 'rm', '-rf', '--', path], {
+    const { code } = await runProgram(['unshare', ...newUserNamespaceArgs(), 'rm', '-rf', '--', path], {
       env: toolEnvironment(),
     });
     if (code !== 0) throw error;

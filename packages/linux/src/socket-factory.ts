@@ -37,7 +37,7 @@ type Answer = { readonly id: number } & (
 );
 type Settle = (answer: Answer | Error, handle?: unknown) => void;
 
-export interface SocketMaker extends NetworkAccess {
+export interface SocketFactory extends NetworkAccess {
   /** Like `listen`, but a UDP socket, for IPv4. */
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
   /** A listener whose connections come to this process. Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
@@ -46,7 +46,7 @@ export interface SocketMaker extends NetworkAccess {
 }
 
 /** @param enter the arguments of `nsenter` that lead to the network */
-export function createSocketMaker(enter: readonly string[]): SocketMaker {
+export function createSocketFactory(enter: readonly string[]): SocketFactory {
   const waiting = new Map<number, Settle>();
   let child: ChildProcess | undefined;
   let lastId = 0;
@@ -61,7 +61,7 @@ export function createSocketMaker(enter: readonly string[]): SocketMaker {
     });
     const end = (error?: Error): void => {
       if (child === started) child = undefined;
-      const reason = new OperatingError('WORLD_COMMAND_FAILED', 'the way into the pods’ network ended', {
+      const reason = new OperatingError('NAMESPACE_COMMAND_FAILED', 'the way into the pods’ network ended', {
         cause: error,
       });
       for (const settle of waiting.values()) settle(reason);
@@ -124,5 +124,5 @@ export function createSocketMaker(enter: readonly string[]): SocketMaker {
 }
 
 function lost(): OperatingError {
-  return new OperatingError('WORLD_COMMAND_FAILED', 'a socket was lost on its way out of the pods’ network');
+  return new OperatingError('NAMESPACE_COMMAND_FAILED', 'a socket was lost on its way out of the pods’ network');
 }

@@ -8,7 +8,7 @@ import type { ProcessIdentity } from './process-table.ts';
 import { userName } from './user-name.ts';
 import { toolEnvironment } from './tools.ts';
 
-export interface UserSpace {
+export interface UserNamespace {
   /**
    * Equal for worlds with the same users. Files that one such world leaves on disk have the owners that the other
    * expects.
@@ -20,7 +20,7 @@ export interface UserSpace {
   command(words: readonly string[]): readonly string[];
 }
 
-export function userSpaceOf({ pid }: ProcessIdentity): UserSpace {
+export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
   const map = readFileSync(`/proc/${pid}/uid_map`, 'utf8');
   const rows = map
     .trim()
@@ -48,7 +48,7 @@ function hasAllUsers(map: string): boolean {
 let lent: boolean | undefined;
 
 /** The arguments of `unshare` that make the users of a new world. */
-export function newUserSpace(): readonly string[] {
+export function newUserNamespaceArgs(): readonly string[] {
   if (process.getuid?.() === 0) return [];
   lent ??= isLent();
   return ['--user', '--map-root-user', ...(lent ? ['--map-auto'] : [])];
@@ -63,7 +63,7 @@ function isLent(): boolean {
 }
 
 /** Returns the steps that give the worlds of an ordinary user more users. */
-export function userSpaceRemedy(): string {
+export function subordinateIdsRemedy(): string {
   const user = userName();
   return (
     `install the package uidmap, and give ${user} a range in /etc/subuid and /etc/subgid: ` +

@@ -2,4 +2,4 @@
 export { type Cni, type CniSettings, openCni } from './cni.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
-export { type Ipv6Place, planRoutes } from './route-plan.ts';
+export { type NodeIpv6, planRoutes } from './route-plan.ts';

@@ -2,7 +2,7 @@
 import { type Node, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
-import { type LastWill, leaveLastWill } from '@flotilla/linux';
+import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
 import { type NodeRanges, readLinks, routesRemoval, setMasquerading, setRoutes } from './machine-routes.ts';
 import { planRoutes } from './route-plan.ts';
 
@@ -38,7 +38,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const informer = createInformer(client, nodes, { clock, logger });
   let problem: string | undefined =
     'the other nodes are not known yet; the group system:nodes needs the right to list and watch nodes';
-  let will: LastWill | undefined;
+  let will: CleanupHook | undefined;
   let nudge = new AbortController();
 
   const tell = (found: string | undefined): void => {
@@ -67,7 +67,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
 
   return {
     start(group) {
-      if (options.endWithKubelet) will = leaveLastWill(routesRemoval, []);
+      if (options.endWithKubelet) will = registerCleanupHook(routesRemoval, []);
       informer.onChange({
         added: () => nudge.abort(),
         deleted: () => nudge.abort(),

@@ -63,7 +63,7 @@ export function isWithin(text: string, ranges: readonly string[]): boolean {
 }
 
 /** A node's place in the IPv6 network of a dual-stack cluster. */
-export interface Ipv6Place {
+export interface NodeIpv6 {
   /** Range of the pods' addresses, e.g. `fd00:10:244:1::/64`. */
   readonly podCidr: string;
   readonly nodeAddress: string;

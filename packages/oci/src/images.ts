@@ -1,7 +1,7 @@
 /** Images as a runtime needs them: CRI's ImageService, and for a container the layers and the config that its image gives it. */
 import { OperatingError, type Clock } from '@flotilla/base';
 import type { ContainerConfig, ImageService } from '@flotilla/cri';
-import type { UserSpace } from '@flotilla/linux';
+import type { UserNamespace } from '@flotilla/linux';
 import { applyImage } from './image-config.ts';
 import type { ImageLibrary } from './image-library.ts';
 import { type StoredImage, blobsOf } from './image-store.ts';
@@ -10,7 +10,7 @@ import { createUnpacker, type UnpackedImage } from './layer-unpacking.ts';
 export interface ImagesOptions {
   readonly library: ImageLibrary;
   /** The users who own the layers' files. */
-  readonly users: UserSpace;
+  readonly users: UserNamespace;
   readonly clock: Clock;
 }
 

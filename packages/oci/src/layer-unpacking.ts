@@ -11,7 +11,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { codeOf, sleep, type Clock } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
-import { readJson, removeTree, toolEnvironment, type UserSpace, writeJson } from '@flotilla/linux';
+import { readJson, removeTree, toolEnvironment, type UserNamespace, writeJson } from '@flotilla/linux';
 import { extract, pack } from 'tar-stream';
 import { readArchive } from './decompress.ts';
 import { draftPath, draftPollMs, isBeingMade } from './drafts.ts';
@@ -43,7 +43,7 @@ export interface Unpacker {
 
 export interface UnpackerOptions {
   readonly store: ImageStore;
-  readonly users: UserSpace;
+  readonly users: UserNamespace;
   readonly clock: Clock;
 }
 
@@ -81,7 +81,7 @@ interface LayerOnDisk {
   readonly path: string;
   /** Directories of the layers under it, the nearest first. */
   readonly below: readonly string[];
-  readonly users: UserSpace;
+  readonly users: UserNamespace;
 }
 
 async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): Promise<void> {
@@ -126,7 +126,7 @@ function readLayerEntries(path: string): LayerEntries {
 
 interface Target {
   readonly target: string;
-  readonly users: UserSpace;
+  readonly users: UserNamespace;
 }
 
 /** The same bytes are hashed, listed and unpacked. */

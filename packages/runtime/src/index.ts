@@ -1,12 +1,18 @@
 /** Container runtimes: sandbox, process and containerd. */
 export { openContainerdRuntime } from './containerd/open-containerd.ts';
-export { ignoredFieldsOf, refusedFieldsOf } from './missing-fields.ts';
+export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
-export { endKeptWorld, findKeptWorld, keepWorld } from './namespaces/kept-namespaces.ts';
+export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
-export type { LeavingDatagram, TransparentDatagrams } from './namespaces/transparent-sockets.ts';
-export { remedyFor, type SandboxRefusal, trySandbox, tryWorld } from './sandbox/trial.ts';
-export { openWayOut } from './namespaces/egress.ts';
+export type { EgressDatagram, TransparentDatagrams } from './namespaces/transparent-sockets.ts';
+export { remedyFor, type SandboxUnavailable, tryClusterNamespaces, trySandbox } from './sandbox/trial.ts';
+export { openEgress } from './namespaces/egress.ts';
 export { mayManageCgroup, ownCgroups } from './namespaces/cluster-cgroup.ts';
-export { openWorldNodes, serviceRangeRoutes, type WorldNodesOptions } from './namespaces/node-networks.ts';
-export { enterNetwork, joinWorld, nodeNetwork, openWorld, type OwnWorld } from './namespaces/cluster-namespaces.ts';
+export { createNodeNetworks, type NodeNetworksOptions, serviceRangeRoutes } from './namespaces/node-networks.ts';
+export {
+  enterNetwork,
+  joinClusterNamespaces,
+  nodeNetwork,
+  openClusterNamespaces,
+  type OwnedNamespaces,
+} from './namespaces/cluster-namespaces.ts';

@@ -19,7 +19,7 @@ const refusedWithoutContainerd: readonly string[] = [
 ];
 
 /** No container of a pod that asks for one of these is started. */
-export const refusedFieldsOf = {
+export const rejectedFieldsOf = {
   containerd: refusedEverywhere,
   sandbox: [...refusedWithoutContainerd, 'PodSpec.hostIPC', 'PodSpec.hostPID', 'VolumeMount.mountPropagation'],
   // Containers are processes of the machine, which have its processes and mounts anyway.

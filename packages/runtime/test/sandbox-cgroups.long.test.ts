@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { LinuxContainerResources } from '@flotilla/cri';
-import { mayManageCgroup, openWorld, ownCgroups } from '@flotilla/runtime';
+import { mayManageCgroup, openClusterNamespaces, ownCgroups } from '@flotilla/runtime';
 import { isRoot, plainUser, plainUid, runAgain } from './support/other-users.ts';
 import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
@@ -48,7 +48,7 @@ async function start(bench: SandboxBench, script: string, resources: LinuxContai
   const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
   const id = await createContainer(containers, pod, containerConfig(['sh', '-c', script], { linux: { resources } }));
   await containers.startContainer({ container_id: id });
-  return { id, cgroup: join(bench.world.cgroup ?? '', id) };
+  return { id, cgroup: join(bench.namespaces.cgroup ?? '', id) };
 }
 
 await t.test(
@@ -71,7 +71,7 @@ await t.test(
     const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench, 'broken') });
     const broken = await createContainer(containers, pod, containerConfig(['/no/such/program']));
     await test.rejects(containers.startContainer({ container_id: broken }));
-    test.same(cgroupsIn(bench.world.cgroup ?? ''), [], 'a failed start leaves no cgroup');
+    test.same(cgroupsIn(bench.namespaces.cgroup ?? ''), [], 'a failed start leaves no cgroup');
   },
 );
 
@@ -89,10 +89,13 @@ await t.test('no cgroup is left when the owner of a world is killed', withCgroup
 
 await t.test('a new world removes the cgroups of ended worlds, and no others', withCgroups, async (test) => {
   const cgroupParent = ownParent(test);
-  const [living, ended] = [await openWorld({ cgroupParent }), await openWorld({ cgroupParent })];
+  const [living, ended] = [
+    await openClusterNamespaces({ cgroupParent }),
+    await openClusterNamespaces({ cgroupParent }),
+  ];
   await ended.close();
   mkdirSync(join(ended.cgroup ?? cgroupParent, 'container'), { recursive: true });
-  await (await openWorld({ cgroupParent })).close();
+  await (await openClusterNamespaces({ cgroupParent })).close();
   test.same(
     cgroupsIn(cgroupParent).map((name) => join(cgroupParent, name)),
     [living.cgroup],

@@ -35,8 +35,8 @@ async function restartOften(bench: SandboxBench, name: string): Promise<void> {
 
 const pidsIn = (proc: string): readonly string[] => readdirSync(proc).filter((name) => /^\d+$/.test(name));
 
-function contentsOf({ world, directory }: SandboxBench) {
-  const holder = `/proc/${world.identity.pid}`;
+function contentsOf({ namespaces, directory }: SandboxBench) {
+  const holder = `/proc/${namespaces.identity.pid}`;
   const firstWords = (file: string) => readFileSync(join(holder, file), 'utf8').match(/^ *\S+/gm);
   return {
     processes: pidsIn(join(holder, 'root/proc')).length,
@@ -44,7 +44,7 @@ function contentsOf({ world, directory }: SandboxBench) {
     mounts: readFileSync(join(holder, 'mounts'), 'utf8').match(/ \/run\/(netns|pids)\/\S+/g),
     links: firstWords('net/dev'),
     routes: firstWords('net/route'),
-    cgroups: world.cgroup && readdirSync(world.cgroup),
+    cgroups: namespaces.cgroup && readdirSync(namespaces.cgroup),
     records: ['sandboxes', 'containers'].flatMap((name) => readdirSync(join(directory, 'runtime', name))),
   };
 }
@@ -76,7 +76,7 @@ await t.test(
     const directory = temporaryDirectory(test);
     for (let life = 0; life < worlds; life++) {
       const bench = await openSandboxBench({ directory });
-      const { node, world } = bench;
+      const { node, namespaces } = bench;
       // As a kubelet does, with the pod of the world that was killed.
       for (const { id } of (await node.containers.listPodSandbox({})).items) {
         await node.containers.removePodSandbox({ pod_sandbox_id: id });
@@ -90,10 +90,10 @@ await t.test(
       const id = await startContainer(bench, await openPod(bench, 'last'), programs[1]);
       test.ok(runsOnMachine(id));
       await node.close();
-      process.kill(world.identity.pid, 'SIGKILL');
+      process.kill(namespaces.identity.pid, 'SIGKILL');
       await until(() => !runsOnMachine(id));
-      await world.close();
-      test.notOk(world.cgroup !== undefined && existsSync(world.cgroup));
+      await namespaces.close();
+      test.notOk(namespaces.cgroup !== undefined && existsSync(namespaces.cgroup));
     }
     test.same(openFiles(directory), []);
   },

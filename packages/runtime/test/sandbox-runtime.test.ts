@@ -18,7 +18,7 @@ import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
 import { descendantsOf } from '@flotilla/linux';
-import { findKeptWorld, keepWorld, openWorld, remedyFor } from '@flotilla/runtime';
+import { findKeptNamespaces, keepNamespaces, openClusterNamespaces, remedyFor } from '@flotilla/runtime';
 import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
@@ -140,7 +140,7 @@ await t.test(
     test.match(await containers.execSync({ container_id: id, cmd: ['sh', '-c', orphanGoes], timeout: 30 }), {
       exit_code: 0,
     });
-    await test.resolves(bench.world.run('timeout 30 sh -c "$1"', [orphanGoes]));
+    await test.resolves(bench.namespaces.run('timeout 30 sh -c "$1"', [orphanGoes]));
   },
 );
 
@@ -319,8 +319,8 @@ await t.test('nothing of a world is left when its owner is killed', whereAllowed
 });
 
 /** The namespaces of pods that a world keeps. */
-function namespacesOf({ world }: SandboxBench): readonly string[] {
-  const kept = readdirSync(`/proc/${world.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
+function namespacesOf({ namespaces }: SandboxBench): readonly string[] {
+  const kept = readdirSync(`/proc/${namespaces.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
   return kept.filter((name) => /^(netns|pids)\//.test(name));
 }
 
@@ -343,7 +343,7 @@ await t.test('the network of a pod that has deleted its link ends with the pod',
   const bench = await openFor(test);
   const { containers } = bench.node;
   const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
-  await bench.world.run('nsenter --net="/run/netns/$1" ip link delete eth0', [id]);
+  await bench.namespaces.run('nsenter --net="/run/netns/$1" ip link delete eth0', [id]);
   await containers.removePodSandbox({ pod_sandbox_id: id });
   test.same(namespacesOf(bench), []);
 });
@@ -383,11 +383,11 @@ await t.test('where a sandbox is forbidden, the setting that forbids it is named
 await t.test('a kept world outlives its owner, and ends when its file is gone', whereAllowed, async (test) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));
   const file = join(directory, 'world.json');
-  const world = await keepWorld({ world: await openWorld(), layout: 'plain' }, file);
-  await world.close();
-  const found = findKeptWorld(file);
-  test.match(found, { layout: 'plain', world: { identity: world.identity } });
-  await test.resolves(world.run('true', []));
+  const namespaces = await keepNamespaces({ namespaces: await openClusterNamespaces(), layout: 'plain' }, file);
+  await namespaces.close();
+  const found = findKeptNamespaces(file);
+  test.match(found, { layout: 'plain', namespaces: { identity: namespaces.identity } });
+  await test.resolves(namespaces.run('true', []));
   rmSync(directory, { recursive: true });
-  await until(() => !existsSync(world.network));
+  await until(() => !existsSync(namespaces.network));
 });

@@ -3,7 +3,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { IpFamily } from '@flotilla/base';
-import { enterNetwork, nodeNetwork, openWorldNodes, type OwnWorld, serviceRangeRoutes } from '@flotilla/runtime';
+import {
+  createNodeNetworks,
+  enterNetwork,
+  nodeNetwork,
+  type OwnedNamespaces,
+  serviceRangeRoutes,
+} from '@flotilla/runtime';
 import type { Teardown } from './cluster.ts';
 import type { Order, Place, Transport } from './network-actor.ts';
 
@@ -43,7 +49,7 @@ const patienceMs = 1_000;
 
 const actorFile = fileURLToPath(new URL('./network-actor.js', import.meta.url));
 
-export async function openServiceNetwork(t: Teardown, world: OwnWorld): Promise<ServiceNetwork> {
+export async function openServiceNetwork(t: Teardown, namespaces: OwnedNamespaces): Promise<ServiceNetwork> {
   const nodes = [0, 1].map((i) => ({
     name: `n${i}`,
     address: `10.243.0.${11 + i}`,
@@ -52,7 +58,7 @@ export async function openServiceNetwork(t: Teardown, world: OwnWorld): Promise<
   }));
   const ipv6 = { gateway: 'fd00:10:243::1/64', serviceCidr: 'fd00:10:96::/112' };
   const layout = { nodes, gateway: '10.243.0.1/24', serviceCidr: '10.96.0.0/12', ipv6 };
-  await openWorldNodes(world, layout);
+  await createNodeNetworks(namespaces, layout);
   // The pods' addresses are the nodes' own here: that saves a network for each pod, and is the same to whoever sends there.
   const own = [
     ['node-n0', `${near}/32`, 'lo'],
@@ -62,14 +68,14 @@ export async function openServiceNetwork(t: Teardown, world: OwnWorld): Promise<
     ['node-n1', `${far6}/128`, 'lo'],
   ];
   const script = 'while [ $# -gt 0 ]; do ip -n "$1" address add "$2" dev "$3" || exit 1; shift 3; done';
-  await world.run(script, own.flat());
-  const { identity } = world;
+  await namespaces.run(script, own.flat());
+  const { identity } = namespaces;
   const enter = (network: string): Actor => startActor(t, enterNetwork({ identity, network }));
   const network: ServiceNetwork = {
     node: enter(nodeNetwork(identity.pid, 'n0')),
     otherNode: enter(nodeNetwork(identity.pid, 'n1')),
-    outside: enter(world.network),
-    routeServiceRanges: serviceRangeRoutes(world, layout),
+    outside: enter(namespaces.network),
+    routeServiceRanges: serviceRangeRoutes(namespaces, layout),
   };
   const transports: readonly Transport[] = ['TCP', 'UDP'];
   for (const [actor, hosts] of [
@@ -110,9 +116,13 @@ route add default via fe80::1 dev eth0
 END`;
 
 /** A pod with a network of its own, as in the sandbox: its node routes all of its packets. */
-export async function addPod(t: Teardown, world: OwnWorld, { name, nodeName, addresses }: PodPlace): Promise<Actor> {
-  await world.run(podScript, [name, nodeName, addresses.IPv4, addresses.IPv6]);
-  const { identity } = world;
+export async function addPod(
+  t: Teardown,
+  namespaces: OwnedNamespaces,
+  { name, nodeName, addresses }: PodPlace,
+): Promise<Actor> {
+  await namespaces.run(podScript, [name, nodeName, addresses.IPv4, addresses.IPv6]);
+  const { identity } = namespaces;
   return startActor(t, enterNetwork({ identity, network: `/proc/${identity.pid}/root/run/netns/${name}` }));
 }
 

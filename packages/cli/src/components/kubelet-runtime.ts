@@ -2,15 +2,15 @@
 import { join } from 'node:path';
 import { OperatingError, type Logger, endAfter, endAll, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import type { Ipv6Place, NetworkChoice } from '@flotilla/network';
+import type { NetworkChoice, NodeIpv6 } from '@flotilla/network';
 import type { RegistrySettings } from '@flotilla/oci';
 import {
-  joinWorld,
+  joinClusterNamespaces,
+  openClusterNamespaces,
   openContainerdRuntime,
   openProcessRuntime,
   openSandboxRuntime,
-  openWorld,
-  tryWorld,
+  tryClusterNamespaces,
 } from '@flotilla/runtime';
 
 export interface RuntimeChoice {
@@ -25,7 +25,7 @@ export interface RuntimeChoice {
   readonly nodeAddress: string;
   readonly podCidr: string | undefined;
   /** Present in a dual-stack cluster. */
-  readonly ipv6: Ipv6Place | undefined;
+  readonly ipv6: NodeIpv6 | undefined;
   readonly network: NetworkChoice;
   /**
    * Only the process runtime uses this option. Sandbox pods end with their world, and containerd manages its own pods.
@@ -68,22 +68,28 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   }
   const more = { ipv6, imageDirectory, registries, registryProxy, privatePaths: choice.privatePaths };
   if (worldPid !== undefined) {
-    return openSandboxRuntime({ ...common, ...more, world: joinWorld(worldPid, nodeName), podCidr, nodeAddress });
+    return openSandboxRuntime({
+      ...common,
+      ...more,
+      namespaces: joinClusterNamespaces(worldPid, nodeName),
+      podCidr,
+      nodeAddress,
+    });
   }
-  const trial = await tryWorld();
+  const trial = await tryClusterNamespaces();
   if (!trial.works) {
     const message = `--runtime=sandbox: a trial pod did not start: ${trial.reason}; ${trial.remedy}`;
     throw new OperatingError('SANDBOX_UNAVAILABLE', message);
   }
   const { usesMachine, cni } = choice.network;
   // The trial pod stays out of the machine's network.
-  if (usesMachine) await trial.world.close();
+  if (usesMachine) await trial.namespaces.close();
   else
     logger.warn(
       'pods reach only each other; for more, run the kubelet as root with the address of the machine as --node-ip',
     );
-  const world = usesMachine ? await openWorld({ hasMachineNetwork: true }) : trial.world;
-  const place = { world, podCidr, ...(usesMachine && { nodeAddress, cni }) };
+  const world = usesMachine ? await openClusterNamespaces({ hasMachineNetwork: true }) : trial.namespaces;
+  const place = { namespaces: world, podCidr, ...(usesMachine && { nodeAddress, cni }) };
   const runtime = await openSandboxRuntime({ ...common, ...more, ...place }).catch((error: unknown) =>
     endAfter(error, [() => world.close()]),
   );

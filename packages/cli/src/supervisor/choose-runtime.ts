@@ -1,6 +1,6 @@
 /** The choice of the runtime for a cluster's pods: a sandbox where this machine lets its user have one, else plain processes. */
 import { type Clock, type Logger, OperatingError } from '@flotilla/base';
-import { endKeptWorld } from '@flotilla/runtime';
+import { endKeptNamespaces } from '@flotilla/runtime';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { type ClusterNetwork, loopbackNetwork, worldNetwork } from './cluster-network.ts';
@@ -28,7 +28,7 @@ const plain = 'pods are plain processes that share this machine’s ports and fi
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` when the config needs a sandbox and there can be none */
 export async function chooseRuntime({ config, ...options }: RuntimeChoiceOptions): Promise<PodRuntime> {
   if (config.runtime === 'process') {
-    await endKeptWorld(options.state.keptWorld, options.clock);
+    await endKeptNamespaces(options.state.keptWorld, options.clock);
     return { network: loopbackNetwork(config), world: undefined, summary: plain };
   }
   const network = worldNetwork(config);

@@ -4,7 +4,7 @@
  * the ranges that are usual in other clusters.
  */
 import { ipAddressIn, ipv4Text } from '@flotilla/base';
-import type { Ipv6Place } from '@flotilla/network';
+import type { NodeIpv6 } from '@flotilla/network';
 import { parseRange } from '../config/address-range.ts';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import { host } from '../config/draw-ports.ts';
@@ -15,7 +15,7 @@ export interface ClusterNode {
   /** Range of its pods. */
   readonly podCidr: string;
   /** Present in a dual-stack cluster. */
-  readonly ipv6?: Ipv6Place;
+  readonly ipv6?: NodeIpv6;
 }
 
 export interface ClusterDns {

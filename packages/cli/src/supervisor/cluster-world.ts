@@ -18,17 +18,17 @@ import {
   messageOf,
 } from '@flotilla/base';
 import {
-  endKeptWorld,
+  createNodeNetworks,
+  endKeptNamespaces,
   enterNetwork,
-  findKeptWorld,
-  keepWorld,
+  findKeptNamespaces,
+  keepNamespaces,
   nodeNetwork,
-  openWorldNodes,
-  type OwnWorld,
-  type SandboxRefusal,
+  type NodeNetworksOptions,
+  type OwnedNamespaces,
+  type SandboxUnavailable,
   serviceRangeRoutes,
-  tryWorld,
-  type WorldNodesOptions,
+  tryClusterNamespaces,
 } from '@flotilla/runtime';
 import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
 import { type ClusterNetwork, gateway, gatewayCidr } from './cluster-network.ts';
@@ -71,7 +71,7 @@ export interface ClusterWorldOptions {
  * Writes `state.egress`, the file that tells API servers the way to kubelets. Leaves nothing when there can be no world.
  * @throws OperatingError `KEPT_PODS_ELSEWHERE`
  */
-export async function openClusterWorld(options: ClusterWorldOptions): Promise<ClusterWorld | SandboxRefusal> {
+export async function openClusterWorld(options: ClusterWorldOptions): Promise<ClusterWorld | SandboxUnavailable> {
   const { network, state, logger } = options;
   const world = adoptWorld(options) ?? (await makeWorld(options));
   if ('works' in world) return world;
@@ -102,9 +102,9 @@ export async function openClusterWorld(options: ClusterWorldOptions): Promise<Cl
 }
 
 /** The world that an earlier `flotilla up` has kept. Its links and routes were made for one network, and fit no other. */
-function adoptWorld({ network, state, keepsPods }: ClusterWorldOptions): OwnWorld | undefined {
-  const kept = keepsPods ? findKeptWorld(state.keptWorld) : undefined;
-  if (!kept || kept.layout === JSON.stringify(network)) return kept?.world;
+function adoptWorld({ network, state, keepsPods }: ClusterWorldOptions): OwnedNamespaces | undefined {
+  const kept = keepsPods ? findKeptNamespaces(state.keptWorld) : undefined;
+  if (!kept || kept.layout === JSON.stringify(network)) return kept?.namespaces;
   throw new OperatingError(
     'KEPT_PODS_ELSEWHERE',
     'the kept pods live in a network that was made for other `kubelets`, `dns` or `dualStack`: ' +
@@ -112,22 +112,24 @@ function adoptWorld({ network, state, keepsPods }: ClusterWorldOptions): OwnWorl
   );
 }
 
-async function makeWorld(options: ClusterWorldOptions): Promise<OwnWorld | SandboxRefusal> {
+async function makeWorld(options: ClusterWorldOptions): Promise<OwnedNamespaces | SandboxUnavailable> {
   const { network, state, keepsPods, clock } = options;
-  await endKeptWorld(state.keptWorld, clock);
-  const trial = await tryWorld();
+  await endKeptNamespaces(state.keptWorld, clock);
+  const trial = await tryClusterNamespaces();
   if (!trial.works) return trial;
-  const { world } = trial;
+  const { namespaces: world } = trial;
   try {
-    await openWorldNodes(world, nodesOf(network));
+    await createNodeNetworks(world, nodesOf(network));
     await world.run(addAddresses, network.dns?.servers ?? []);
-    return keepsPods ? await keepWorld({ world, layout: JSON.stringify(network) }, state.keptWorld) : world;
+    return keepsPods
+      ? await keepNamespaces({ namespaces: world, layout: JSON.stringify(network) }, state.keptWorld)
+      : world;
   } catch (error) {
     return await endAfter(error, [() => world.close()]);
   }
 }
 
-function nodesOf({ nodes, serviceRange: serviceCidr, ipv6 }: ClusterNetwork): WorldNodesOptions {
+function nodesOf({ nodes, serviceRange: serviceCidr, ipv6 }: ClusterNetwork): NodeNetworksOptions {
   return { nodes, gateway: gatewayCidr, serviceCidr, ipv6 };
 }
 
@@ -137,7 +139,7 @@ interface WaysOutOptions extends ClusterWorldOptions {
 
 /** Lets pods reach what this machine reaches. @returns why they can't */
 async function openWaysOut(
-  world: OwnWorld,
+  world: OwnedNamespaces,
   { network, state, clock, logger, endings }: WaysOutOptions,
 ): Promise<string | undefined> {
   endings.unshift(await relayDns(world, gateway.host, logger));
@@ -147,12 +149,12 @@ async function openWaysOut(
     endings.unshift(await forwardOutward(world, network, { clock, logger }));
     return undefined;
   } catch (error) {
-    if (codeOf(error) !== 'WAY_OUT_FAILED') throw error;
+    if (codeOf(error) !== 'EGRESS_FAILED') throw error;
     return `they reach nothing outside of the cluster (${messageOf(error)}): install the packages nftables and perl`;
   }
 }
 
-export function isWorld(found: ClusterWorld | SandboxRefusal): found is ClusterWorld {
+export function isWorld(found: ClusterWorld | SandboxUnavailable): found is ClusterWorld {
   return 'pid' in found;
 }
 

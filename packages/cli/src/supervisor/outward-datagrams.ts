@@ -5,7 +5,7 @@
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Clock, type EndStep, type Logger, type Timer, ipFamilyOf, messageOf } from '@flotilla/base';
-import type { LeavingDatagram, TransparentDatagrams } from '@flotilla/runtime';
+import type { EgressDatagram, TransparentDatagrams } from '@flotilla/runtime';
 
 /** The shortest idle timeout that RFC 4787 allows a NAT. */
 const idleMs = 120_000;
@@ -41,7 +41,7 @@ export function forwardDatagrams(inside: TransparentDatagrams, { clock, logger }
     flows.delete(key);
     flows.set(key, flow);
   };
-  const open = ({ flow: key, target }: LeavingDatagram): Flow => {
+  const open = ({ flow: key, target }: EgressDatagram): Flow => {
     const [oldest] = flows.keys();
     if (oldest !== undefined && flows.size >= flowsMax) end(oldest);
     const socket = createSocket(ipFamilyOf(target.host) === 'IPv4' ? 'udp4' : 'udp6');
@@ -61,7 +61,7 @@ export function forwardDatagrams(inside: TransparentDatagrams, { clock, logger }
     socket.connect(target.port, target.host);
     return flow;
   };
-  const forward = async (datagram: LeavingDatagram): Promise<void> => {
+  const forward = async (datagram: EgressDatagram): Promise<void> => {
     // A raw socket can send to port 0. Node throws when it is told to connect there.
     if (datagram.target.port === 0) return;
     const flow = flows.get(datagram.flow) ?? open(datagram);

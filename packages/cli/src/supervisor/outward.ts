@@ -21,20 +21,20 @@ import {
   parseResolverFile,
   systemClock,
 } from '@flotilla/base';
-import { openWayOut, type OwnWorld } from '@flotilla/runtime';
+import { openEgress, type OwnedNamespaces } from '@flotilla/runtime';
 import { type ClusterNetwork, gatewayCidr } from './cluster-network.ts';
 import { type OutwardSurroundings, forwardDatagrams } from './outward-datagrams.ts';
 
-/** Opens the world's way out for each family of the cluster, and serves it. @throws OperatingError `WAY_OUT_FAILED` */
+/** Opens the world's way out for each family of the cluster, and serves it. @throws OperatingError `EGRESS_FAILED` */
 export async function forwardOutward(
-  world: OwnWorld,
+  world: OwnedNamespaces,
   network: ClusterNetwork,
   surroundings: OutwardSurroundings,
 ): Promise<EndStep> {
   const own = ownRanges(network);
   const endings: EndStep[] = [];
   const open = async (family: IpFamily, outside: readonly string[]): Promise<void> => {
-    const { connections, datagrams } = await openWayOut(world, { family, own, outside });
+    const { connections, datagrams } = await openEgress(world, { family, own, outside });
     endings.push(serve(connections, surroundings.logger, wantedTarget), forwardDatagrams(datagrams, surroundings));
   };
   try {
@@ -84,7 +84,7 @@ export async function machineResolver(): Promise<ResolverSettings> {
 }
 
 /** Answers DNS at an address of the world, with what the machine's name servers say. */
-export async function relayDns(world: OwnWorld, host: string, logger: Logger): Promise<EndStep> {
+export async function relayDns(world: OwnedNamespaces, host: string, logger: Logger): Promise<EndStep> {
   const place = { host, port: dnsPort };
   const questions = await world.listenDatagrams(place);
   let waiting = 0;

@@ -1,11 +1,11 @@
 /** A certificate with its key in one file, as Kubernetes' kubelet keeps them: `kubelet-client-current.pem`. */
 import { readFileSync } from 'node:fs';
 import { codeOf } from '@flotilla/base';
-import { writeWhole } from '@flotilla/linux';
+import { writeAtomically } from '@flotilla/linux';
 import type { KeyPair } from '@flotilla/base/certificate';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
-  writeWhole(file, certificate + key);
+  writeAtomically(file, certificate + key);
 }
 
 /** Undefined where there is no such file. Both parts are the whole file: readers of PEM take the block that they need. */

@@ -3,18 +3,18 @@ import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import type { StatsService } from '@flotilla/cri';
-import { addUses, type DiskUse, diskUseOf, noUse } from '@flotilla/linux';
+import { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from '@flotilla/linux';
 import { podLogDirectory } from '../container/config/container-config.ts';
 import { identityOf } from '../pod/pod-identity.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
   /** The files and logs of each container, by the container's name. */
-  readonly containers: ReadonlyMap<string, DiskUse>;
+  readonly containers: ReadonlyMap<string, DirectoryUsage>;
   /** The use of each `emptyDir` volume, in memory or on disk, by the volume's name. */
-  readonly emptyDirs: ReadonlyMap<string, DiskUse>;
+  readonly emptyDirs: ReadonlyMap<string, DirectoryUsage>;
   /** All that is on the disk. */
-  readonly total: DiskUse;
+  readonly total: DirectoryUsage;
 }
 
 export interface PodDiskOptions {
@@ -29,21 +29,21 @@ export async function podDiskOf(
   pod: Pod,
   running: readonly ContainerUsage[],
 ): Promise<PodDisk> {
-  const containers = new Map<string, DiskUse>();
+  const containers = new Map<string, DirectoryUsage>();
   for (const { id, name } of running) {
     const layer = await stats.writableLayer({ container_id: id });
-    containers.set(name, addUses(layer, await diskUseOf(join(podLogDirectory(logsDirectory, pod), name))));
+    containers.set(name, addUsage(layer, await directoryUsageOf(join(podLogDirectory(logsDirectory, pod), name))));
   }
-  const emptyDirs = new Map<string, DiskUse>();
-  let total = [...containers.values()].reduce(addUses, noUse);
+  const emptyDirs = new Map<string, DirectoryUsage>();
+  let total = [...containers.values()].reduce(addUsage, noUsage);
   for (const { name, emptyDir } of pod.spec.volumes ?? []) {
     const path = join(podsDirectory, identityOf(pod).uid, 'volumes', name);
     // A pod that waits for one volume lacks the later ones.
     if (!emptyDir || !existsSync(path)) continue;
     // A directory in memory is a symbolic link here.
-    const use = await diskUseOf(realpathSync(path));
+    const use = await directoryUsageOf(realpathSync(path));
     emptyDirs.set(name, use);
-    if (emptyDir.medium !== 'Memory') total = addUses(total, use);
+    if (emptyDir.medium !== 'Memory') total = addUsage(total, use);
   }
   return { containers, emptyDirs, total };
 }

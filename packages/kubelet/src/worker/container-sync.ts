@@ -109,7 +109,7 @@ export function createContainerSync(surroundings: PodSurroundings, options: Cont
   /** Returns the plan without the containers that the node refuses. */
   const admit = (pod: Pod, plan: PodPlan): PodPlan => {
     const starts = plan.starts.filter(({ container }) => {
-      const refusal = fieldRefusalOf(pod, container, surroundings.refuses);
+      const refusal = fieldRefusalOf(pod, container, surroundings.rejects);
       if (!refusal) return true;
       waiting.set(container.name, refusal);
       if (!toldRefusals.has(refusal.message)) recordAbout(surroundings, pod, { type: 'Warning', ...refusal });

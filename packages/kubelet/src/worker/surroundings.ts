@@ -16,7 +16,7 @@ export interface PodSurroundings {
   readonly stats: NodeRuntime['stats'];
   readonly fileOwners: NodeRuntime['fileOwners'];
   readonly ignores: NodeRuntime['ignores'];
-  readonly refuses: NodeRuntime['refuses'];
+  readonly rejects: NodeRuntime['rejects'];
   readonly plainProcesses: NodeRuntime['plainProcesses'];
   /** The runtime can make volumes of images. */
   readonly mountsImages: boolean;

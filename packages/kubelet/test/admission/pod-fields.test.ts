@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { type Pod, type PodSpec, events, isFinished, modelOf, nodes, pods } from '@flotilla/api';
-import { ignoredFieldsOf, refusedFieldsOf } from '@flotilla/runtime';
+import { ignoredFieldsOf, rejectedFieldsOf } from '@flotilla/runtime';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
@@ -83,7 +83,7 @@ t.test('the page and the runtimes agree about what is ignored and refused', (t) 
   for (const [column, runtime] of runtimes.entries()) {
     const written = rows.filter(({ cells }) => ['no', 'in part'].includes(cells[column] ?? '')).map(({ name }) => name);
     t.same(written.sort(), [...ignoredFieldsOf[runtime]].sort(), runtime);
-    for (const field of refusedFieldsOf[runtime]) {
+    for (const field of rejectedFieldsOf[runtime]) {
       t.equal(rows.find(({ name }) => name === field)?.cells[column], 'refused', field);
     }
   }

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
-import { openSandboxRuntime, openWorld } from '@flotilla/runtime';
+import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
 import { openPrivateRegistry, withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
@@ -14,9 +14,9 @@ const withAll = { skip: whereAllowed.skip || withImageTools.skip };
 function openSandboxKubelet(test: Test): Promise<KubeletBench> {
   return openKubelet(test, {
     async openRuntime({ clusterId, nodeName, dataDirectory, logger }) {
-      const world = await openWorld();
+      const namespaces = await openClusterNamespaces();
       const runtime = await openSandboxRuntime({
-        world,
+        namespaces,
         directory: join(dataDirectory, 'runtime'),
         owner: { clusterId, nodeName },
         podCidr: '10.244.0.0/24',
@@ -25,7 +25,7 @@ function openSandboxKubelet(test: Test): Promise<KubeletBench> {
         logger,
       });
       const close = (): Promise<void> =>
-        endAll([() => runtime.close(), () => world.close(), () => removeTree(join(dataDirectory, 'images'))]);
+        endAll([() => runtime.close(), () => namespaces.close(), () => removeTree(join(dataDirectory, 'images'))]);
       return { ...runtime, close };
     },
   });

@@ -149,7 +149,7 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
     fileOwners: undefined,
     podsHaveOwnPorts: true,
     ignores: [],
-    refuses: [],
+    rejects: [],
     dial: nobody,
     notices({ signal }) {
       const queue = createAsyncQueue<never>(1);

@@ -1,20 +1,20 @@
 /** A kubelet on the sandbox runtime. */
 import { join } from 'node:path';
 import { endAll, systemClock } from '@flotilla/base';
-import { openSandboxRuntime, openWorld } from '@flotilla/runtime';
+import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
 import type { Test } from 'tap';
 import { openKubelet, type KubeletBench } from './kubelet-bench.ts';
 
 export function openSandboxKubelet(test: Test): Promise<KubeletBench> {
   return openKubelet(test, {
     async openRuntime({ clusterId, nodeName, dataDirectory, logger }) {
-      const world = await openWorld();
+      const namespaces = await openClusterNamespaces();
       const directory = join(dataDirectory, 'runtime');
-      const options = { world, directory, owner: { clusterId, nodeName }, podCidr: '10.244.0.0/24' };
+      const options = { namespaces, directory, owner: { clusterId, nodeName }, podCidr: '10.244.0.0/24' };
       const imageDirectory = join(dataDirectory, 'images');
       const runtime = await openSandboxRuntime({ ...options, imageDirectory, clock: systemClock, logger });
       // These containers run the machine's programs, and need no images.
-      return { ...runtime, images: undefined, close: () => endAll([() => runtime.close(), () => world.close()]) };
+      return { ...runtime, images: undefined, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
     },
   });
 }

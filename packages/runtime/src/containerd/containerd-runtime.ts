@@ -5,7 +5,7 @@
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
 import { defaultOutputLimits, type NodeRuntime, type OutputLimits } from '@flotilla/cri';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
+import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { createToldNotices } from '../notice-queue.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { createCriContainers } from './cri-containers.ts';
@@ -82,7 +82,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     fileOwners: fileOwners((words) => words),
     podsHaveOwnPorts: true,
     ignores: ignoredFieldsOf.containerd,
-    refuses: refusedFieldsOf.containerd,
+    rejects: rejectedFieldsOf.containerd,
     dial: dialTcp,
     notices: ({ signal }) => notices.read(signal),
     async close() {

@@ -15,12 +15,12 @@ import {
 } from 'node:fs';
 import { join, relative } from 'node:path';
 import { codeOf } from '@flotilla/base';
-import { identify, type LastWill, leaveLastWill, machineMounts, type ProcessIdentity } from '@flotilla/linux';
+import { type CleanupHook, identify, machineMounts, type ProcessIdentity, registerCleanupHook } from '@flotilla/linux';
 import { controllersBelow } from '../process/container-cgroup.ts';
 
-export interface WorldCgroup {
+export interface ClusterCgroup {
   readonly path: string;
-  readonly lifeline: LastWill['lifeline'];
+  readonly lifeline: CleanupHook['lifeline'];
   /** Ends the processes in the cgroup and removes it. The same happens when this process is killed. */
   remove(): Promise<void>;
 }
@@ -34,11 +34,14 @@ while [ -d "$1" ] && [ $((tries += 1)) -le 1200 ]; do
 done`;
 
 /** Undefined where the machine gives this user no cgroup. */
-export async function makeWorldCgroup(world: ProcessIdentity, parent = findParent()): Promise<WorldCgroup | undefined> {
+export async function makeClusterCgroup(
+  namespaces: ProcessIdentity,
+  parent = findParent(),
+): Promise<ClusterCgroup | undefined> {
   if (parent === undefined) return undefined;
   await removeAbandoned(parent);
-  const path = join(parent, nameOf(world));
-  const will = leaveLastWill(removal, [path]);
+  const path = join(parent, nameOf(namespaces));
+  const will = registerCleanupHook(removal, [path]);
   try {
     mkdirSync(path);
     const wanted = controllersBelow(parent).filter((name) => name === 'cpu' || name === 'memory');
@@ -53,9 +56,9 @@ export async function makeWorldCgroup(world: ProcessIdentity, parent = findParen
 }
 
 /** The cgroup of a world, for a process that the world's owner has started. */
-export function findWorldCgroup(world: ProcessIdentity): string | undefined {
+export function findClusterCgroup(namespaces: ProcessIdentity): string | undefined {
   return ownCgroups()
-    .map((parent) => join(parent, nameOf(world)))
+    .map((parent) => join(parent, nameOf(namespaces)))
     .find((path) => existsSync(path));
 }
 
@@ -91,7 +94,7 @@ async function removeAbandoned(parent: string): Promise<void> {
     const [pid, startTime] = name.slice(prefix.length).split('-');
     const path = join(parent, name);
     if (identify(Number(pid))?.startTime === startTime || !mayManageCgroup(path)) continue;
-    await leaveLastWill(removal, [path]).execute();
+    await registerCleanupHook(removal, [path]).execute();
   }
 }
 

@@ -18,18 +18,18 @@ import { text } from 'node:stream/consumers';
 import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
-  createSocketMaker,
+  createSocketFactory,
   identify,
   identifyChild,
   isRunning,
-  newUserSpace,
+  newUserNamespaceArgs,
   type ProcessIdentity,
   toolEnvironment,
 } from '@flotilla/linux';
-import { findWorldCgroup, makeWorldCgroup } from './cluster-cgroup.ts';
+import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
 
 /** A world as the runtime of a node sees it. */
-export interface World {
+export interface ClusterNamespaces {
   /** The process whose namespaces these are. */
   readonly identity: ProcessIdentity;
   /** Path of the node's network namespace. */
@@ -38,13 +38,13 @@ export interface World {
   readonly hasMachineNetwork: boolean;
   /** Directory of the cgroup that holds those of the containers. Undefined where the machine gives none. */
   readonly cgroup: string | undefined;
-  /** Runs a program of `sh` in the node's network; it finds `args` in $1, $2 and so on. @throws OperatingError `WORLD_COMMAND_FAILED` */
+  /** Runs a program of `sh` in the node's network; it finds `args` in $1, $2 and so on. @throws OperatingError `NAMESPACE_COMMAND_FAILED` */
   run(script: string, args: readonly string[]): Promise<void>;
   /** Connections into the node's network. */
   readonly access: NetworkAccess;
 }
 
-export interface OwnWorld extends World {
+export interface OwnedNamespaces extends ClusterNamespaces {
   /** A listener in the world's network whose connections come to this process. Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
   listen(target: DialTarget): Promise<Server>;
   /** A UDP socket at an address of the world's network. */
@@ -67,17 +67,20 @@ echo ready
 cat
 exit`;
 
-export interface WorldOptions {
+export interface NamespacesOptions {
   /** For root only. Default: the world has a network of its own. */
   readonly hasMachineNetwork?: boolean;
   /** Directory of the cgroup in which the world makes its own. Default: the highest that the user may write to and that can limit memory. */
   readonly cgroupParent?: string | undefined;
 }
 
-/** @throws OperatingError `WORLD_FAILED`; see `tryWorld` for why, and what would help */
-export async function openWorld({ hasMachineNetwork = false, cgroupParent }: WorldOptions = {}): Promise<OwnWorld> {
-  const namespaces = [
-    ...newUserSpace(),
+/** @throws OperatingError `NAMESPACES_FAILED`; see `tryClusterNamespaces` for why, and what would help */
+export async function openClusterNamespaces({
+  hasMachineNetwork = false,
+  cgroupParent,
+}: NamespacesOptions = {}): Promise<OwnedNamespaces> {
+  const unshared = [
+    ...newUserNamespaceArgs(),
     ...(hasMachineNetwork ? [] : ['--net']),
     '--mount',
     '--pid',
@@ -86,7 +89,7 @@ export async function openWorld({ hasMachineNetwork = false, cgroupParent }: Wor
     '--mount-proc',
   ];
   // Later mounts of the machine reach the world; those of the world never reach the machine.
-  const child = spawn('unshare', [...namespaces, '--propagation=slave', 'sh', '-c', firstProcess], {
+  const child = spawn('unshare', [...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
     // A signal to the owner's process group, such as Ctrl-C, must not reach the world.
     detached: true,
@@ -100,20 +103,23 @@ export async function openWorld({ hasMachineNetwork = false, cgroupParent }: Wor
   const begins = await Promise.race([once(child.stdout, 'data'), once(child.stdout, 'end')]).catch(messageOf);
   if (child.pid === undefined || begins.length === 0) {
     await exited;
-    throw new OperatingError('WORLD_FAILED', (await complaint).trim() || 'the program "unshare" cannot be started');
+    throw new OperatingError(
+      'NAMESPACES_FAILED',
+      (await complaint).trim() || 'the program "unshare" cannot be started',
+    );
   }
   const identity = identifyChild(child.pid);
   child.unref();
   for (const stream of child.stdio) if (stream instanceof Socket) stream.unref();
-  const cgroup = await makeWorldCgroup(identity, cgroupParent);
-  const world = reachWorld(identity);
+  const cgroup = await makeClusterCgroup(identity, cgroupParent);
+  const namespaces = attachNamespaces(identity);
   return {
-    ...world,
+    ...namespaces,
     ...(hasMachineNetwork && { hasMachineNetwork, access: ownNetwork }),
     cgroup: cgroup?.path,
     lifelines: [child.stdin, ...(cgroup ? [cgroup.lifeline] : [])],
     async close() {
-      await world.close();
+      await namespaces.close();
       child.ref();
       child.stdin.destroy();
       await exited;
@@ -123,14 +129,14 @@ export async function openWorld({ hasMachineNetwork = false, cgroupParent }: Wor
 }
 
 /** Connects to a running world that has its own network. Closing the result leaves the world running. */
-export function reachWorld(identity: ProcessIdentity): OwnWorld {
+export function attachNamespaces(identity: ProcessIdentity): OwnedNamespaces {
   const network = `/proc/${identity.pid}/ns/net`;
-  const sockets = createSocketMaker(enterWorld({ identity, network }));
+  const sockets = createSocketFactory(enterNamespaces({ identity, network }));
   return {
     identity,
-    cgroup: findWorldCgroup(identity),
+    cgroup: findClusterCgroup(identity),
     network,
-    run: (script, args) => runInWorld({ identity, network }, { script, args }),
+    run: (script, args) => runInNamespaces({ identity, network }, { script, args }),
     hasMachineNetwork: false,
     access: sockets,
     listen: sockets.listen,
@@ -146,7 +152,7 @@ export function nodeNetwork(pid: number, nodeName: string): string {
 }
 
 /** Path of a pod's network, as seen from outside the world. */
-export function podNetwork({ identity }: World, sandboxId: string): string {
+export function podNetwork({ identity }: ClusterNamespaces, sandboxId: string): string {
   return `/proc/${identity.pid}/root/run/netns/${sandboxId}`;
 }
 
@@ -157,30 +163,30 @@ export function nodeNetworkName(nodeName: string): string {
 
 /**
  * The world that this process was started in, as the agent of a node there. @param pid the world's first process
- * @throws OperatingError `WORLD_FOREIGN` when this process is not in the node's network
+ * @throws OperatingError `NAMESPACES_FOREIGN` when this process is not in the node's network
  */
-export function joinWorld(pid: number, nodeName: string): World {
+export function joinClusterNamespaces(pid: number, nodeName: string): ClusterNamespaces {
   const network = nodeNetwork(pid, nodeName);
   const identity = identify(pid);
   const isOwn = statSync(network, { throwIfNoEntry: false })?.ino === statSync('/proc/self/ns/net').ino;
   if (!identity || !isOwn) {
-    const message = `this process is not in the network that node ${nodeName} has in the world of process ${pid}`;
-    throw new OperatingError('WORLD_FOREIGN', message);
+    const message = `this process is not in the network that node ${nodeName} has in the namespaces of process ${pid}`;
+    throw new OperatingError('NAMESPACES_FOREIGN', message);
   }
   return {
     identity,
     network,
-    run: (script, args) => runInWorld({ identity, network }, { script, args }),
-    cgroup: findWorldCgroup(identity),
+    run: (script, args) => runInNamespaces({ identity, network }, { script, args }),
+    cgroup: findClusterCgroup(identity),
     hasMachineNetwork: false,
     access: ownNetwork,
   };
 }
 
-type Place = Pick<World, 'identity' | 'network'>;
+type Place = Pick<ClusterNamespaces, 'identity' | 'network'>;
 
 /** The arguments of `nsenter` for processes that belong to the world; `network` is the path of a network namespace. */
-export function enterWorld({ identity: { pid }, network }: Place): string[] {
+export function enterNamespaces({ identity: { pid }, network }: Place): string[] {
   const own = `/proc/${pid}/ns`;
   return [...enterUser(pid), `--mount=${own}/mnt`, `--pid=${own}/pid_for_children`, `--net=${network}`];
 }
@@ -191,10 +197,10 @@ export function enterNetwork({ identity: { pid }, network }: Place): string[] {
 }
 
 /** The arguments of `nsenter` for processes beside the container whose first process is `pid`. */
-export function enterContainer(world: ProcessIdentity, pid: number): string[] {
-  const namespaces = { mount: 'mnt', uts: 'uts', ipc: 'ipc', cgroup: 'cgroup', net: 'net', pid: 'pid' };
-  const paths = Object.entries(namespaces).map(([flag, name]) => `--${flag}=/proc/${pid}/ns/${name}`);
-  return [...enterUser(world.pid), ...paths];
+export function enterContainer(namespaces: ProcessIdentity, pid: number): string[] {
+  const unshared = { mount: 'mnt', uts: 'uts', ipc: 'ipc', cgroup: 'cgroup', net: 'net', pid: 'pid' };
+  const paths = Object.entries(unshared).map(([flag, name]) => `--${flag}=/proc/${pid}/ns/${name}`);
+  return [...enterUser(namespaces.pid), ...paths];
 }
 
 /**
@@ -205,14 +211,15 @@ function enterUser(pid: number): string[] {
   return process.getuid?.() === 0 ? [] : [`--user=/proc/${pid}/ns/user`, '--preserve-credentials'];
 }
 
-interface WorldScript {
+interface Script {
   readonly script: string;
   readonly args: readonly string[];
 }
 
-async function runInWorld(place: Place, { script, args }: WorldScript): Promise<void> {
-  if (!isRunning(place.identity)) throw new OperatingError('WORLD_COMMAND_FAILED', 'the world of the pods has ended');
-  const argv = ['nsenter', ...enterWorld(place), 'sh', '-c', script, 'sh', ...args];
+async function runInNamespaces(place: Place, { script, args }: Script): Promise<void> {
+  if (!isRunning(place.identity))
+    throw new OperatingError('NAMESPACE_COMMAND_FAILED', 'the world of the pods has ended');
+  const argv = ['nsenter', ...enterNamespaces(place), 'sh', '-c', script, 'sh', ...args];
   const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
-  if (code !== 0) throw new OperatingError('WORLD_COMMAND_FAILED', stderr.trim() || `a command ended with ${code}`);
+  if (code !== 0) throw new OperatingError('NAMESPACE_COMMAND_FAILED', stderr.trim() || `a command ended with ${code}`);
 }

@@ -6,9 +6,9 @@
 import type { Server } from 'node:net';
 import { type EndStep, type IpFamily, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
 import { type TransparentDatagrams, openTransparentDatagrams, openTransparentListener } from './transparent-sockets.ts';
-import type { World } from './cluster-namespaces.ts';
+import type { ClusterNamespaces } from './cluster-namespaces.ts';
 
-export interface WayOutOptions {
+export interface EgressOptions {
   readonly family: IpFamily;
   /** Ranges whose addresses are in the world. Those of the other family are left aside. */
   readonly own: readonly string[];
@@ -17,7 +17,7 @@ export interface WayOutOptions {
 }
 
 /** The caller closes both parts. */
-export interface WayOut {
+export interface Egress {
   /** Its connections have the original destination as their local address (`localAddress`, `localPort`). */
   readonly connections: Server;
   readonly datagrams: TransparentDatagrams;
@@ -62,18 +62,21 @@ if [ -z "$(ip $family rule list table ${routes})" ]; then ip $family rule add fw
 { echo route replace local default dev lo table ${routes}; echo route flush table ${routes}
   for range; do echo route replace local "$range" dev lo table ${routes}; done; } | ip $family -batch -`;
 
-/** @throws OperatingError `WAY_OUT_FAILED` with what is missing */
-export async function openWayOut(world: World, { family, own, outside }: WayOutOptions): Promise<WayOut> {
-  const { server, port } = await openTransparentListener(world, family);
+/** @throws OperatingError `EGRESS_FAILED` with what is missing */
+export async function openEgress(
+  namespaces: ClusterNamespaces,
+  { family, own, outside }: EgressOptions,
+): Promise<Egress> {
+  const { server, port } = await openTransparentListener(namespaces, family);
   const endings: EndStep[] = [() => void server.close()];
   try {
-    const datagrams = await openTransparentDatagrams(world, family);
+    const datagrams = await openTransparentDatagrams(namespaces, family);
     endings.push(() => datagrams.close());
     const { words, staying } = families[family];
     const kept = [...own.filter((range) => ipFamilyOf(range) === family), ...staying].join(', ');
-    await world.run(script, [...words, String(port), String(datagrams.port), kept, ...outside]);
+    await namespaces.run(script, [...words, String(port), String(datagrams.port), kept, ...outside]);
     return { connections: server, datagrams };
   } catch (error) {
-    return await endAfter(new OperatingError('WAY_OUT_FAILED', messageOf(error), { cause: error }), endings);
+    return await endAfter(new OperatingError('EGRESS_FAILED', messageOf(error), { cause: error }), endings);
   }
 }

@@ -17,16 +17,16 @@ import {
   toolEnvironment,
   writeJson,
 } from '@flotilla/linux';
-import { type OwnWorld, reachWorld } from './cluster-namespaces.ts';
+import { attachNamespaces, type OwnedNamespaces } from './cluster-namespaces.ts';
 
-export interface KeptWorld {
-  readonly world: OwnWorld;
+export interface KeptNamespaces {
+  readonly namespaces: OwnedNamespaces;
   /** The first owner's description of what it has built in the world. */
   readonly layout: string;
 }
 
 interface KeptRecord {
-  readonly world: ProcessIdentity;
+  readonly namespaces: ProcessIdentity;
   readonly keeper: ProcessIdentity;
   readonly layout: string;
 }
@@ -39,35 +39,39 @@ const endTimeoutMs = 10_000;
 const endPollMs = 10;
 
 /** Hands a world to a keeper. @param file an absolute path. @returns the same world, whose `close` ends nothing in it */
-export async function keepWorld({ world, layout }: KeptWorld, file: string): Promise<OwnWorld> {
+export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, file: string): Promise<OwnedNamespaces> {
   const keeper = spawn('sh', ['-c', keeperScript, 'flotilla-keeper', file], {
     cwd: '/',
     env: toolEnvironment(),
     detached: true,
-    stdio: ['ignore', 'ignore', 'ignore', ...world.lifelines],
+    stdio: ['ignore', 'ignore', 'ignore', ...namespaces.lifelines],
   });
   await once(keeper, 'spawn');
   keeper.unref();
-  writeJson(file, { world: world.identity, keeper: identifyChild(keeper.pid ?? 0), layout } satisfies KeptRecord);
-  for (const lifeline of world.lifelines) lifeline.destroy();
-  return reachWorld(world.identity);
+  writeJson(file, {
+    namespaces: namespaces.identity,
+    keeper: identifyChild(keeper.pid ?? 0),
+    layout,
+  } satisfies KeptRecord);
+  for (const lifeline of namespaces.lifelines) lifeline.destroy();
+  return attachNamespaces(namespaces.identity);
 }
 
 /** Undefined when the file names no world that runs. */
-export function findKeptWorld(file: string): KeptWorld | undefined {
+export function findKeptNamespaces(file: string): KeptNamespaces | undefined {
   const record = readJson(file, isKeptRecord);
-  if (!record || !isRunning(record.keeper) || !isRunning(record.world)) return undefined;
-  return { world: reachWorld(record.world), layout: record.layout };
+  if (!record || !isRunning(record.keeper) || !isRunning(record.namespaces)) return undefined;
+  return { namespaces: attachNamespaces(record.namespaces), layout: record.layout };
 }
 
-/** Ends the world that the file names, if there is one, and removes the file. @throws OperatingError `WORLD_FAILED` */
-export async function endKeptWorld(file: string, clock: Clock): Promise<void> {
+/** Ends the world that the file names, if there is one, and removes the file. @throws OperatingError `NAMESPACES_FAILED` */
+export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
   const record = readJson(file, isKeptRecord);
   if (record) signalGroup(record.keeper, 'SIGKILL');
   const endMs = clock.monotonicMs() + endTimeoutMs;
-  while (record && isRunning(record.world)) {
+  while (record && isRunning(record.namespaces)) {
     if (clock.monotonicMs() > endMs) {
-      throw new OperatingError('WORLD_FAILED', `the kept pods below process ${record.world.pid} do not end`);
+      throw new OperatingError('NAMESPACES_FAILED', `the kept pods below process ${record.namespaces.pid} do not end`);
     }
     await sleep(clock, endPollMs);
   }
@@ -76,5 +80,5 @@ export async function endKeptWorld(file: string, clock: Clock): Promise<void> {
 
 /** The shape of the record only: the file is our own. */
 function isKeptRecord(value: unknown): value is KeptRecord {
-  return isRecord(value) && isRecord(value['world']) && isRecord(value['keeper']);
+  return isRecord(value) && isRecord(value['namespaces']) && isRecord(value['keeper']);
 }

@@ -3,21 +3,21 @@
  * world's own network joins them, and each has a route to the pods of every other. The world's own network is their way out.
  */
 import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
-import type { Ipv6Place } from '@flotilla/network';
-import type { OwnWorld } from './cluster-namespaces.ts';
+import type { NodeIpv6 } from '@flotilla/network';
+import type { OwnedNamespaces } from './cluster-namespaces.ts';
 import { nodeNetworkName } from './cluster-namespaces.ts';
 
-export interface WorldNode {
+export interface NetworkNode {
   readonly name: string;
   readonly address: string;
   /** Range of its pods, e.g. `10.244.1.0/24`. */
   readonly podCidr: string;
   /** Present in a dual-stack cluster. */
-  readonly ipv6?: Ipv6Place | undefined;
+  readonly ipv6?: NodeIpv6 | undefined;
 }
 
-export interface WorldNodesOptions {
-  readonly nodes: readonly WorldNode[];
+export interface NodeNetworksOptions {
+  readonly nodes: readonly NetworkNode[];
   /** The world's own address on the bridge, and the length of the prefix that it shares with the nodes, e.g. `10.243.0.1/24`. */
   readonly gateway: string;
   /** The range of services. Each node delivers traffic for it locally, to its proxy. */
@@ -49,7 +49,7 @@ fi' sh "$2"
   shift 2
 done`;
 
-export function openWorldNodes(world: OwnWorld, options: WorldNodesOptions): Promise<void> {
+export function createNodeNetworks(namespaces: OwnedNamespaces, options: NodeNetworksOptions): Promise<void> {
   const { nodes, gateway, serviceCidr, ipv6 } = options;
   const [router = '', prefixLength = ''] = gateway.split('/');
   const programs = nodes.flatMap((node) => {
@@ -79,7 +79,7 @@ export function openWorldNodes(world: OwnWorld, options: WorldNodesOptions): Pro
     ...nodes.map(({ podCidr, address }) => `route add ${podCidr} via ${address}`),
     ...(ipv6 ? [`address add ${ipv6.gateway} dev nodes nodad`, ...nodes.flatMap(ipv6Route)] : []),
   ];
-  return world.run(script, [batch(own), ...programs]);
+  return namespaces.run(script, [batch(own), ...programs]);
 }
 
 /** Arguments: commands for `ip`; the names of the nodes' networks. */
@@ -94,8 +94,8 @@ for network; do printf "%s" "$commands" | ip -n "$network" -batch -; done`;
  * @returns a function that takes all ranges that there are; one call at a time
  */
 export function serviceRangeRoutes(
-  world: OwnWorld,
-  { nodes, gateway, serviceCidr, ipv6 }: WorldNodesOptions,
+  namespaces: OwnedNamespaces,
+  { nodes, gateway, serviceCidr, ipv6 }: NodeNetworksOptions,
 ): (cidrs: readonly string[]) => Promise<void> {
   const rangesOf = (cidrs: readonly (string | undefined)[]): readonly IpRange[] =>
     cidrs.flatMap((cidr = '') => parseIpRange(cidr) ?? []);
@@ -116,13 +116,13 @@ export function serviceRangeRoutes(
         .flatMap((range) => [`route replace local ${range} dev lo`, `route delete local ${range} dev lo`]),
     ];
     if (commands.length === 0) return;
-    await world.run(onEachNode, [batch(commands), ...nodes.map(({ name }) => nodeNetworkName(name))]);
+    await namespaces.run(onEachNode, [batch(commands), ...nodes.map(({ name }) => nodeNetworkName(name))]);
     present = wanted;
   };
 }
 
 /** The way to the pods of a node. */
-function ipv6Route({ ipv6 }: WorldNode): readonly string[] {
+function ipv6Route({ ipv6 }: NetworkNode): readonly string[] {
   return ipv6 ? [`route add ${ipv6.podCidr} via ${ipv6.nodeAddress}`] : [];
 }
 

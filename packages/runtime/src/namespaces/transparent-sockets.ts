@@ -9,9 +9,9 @@ import { text } from 'node:stream/consumers';
 import { type DialTarget, type IpFamily, OperatingError, assert } from '@flotilla/base';
 import { type ChildProcess, type StdioOptions, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
-import { type World, enterWorld } from './cluster-namespaces.ts';
+import { type ClusterNamespaces, enterNamespaces } from './cluster-namespaces.ts';
 
-export interface LeavingDatagram {
+export interface EgressDatagram {
   /** The same for all datagrams from one address and port to one target. */
   readonly flow: string;
   readonly target: DialTarget;
@@ -21,7 +21,7 @@ export interface LeavingDatagram {
 export interface TransparentDatagrams {
   readonly port: number;
   /** Sets the one receiver. Earlier datagrams are dropped. */
-  receive(receiver: (datagram: LeavingDatagram) => void): void;
+  receive(receiver: (datagram: EgressDatagram) => void): void;
   /** Sends to the sender of a flow, in the name of the flow's target. Drops the payload when too many bytes wait. */
   answer(flow: string, payload: Buffer): void;
   close(): Promise<void>;
@@ -93,24 +93,27 @@ const genericRecvmsgNumber = 212;
 
 /**
  * A listener whose connections have the original destination as their local address. @throws OperatingError
- * `WAY_OUT_FAILED`
+ * `EGRESS_FAILED`
  */
 export async function openTransparentListener(
-  world: World,
+  namespaces: ClusterNamespaces,
   family: IpFamily,
 ): Promise<{ readonly server: Server; readonly port: number }> {
   const words = [listenerProgram, family, process.execPath, '-e', handOver];
-  const child = startPerl(world, words, ['ignore', 'ignore', 'pipe', 'ipc']);
+  const child = startPerl(namespaces, words, ['ignore', 'ignore', 'pipe', 'ipc']);
   const handed = once(child, 'message') as Promise<[{ readonly port: number }, unknown]>;
   const [{ port }, server] = await unlessEnded(child, handed);
   if (server instanceof Server) return { server, port };
-  throw new OperatingError('WAY_OUT_FAILED', 'no listener came out of the world');
+  throw new OperatingError('EGRESS_FAILED', 'no listener came out of the world');
 }
 
-/** @throws OperatingError `WAY_OUT_FAILED` */
-export async function openTransparentDatagrams(world: World, family: IpFamily): Promise<TransparentDatagrams> {
+/** @throws OperatingError `EGRESS_FAILED` */
+export async function openTransparentDatagrams(
+  namespaces: ClusterNamespaces,
+  family: IpFamily,
+): Promise<TransparentDatagrams> {
   const recvmsg = recvmsgNumbers[process.arch] ?? genericRecvmsgNumber;
-  const child = startPerl(world, [datagramProgram, family, String(recvmsg)], 'pipe');
+  const child = startPerl(namespaces, [datagramProgram, family, String(recvmsg)], 'pipe');
   const { stdin, stdout } = child;
   assert(stdin !== null && stdout !== null, 'the pipes that were asked for are there');
   const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
@@ -132,19 +135,19 @@ export async function openTransparentDatagrams(world: World, family: IpFamily): 
   };
 }
 
-function parseDatagram(line: string): LeavingDatagram {
+function parseDatagram(line: string): EgressDatagram {
   const [flow = '', host = '', port = '', payload = ''] = line.split(' ');
   return { flow, target: { host, port: Number(port) }, payload: Buffer.from(payload, 'hex') };
 }
 
-function startPerl(world: World, words: readonly string[], stdio: StdioOptions): ChildProcess {
-  return spawn('nsenter', [...enterWorld(world), 'perl', '-e', ...words], { env: toolEnvironment(), stdio });
+function startPerl(namespaces: ClusterNamespaces, words: readonly string[], stdio: StdioOptions): ChildProcess {
+  return spawn('nsenter', [...enterNamespaces(namespaces), 'perl', '-e', ...words], { env: toolEnvironment(), stdio });
 }
 
-/** @throws OperatingError `WAY_OUT_FAILED` with the child's complaint, when the child ends before it is ready */
+/** @throws OperatingError `EGRESS_FAILED` with the child's complaint, when the child ends before it is ready */
 async function unlessEnded<T extends object>(child: ChildProcess, ready: Promise<T>): Promise<T> {
   const complaint = child.stderr ? text(child.stderr) : Promise.resolve('');
   const found = await Promise.race([ready, once(child, 'close').then(() => undefined)]);
   if (found) return found;
-  throw new OperatingError('WAY_OUT_FAILED', (await complaint).trim() || 'no socket came out of the world');
+  throw new OperatingError('EGRESS_FAILED', (await complaint).trim() || 'no socket came out of the world');
 }

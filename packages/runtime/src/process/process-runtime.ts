@@ -7,7 +7,7 @@ import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base
 import type { NodeRuntime, OutputLimits } from '@flotilla/cri';
 import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
+import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { openAddressPool, parseCidr } from './address-pool.ts';
 import { startGuard } from './guard.ts';
 import { openMachine } from './machine.ts';
@@ -71,7 +71,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
     fileOwners: isRootOfMachine() ? fileOwners((words) => words) : undefined,
     podsHaveOwnPorts: false,
     ignores: ignoredFieldsOf.process,
-    refuses: refusedFieldsOf.process,
+    rejects: rejectedFieldsOf.process,
     dial: dialTcp,
     notices: ({ signal }) => processNotices(containers, { clock, signal, portsAreShared: true, limitsCpu: false }),
     async close() {

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '@flotilla/base';
 import type { ContainerFilter, ContainerStats, StatsService } from '@flotilla/cri';
-import { diskUseOf, findMarked, networkUsage, processUsage } from '@flotilla/linux';
+import { directoryUsageOf, findMarked, networkUsage, processUsage } from '@flotilla/linux';
 import { markerVariable } from './environment.ts';
 import { matchesLabels } from './cri-view.ts';
 import type { ProcessContainers } from './process-containers.ts';
@@ -26,7 +26,7 @@ export interface ProcessStatsOptions {
 export function processStats(containers: ProcessContainers, options: ProcessStatsOptions): StatsService {
   return {
     listContainerStats: ({ filter = {} }) => Promise.resolve({ stats: containerStats(containers, filter, options) }),
-    writableLayer: ({ container_id: id }) => diskUseOf(containers.directoryOf(id)),
+    writableLayer: ({ container_id: id }) => directoryUsageOf(containers.directoryOf(id)),
   };
 }
 

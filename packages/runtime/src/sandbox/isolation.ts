@@ -4,7 +4,14 @@ import { containerCgroup } from '../process/container-cgroup.ts';
 import type { ContainerPlace, Isolation } from '../process/isolation.ts';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { ContainerConfig, Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
-import { firstOfNamespace, mountOf, sendSignal, signalGroup, type UserSpace, userSpaceRemedy } from '@flotilla/linux';
+import {
+  initOfNamespace,
+  mountOf,
+  sendSignal,
+  signalGroup,
+  subordinateIdsRemedy,
+  type UserNamespace,
+} from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import { firstProgram, followsMachine, notedExitCode, programBeside } from './container/container-program.ts';
 import { keepImage } from './container/image-root.ts';
@@ -13,14 +20,19 @@ import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './po
 import type { PodLinks } from './pod/pod-links.ts';
 import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod/pod-processes.ts';
 import { pathsToCover } from './container/private-paths.ts';
-import { enterContainer, enterWorld, podNetwork, type World } from '../namespaces/cluster-namespaces.ts';
+import {
+  type ClusterNamespaces,
+  enterContainer,
+  enterNamespaces,
+  podNetwork,
+} from '../namespaces/cluster-namespaces.ts';
 
-export interface NamespacesOptions {
-  readonly world: World;
+export interface IsolationOptions {
+  readonly namespaces: ClusterNamespaces;
   readonly links: PodLinks;
   /** The node's own addresses in the world: those of pods in its network. */
   readonly nodeAddresses: readonly [string, ...string[]];
-  readonly users: UserSpace;
+  readonly users: UserNamespace;
   readonly images: Images;
   /** The directory of the programs that start the programs of images. */
   readonly starter: string;
@@ -30,18 +42,18 @@ export interface NamespacesOptions {
   tell(notice: RuntimeNotice): void;
 }
 
-export function openNamespaces(options: NamespacesOptions): Isolation {
-  const { world, links, nodeAddresses, images, starter, tell } = options;
+export function sandboxIsolation(options: IsolationOptions): Isolation {
+  const { namespaces, links, nodeAddresses, images, starter, tell } = options;
   const { hasOtherUsers } = options.users;
   /** The sandboxes whose owners were already warned that there is only one user. */
   const warned = new Set<string>();
-  const { pid, startTime, bootId } = world.identity;
+  const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
   /** The `nsenter` argument for a shared PID namespace; empty for a container that has its own. */
   const processesOf = ({ pod, target }: ContainerPlace): readonly string[] => {
-    const first = target && firstOfNamespace(target);
+    const first = target && initOfNamespace(target);
     if (first !== undefined) return [`--pid=/proc/${first}/ns/pid`];
-    return sharesProcesses(pod.config) ? [enterPodProcesses(world, pod.id)] : [];
+    return sharesProcesses(pod.config) ? [enterPodProcesses(namespaces, pod.id)] : [];
   };
   return {
     name: 'sandbox',
@@ -51,8 +63,8 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
       const ownAddress = config.linux?.security_context?.namespace_options?.network !== 'NODE';
       try {
         for (const { open, close } of sharedBy(config)) {
-          await open(world, id);
-          endings.unshift(() => close(world, id));
+          await open(namespaces, id);
+          endings.unshift(() => close(namespaces, id));
         }
         const [address, ...furtherAddresses] = ownAddress ? await links.add(id, config.metadata) : nodeAddresses;
         return { address, furtherAddresses, ownAddress };
@@ -65,13 +77,13 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
     },
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
       warned.delete(id);
-      if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(world, id);
-      if (ownAddress) await links.remove({ id, address, isInWorld: openedIn === epoch });
+      if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(namespaces, id);
+      if (ownAddress) await links.remove({ id, address, hasNamespace: openedIn === epoch });
     },
     async sweepPod(id) {
-      if (hasPodProcesses(world, id)) await closePodProcesses(world, id);
-      if (hasPodIpc(world, id)) await closePodIpc(world, id);
-      if (existsSync(podNetwork(world, id))) await links.discard(id);
+      if (hasPodProcesses(namespaces, id)) await closePodProcesses(namespaces, id);
+      if (hasPodIpc(namespaces, id)) await closePodIpc(namespaces, id);
+      if (existsSync(podNetwork(namespaces, id))) await links.discard(id);
     },
     async prepare({ config: asked, directory, pod }) {
       const config = await prepareImageVolumes(asked, directory, images);
@@ -89,27 +101,28 @@ export function openNamespaces(options: NamespacesOptions): Isolation {
       );
     },
     firstProgram(place) {
-      const network = place.pod.ownAddress ? podNetwork(world, place.pod.id) : world.network;
-      const ipc = sharesIpc(place.pod.config) ? [enterPodIpc(world, place.pod.id)] : [];
-      const enter = [...enterWorld({ ...world, network }), ...ipc];
+      const network = place.pod.ownAddress ? podNetwork(namespaces, place.pod.id) : namespaces.network;
+      const ipc = sharesIpc(place.pod.config) ? [enterPodIpc(namespaces, place.pod.id)] : [];
+      const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
       const shared = processesOf(place);
       // The last of several such arguments counts.
       const doorway = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
       return firstProgram({ ...place, covered: pathsToCover(options.privatePaths) }, doorway);
     },
     programBeside(place, command, leader) {
-      const first = firstOfNamespace(leader);
+      const first = initOfNamespace(leader);
       if (first === undefined) {
         throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${place.config.metadata.name} does not run`);
       }
-      return programBeside(place, command, { enter: enterContainer(world.identity, first), hasOtherUsers });
+      return programBeside(place, command, { enter: enterContainer(namespaces.identity, first), hasOtherUsers });
     },
     notedExitCode,
-    cgroupOf: (id) => (world.cgroup === undefined ? undefined : containerCgroup({ parent: world.cgroup, id })),
+    cgroupOf: (id) =>
+      namespaces.cgroup === undefined ? undefined : containerCgroup({ parent: namespaces.cgroup, id }),
     signal(leader, signal) {
       // As in containerd, only the first program gets the signal. When it ends, the kernel ends the container's other
       // processes. Only then do the programs end that started it and wait for its exit code.
-      const first = firstOfNamespace(leader);
+      const first = initOfNamespace(leader);
       if (first !== undefined) sendSignal(first, signal);
       else if (signal === 'SIGKILL') signalGroup(leader, signal);
     },
@@ -145,6 +158,6 @@ function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): R
 
 /** Many images start as root and become another user, as those of nginx and of databases do. Nothing in them says so beforehand. */
 function oneUserNotice(pod: PodSandboxMetadata, container: string): RuntimeNotice {
-  const message = `container ${container} can't change its user, and fails if its image wants that: ${userSpaceRemedy()}`;
+  const message = `container ${container} can't change its user, and fails if its image wants that: ${subordinateIdsRemedy()}`;
   return { pod, type: 'Warning', reason: 'OnlyOneUser', message };
 }

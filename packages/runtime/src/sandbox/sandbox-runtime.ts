@@ -5,28 +5,28 @@
 import { join } from 'node:path';
 import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
 import type { NodeRuntime, OutputLimits } from '@flotilla/cri';
-import { claimDirectory, type DirectoryOwner, lockDirectory, userSpaceOf } from '@flotilla/linux';
-import { type CniSettings, type Ipv6Place, openCni } from '@flotilla/network';
+import { claimDirectory, type DirectoryOwner, lockDirectory, userNamespaceOf } from '@flotilla/linux';
+import { type CniSettings, type NodeIpv6, openCni } from '@flotilla/network';
 import { createImages, imageDirectoryFor, openImageLibrary, type RegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { groupFields, ignoredFieldsOf, refusedFieldsOf } from '../missing-fields.ts';
+import { groupFields, ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
 import { controllersBelow } from '../process/container-cgroup.ts';
 import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
 import { processStats } from '../process/process-stats.ts';
 import { processStreaming } from '../process/process-streaming.ts';
-import { openNamespaces } from './isolation.ts';
+import { sandboxIsolation } from './isolation.ts';
 import { podDialer } from './pod/pod-dialer.ts';
 import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod/pod-links.ts';
 import { openNodeNetwork } from './pod/pod-network.ts';
 import { hasProgram } from './container/machine-programs.ts';
 import { makeStarter } from './container/starter.ts';
 import { createToldNotices } from '../notice-queue.ts';
-import type { World } from '../namespaces/cluster-namespaces.ts';
+import type { ClusterNamespaces } from '../namespaces/cluster-namespaces.ts';
 
 export interface SandboxRuntimeOptions {
-  readonly world: World;
+  readonly namespaces: ClusterNamespaces;
   /** Everything the runtime keeps, logs aside. */
   readonly directory: string;
   /** The node whose containers these are. */
@@ -36,7 +36,7 @@ export interface SandboxRuntimeOptions {
   /** Address of pods in the node's network. Default: that of the router. */
   readonly nodeAddress?: string;
   /** The IPv6 range and address, in a dual-stack cluster. Pods then have an address of each family. */
-  readonly ipv6?: Ipv6Place | undefined;
+  readonly ipv6?: NodeIpv6 | undefined;
   /** Plugins that connect the pods and give them addresses; for a world with the machine's network. Default: the runtime does both. */
   readonly cni?: CniSettings | undefined;
   /** Directory of the images; other nodes of the machine may share it. Default: the image directory of this process's user. */
@@ -53,26 +53,26 @@ export interface SandboxRuntimeOptions {
 
 /**
  * Adopts every container that an earlier runtime on the directory started in this world.
- * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `WORLD_COMMAND_FAILED`
+ * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NAMESPACE_COMMAND_FAILED`
  */
 export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promise<NodeRuntime> {
-  const { world, directory, owner, podCidr, clock } = options;
+  const { namespaces, directory, owner, podCidr, clock } = options;
   const { imageDirectory = imageDirectoryFor(directory), registries, registryProxy, privatePaths = [] } = options;
   const firstAddress = ipv4Text(parseCidr(podCidr).first);
   const { nodeAddress = firstAddress } = options;
   claimDirectory(directory, owner);
   const lock = lockDirectory(directory);
-  const users = userSpaceOf(world.identity);
+  const users = userNamespaceOf(namespaces.identity);
   const notices = createToldNotices();
   const library = openImageLibrary({ directory: imageDirectory, registries, registryProxy, clock });
   const images = createImages({ library, users, clock });
   let containers: ProcessContainers;
   try {
-    const links = await openLinks(options, world.hasMachineNetwork ? nodeAddress : firstAddress);
+    const links = await openLinks(options, namespaces.hasMachineNetwork ? nodeAddress : firstAddress);
     containers = new ProcessContainers({
       ...options,
-      isolation: openNamespaces({
-        world,
+      isolation: sandboxIsolation({
+        namespaces,
         links,
         nodeAddresses: options.ipv6 ? [nodeAddress, options.ipv6.nodeAddress] : [nodeAddress],
         users,
@@ -86,19 +86,19 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     lock.release();
     throw error;
   }
-  const limitsCpu = world.cgroup !== undefined && controllersBelow(world.cgroup).includes('cpu');
+  const limitsCpu = namespaces.cgroup !== undefined && controllersBelow(namespaces.cgroup).includes('cpu');
   return {
     containers,
     images: images.service,
     hasProgram,
     mountsImages: true,
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
-    streaming: processStreaming({ containers, clock, dialPod: podDialer(world, containers) }),
+    streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers) }),
     fileOwners: users.hasOtherUsers ? fileOwners((words) => users.command(words)) : undefined,
     podsHaveOwnPorts: true,
     ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
-    refuses: refusedFieldsOf.sandbox,
-    dial: world.access.dial,
+    rejects: rejectedFieldsOf.sandbox,
+    dial: namespaces.access.dial,
     notices: ({ signal }) =>
       notices.read(signal, processNotices(containers, { clock, signal, portsAreShared: false, limitsCpu })),
     close() {
@@ -110,18 +110,18 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
 }
 
 async function openLinks(options: SandboxRuntimeOptions, router: string): Promise<PodLinks> {
-  const { world, directory, cni, logger } = options;
-  if (cni) return pluginLinks(world, await openCni({ ...cni, directory: join(directory, 'cni'), logger }));
+  const { namespaces, directory, cni, logger } = options;
+  if (cni) return pluginLinks(namespaces, await openCni({ ...cni, directory: join(directory, 'cni'), logger }));
   const { first, count } = parseCidr(options.podCidr);
   const ipv6 = options.ipv6 && ipv6Of(options.ipv6, first);
-  await openNodeNetwork(world, router, ipv6?.router);
+  await openNodeNetwork(namespaces, router, ipv6?.router);
   const range = { first: first + 1, count: count - 1 };
   const addresses = openAddressPool({ range, path: join(directory, 'addresses.json') });
-  return routedLinks(world, { addresses, router, ipv6 });
+  return routedLinks(namespaces, { addresses, router, ipv6 });
 }
 
 /** A pod has the same place in both ranges: 10.244.1.7 goes with fd00:10:244:1::7. @param router number of the router's address of IPv4 */
-function ipv6Of({ podCidr }: Ipv6Place, router: number): Ipv6Links {
+function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
   return {
     router: ipAddressIn(podCidr, 1),
     addressFor: (address) => ipAddressIn(podCidr, 1 + (ipv4Number(address) ?? router) - router),

@@ -8,26 +8,28 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
-import { leaveLastWill, missingPackages } from '@flotilla/linux';
+import { missingPackages, registerCleanupHook } from '@flotilla/linux';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
-import { type OwnWorld, openWorld } from '../namespaces/cluster-namespaces.ts';
+import { openClusterNamespaces, type OwnedNamespaces } from '../namespaces/cluster-namespaces.ts';
 
 /** Why sandboxed pods do not work here. Both fields are sentences without a full stop. */
-export interface SandboxRefusal {
+export interface SandboxUnavailable {
   readonly works: false;
   readonly reason: string;
   readonly remedy: string;
 }
 
 /** Starts a world and a pod in it, and ends them; some 100 ms. Leaves nothing, also when this process is killed meanwhile. */
-export async function trySandbox(): Promise<{ readonly works: true } | SandboxRefusal> {
-  const trial = await tryWorld();
-  if (trial.works) await trial.world.close();
+export async function trySandbox(): Promise<{ readonly works: true } | SandboxUnavailable> {
+  const trial = await tryClusterNamespaces();
+  if (trial.works) await trial.namespaces.close();
   return trial.works ? { works: true } : trial;
 }
 
 /** A world in which a pod was started and ended, and nothing else happened yet; or why there is none. */
-export async function tryWorld(): Promise<{ readonly works: true; readonly world: OwnWorld } | SandboxRefusal> {
+export async function tryClusterNamespaces(): Promise<
+  { readonly works: true; readonly namespaces: OwnedNamespaces } | SandboxUnavailable
+> {
   if (process.platform !== 'linux') {
     return { works: false, reason: 'only Linux has namespaces', remedy: 'use a Linux machine' };
   }
@@ -37,35 +39,35 @@ export async function tryWorld(): Promise<{ readonly works: true; readonly world
     return { works: false, reason, remedy: `install the packages ${missing.join(', ')}` };
   }
   try {
-    return { works: true, world: await openTriedWorld() };
+    return { works: true, namespaces: await openTestedNamespaces() };
   } catch (error) {
     if (codeOf(error) === undefined) throw error;
     return { works: false, reason: messageOf(error), remedy: remedyFor(readSetting) };
   }
 }
 
-async function openTriedWorld(): Promise<OwnWorld> {
-  const world = await openWorld();
+async function openTestedNamespaces(): Promise<OwnedNamespaces> {
+  const namespaces = await openClusterNamespaces();
   try {
-    await startTrialPod(world);
-    return world;
+    await startTrialPod(namespaces);
+    return namespaces;
   } catch (error) {
-    return await endAfter(error, [() => world.close()]);
+    return await endAfter(error, [() => namespaces.close()]);
   }
 }
 
 /** The processes of the pod may write for a moment longer than their world's owner lives. */
 const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
 
-async function startTrialPod(world: OwnWorld): Promise<void> {
+async function startTrialPod(namespaces: OwnedNamespaces): Promise<void> {
   // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
   const directory = join(tmpdir(), `flotilla-trial-${randomUUID()}`);
-  const will = leaveLastWill(removal, [directory]);
+  const will = registerCleanupHook(removal, [directory]);
   const endings: EndStep[] = [() => will.execute()];
   try {
     mkdirSync(directory, { mode: 0o700 });
     const runtime = await openSandboxRuntime({
-      world,
+      namespaces,
       directory: join(directory, 'runtime'),
       owner: { clusterId: 'trial', nodeName: 'trial' },
       podCidr: '10.244.0.0/24',

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { removeTree } from '@flotilla/linux';
-import { openSandboxRuntime, openWorld, type OwnWorld, trySandbox } from '@flotilla/runtime';
+import { openClusterNamespaces, openSandboxRuntime, type OwnedNamespaces, trySandbox } from '@flotilla/runtime';
 
 const trial = await trySandbox();
 /** For tests on systems that allow no sandbox: why not. */
@@ -14,7 +14,7 @@ export const whereAllowed = { skip: trial.works ? false : `${trial.reason}; ${tr
 export interface SandboxBench {
   readonly directory: string;
   readonly logDirectory: string;
-  readonly world: OwnWorld;
+  readonly namespaces: OwnedNamespaces;
   readonly node: NodeRuntime;
   /** A second runtime in the same world, as after a restart of the kubelet. */
   reopen(): Promise<NodeRuntime>;
@@ -32,10 +32,10 @@ export async function openSandboxBench({
   directory = mkdtempSync(join(tmpdir(), 'flotilla sandbox-')),
   cgroupParent,
 }: BenchOptions = {}): Promise<SandboxBench> {
-  const world = await openWorld({ cgroupParent });
+  const namespaces = await openClusterNamespaces({ cgroupParent });
   const open = (): Promise<NodeRuntime> =>
     openSandboxRuntime({
-      world,
+      namespaces,
       directory: join(directory, 'runtime'),
       owner: { clusterId: 'test', nodeName: 'node-1' },
       podCidr: '10.244.1.0/24',
@@ -47,7 +47,7 @@ export async function openSandboxBench({
   return {
     directory,
     logDirectory: join(directory, 'logs'),
-    world,
+    namespaces,
     get node() {
       return current;
     },
@@ -57,7 +57,7 @@ export async function openSandboxBench({
     },
     async close() {
       await current.close();
-      await world.close();
+      await namespaces.close();
       await removeTree(directory);
     },
   };

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import type { PodSandboxConfig } from '@flotilla/cri';
-import type { World } from '../../namespaces/cluster-namespaces.ts';
+import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
 /** Options of the file system at `/dev/shm`, as containerd mounts it. */
 export const sharedMemoryOptions = 'mode=1777,size=64m,nosuid,nodev,noexec';
@@ -22,21 +22,21 @@ export function sharesIpc({ has_several_containers: hasSeveral }: PodSandboxConf
   return hasSeveral === true;
 }
 
-export function openPodIpc(world: World, id: string): Promise<void> {
-  return world.run(openScript, [sharedMemoryOf(id), namespaceOf(id)]);
+export function openPodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {
+  return namespaces.run(openScript, [sharedMemoryOf(id), namespaceOf(id)]);
 }
 
-export function closePodIpc(world: World, id: string): Promise<void> {
-  return world.run(closeScript, [sharedMemoryOf(id), namespaceOf(id)]);
+export function closePodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {
+  return namespaces.run(closeScript, [sharedMemoryOf(id), namespaceOf(id)]);
 }
 
 /** The argument of `nsenter` that leads to the namespace. */
-export function enterPodIpc(world: World, id: string): string {
-  return `--ipc=${fromOutside(world, id)}`;
+export function enterPodIpc(namespaces: ClusterNamespaces, id: string): string {
+  return `--ipc=${fromOutside(namespaces, id)}`;
 }
 
-export function hasPodIpc(world: World, id: string): boolean {
-  return existsSync(fromOutside(world, id));
+export function hasPodIpc(namespaces: ClusterNamespaces, id: string): boolean {
+  return existsSync(fromOutside(namespaces, id));
 }
 
 /** The path of the pod's `/dev/shm` in the world. */
@@ -48,6 +48,6 @@ function namespaceOf(id: string): string {
   return `/run/ipc/${id}`;
 }
 
-function fromOutside({ identity }: World, id: string): string {
+function fromOutside({ identity }: ClusterNamespaces, id: string): string {
   return `/proc/${identity.pid}/root${namespaceOf(id)}`;
 }

@@ -4,15 +4,15 @@ import type { PodSandboxMetadata } from '@flotilla/cri';
 import type { Cni } from '@flotilla/network';
 import type { AddressPool } from '../../process/address-pool.ts';
 import { addPodLink, removePodLink, removePodNetwork } from './pod-network.ts';
-import { type World, podNetwork } from '../../namespaces/cluster-namespaces.ts';
+import { type ClusterNamespaces, podNetwork } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLinks {
   /** Makes the pod's network namespace, and connects it. @returns the pod's addresses */
   add(id: string, metadata: PodSandboxMetadata): Promise<readonly [string, ...string[]]>;
   /** A pod of an earlier runtime keeps its address. */
   hold(address: string): void;
-  /** `isInWorld` is false for a pod whose world has ended, and has taken the pod's namespace along. */
-  remove(pod: { readonly id: string; readonly address: string; readonly isInWorld: boolean }): Promise<void>;
+  /** `hasNamespace` is false for a pod whose world has ended, and has taken the pod's namespace along. */
+  remove(pod: { readonly id: string; readonly address: string; readonly hasNamespace: boolean }): Promise<void>;
   /** Removes the network namespace of a pod that holds no address. */
   discard(id: string): Promise<void>;
 }
@@ -31,13 +31,13 @@ interface RoutedLinksOptions {
   readonly ipv6: Ipv6Links | undefined;
 }
 
-export function routedLinks(world: World, { addresses, router, ipv6 }: RoutedLinksOptions): PodLinks {
+export function routedLinks(namespaces: ClusterNamespaces, { addresses, router, ipv6 }: RoutedLinksOptions): PodLinks {
   return {
     async add(id) {
       const address = addresses.allocate();
       try {
         const second = ipv6 && { address: ipv6.addressFor(address), router: ipv6.router };
-        await addPodLink(world, { id, address, router, ipv6: second });
+        await addPodLink(namespaces, { id, address, router, ipv6: second });
         return second ? [address, second.address] : [address];
       } catch (error) {
         addresses.release(address);
@@ -45,11 +45,11 @@ export function routedLinks(world: World, { addresses, router, ipv6 }: RoutedLin
       }
     },
     hold: (address) => addresses.hold(address),
-    async remove({ id, address, isInWorld }) {
-      if (isInWorld) await removePodLink(world, { id, address });
+    async remove({ id, address, hasNamespace }) {
+      if (hasNamespace) await removePodLink(namespaces, { id, address });
       addresses.release(address);
     },
-    discard: (id) => removePodNetwork(world, id),
+    discard: (id) => removePodNetwork(namespaces, id),
   };
 }
 
@@ -57,17 +57,17 @@ const emptyNetwork = `ip netns add "$1" && nsenter --net="/run/netns/$1" sh -ec 
 echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
 ip link set lo up'`;
 
-export function pluginLinks(world: World, cni: Cni): PodLinks {
-  const discard = (id: string): Promise<void> => endAll([() => cni.remove(id), () => removePodNetwork(world, id)]);
+export function pluginLinks(namespaces: ClusterNamespaces, cni: Cni): PodLinks {
+  const discard = (id: string): Promise<void> => endAll([() => cni.remove(id), () => removePodNetwork(namespaces, id)]);
   return {
     async add(id, metadata) {
-      await world.run(emptyNetwork, [id]);
-      const pod = { id, metadata, namespacePath: podNetwork(world, id) };
-      return cni.add(pod).catch((error: unknown) => endAfter(error, [() => removePodNetwork(world, id)]));
+      await namespaces.run(emptyNetwork, [id]);
+      const pod = { id, metadata, namespacePath: podNetwork(namespaces, id) };
+      return cni.add(pod).catch((error: unknown) => endAfter(error, [() => removePodNetwork(namespaces, id)]));
     },
     // The plugins track the addresses themselves.
     hold: () => undefined,
-    remove: ({ id, isInWorld }) => (isInWorld ? discard(id) : cni.remove(id)),
+    remove: ({ id, hasNamespace }) => (hasNamespace ? discard(id) : cni.remove(id)),
     discard,
   };
 }

@@ -2,7 +2,7 @@
  * The network of a node in a world: a pod has a network namespace and a link of its own, and the node routes between the links. There is
  * no bridge, so that all traffic between pods passes the node's routing.
  */
-import type { World } from '../../namespaces/cluster-namespaces.ts';
+import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLink {
   /** Name of the pod's network namespace. */
@@ -50,23 +50,26 @@ route add default via $node6
 END`;
 
 /** @param ipv6Router present in a dual-stack cluster */
-export function openNodeNetwork(world: World, router: string, ipv6Router = ''): Promise<void> {
-  return world.run(nodeScript, [router, ipv6Router]);
+export function openNodeNetwork(namespaces: ClusterNamespaces, router: string, ipv6Router = ''): Promise<void> {
+  return namespaces.run(nodeScript, [router, ipv6Router]);
 }
 
-export function addPodLink(world: World, { id, address, router, ipv6 }: PodLink): Promise<void> {
+export function addPodLink(namespaces: ClusterNamespaces, { id, address, router, ipv6 }: PodLink): Promise<void> {
   const second = [ipv6?.address ?? '', ipv6?.router ?? ''];
-  return world.run(podScript, [id, address, router, linkName(address), ...second]);
+  return namespaces.run(podScript, [id, address, router, linkName(address), ...second]);
 }
 
 /** The address is free for another pod at once. A pod with `NET_ADMIN` may have deleted its link itself. */
-export function removePodLink(world: World, { id, address }: Pick<PodLink, 'id' | 'address'>): Promise<void> {
-  return world.run('ip link delete "$2"; ip netns delete "$1"', [id, linkName(address)]);
+export function removePodLink(
+  namespaces: ClusterNamespaces,
+  { id, address }: Pick<PodLink, 'id' | 'address'>,
+): Promise<void> {
+  return namespaces.run('ip link delete "$2"; ip netns delete "$1"', [id, linkName(address)]);
 }
 
 /** The kernel removes the links and their routes a moment after the namespace. */
-export function removePodNetwork(world: World, id: string): Promise<void> {
-  return world.run('ip netns delete "$1"', [id]);
+export function removePodNetwork(namespaces: ClusterNamespaces, id: string): Promise<void> {
+  return namespaces.run('ip netns delete "$1"', [id]);
 }
 
 /** A link's name has 15 characters at most: `pod` and the address in hexadecimal digits. The proxy knows the links of pods by this beginning. */

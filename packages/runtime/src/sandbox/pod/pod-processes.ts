@@ -4,7 +4,7 @@
  * kill that child.
  */
 import { existsSync } from 'node:fs';
-import type { World } from '../../namespaces/cluster-namespaces.ts';
+import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
 /** `unshare` keeps the namespace at a file, as `ip netns` does with networks. */
 const openScript = `set -e
@@ -18,24 +18,24 @@ const closeScript = `kill -9 "$(cat "/run/pids/$1.holder")" || :
 umount "/run/pids/$1"
 rm -f "/run/pids/$1" "/run/pids/$1.ready" "/run/pids/$1.holder"`;
 
-export function openPodProcesses(world: World, id: string): Promise<void> {
-  return world.run(openScript, [id]);
+export function openPodProcesses(namespaces: ClusterNamespaces, id: string): Promise<void> {
+  return namespaces.run(openScript, [id]);
 }
 
 /** Ends every process in it. */
-export function closePodProcesses(world: World, id: string): Promise<void> {
-  return world.run(closeScript, [id]);
+export function closePodProcesses(namespaces: ClusterNamespaces, id: string): Promise<void> {
+  return namespaces.run(closeScript, [id]);
 }
 
 /** The argument of `nsenter` that leads to it. */
-export function enterPodProcesses(world: World, id: string): string {
-  return `--pid=${namespacePath(world, id)}`;
+export function enterPodProcesses(namespaces: ClusterNamespaces, id: string): string {
+  return `--pid=${namespacePath(namespaces, id)}`;
 }
 
-export function hasPodProcesses(world: World, id: string): boolean {
-  return existsSync(namespacePath(world, id));
+export function hasPodProcesses(namespaces: ClusterNamespaces, id: string): boolean {
+  return existsSync(namespacePath(namespaces, id));
 }
 
-function namespacePath({ identity }: World, id: string): string {
+function namespacePath({ identity }: ClusterNamespaces, id: string): string {
   return `/proc/${identity.pid}/root/run/pids/${id}`;
 }
