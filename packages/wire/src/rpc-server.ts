@@ -38,7 +38,11 @@ export interface RpcServerOptions {
    * Asked when the head of a call has come, before anything else of it is read; throws an RpcError to refuse it. What it returns is
    * called when the call is over: its answer has left, or nobody waits for it any more. Not with grpc-js.
    */
-  readonly admit?: (context: CallContext, method: Method) => () => void;
+  readonly admit?: (
+    context: CallContext,
+    method: Method,
+    headers: readonly { readonly name: string; readonly value: string }[],
+  ) => () => void;
   /** Answers requests that are no gRPC calls; without it they are refused. Not with grpc-js. */
   readonly onRequest?: HttpHandler;
   /** Called with every error that is not an RpcError, and with the method's path. */

@@ -112,7 +112,7 @@ export function createAuthenticator({
         return authenticated(certificate.commonName, certificate.organizations);
       }
       if (authorization === undefined) {
-        if (anonymousAuth && anonymousPaths?.includes(path) !== false) return anonymous;
+        if (anonymousAuth && path !== undefined && anonymousPaths?.includes(path) !== false) return anonymous;
         throw unauthorized();
       }
       const token = /^Bearer +(\S+) *$/i.exec(authorization)?.[1];

@@ -12,8 +12,8 @@ export interface Credentials {
   readonly certificate: ClientCertificate | undefined;
   /** The value of the Authorization header. */
   readonly authorization: string | undefined;
-  /** The path that is asked for; empty for a gRPC call. */
-  readonly path: string;
+  /** The requested path. Undefined for a gRPC call, which is never anonymous. */
+  readonly path: string | undefined;
 }
 
 /** @throws ApiError Unauthorized for a certificate of an unknown authority, unless there is another credential beside it. */
@@ -30,5 +30,5 @@ export function requestCredentials(request: HttpRequest, frontProxies: FrontProx
 
 /** A certificate that no trusted authority signed counts as none. */
 export function callCredentials(context: CallContext): Credentials {
-  return { certificate: context.clientCertificate, authorization: context.metadata('authorization'), path: '' };
+  return { certificate: context.clientCertificate, authorization: context.metadata('authorization'), path: undefined };
 }

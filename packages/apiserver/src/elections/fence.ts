@@ -6,10 +6,12 @@
  *   2. no candidate of that election is older, so the key is the leader's, and
  *   3. the key's lease was granted by the writer's own identity.
  * A write without a fence happens only if its identity stands in no election (no key below its campaigns prefix).
- * Both are compares, so they hold on every API server, and also when the write would change nothing.
+ * Under impersonation the writer is the authenticated user, and without a fence neither user may be a candidate.
+ * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
 import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 import { campaignsPrefix, electionPrefix, leaseOwnerKey, parseCandidateKey } from './keys.ts';
 
@@ -26,8 +28,11 @@ export interface FencedWrite {
 }
 
 /** @throws ApiError BadRequest when the fence's key is no candidate's key. */
-export function fenceGuard(identity: string, fence: Fence | undefined, write: FencedWrite): Guard {
-  return fence ? leads(identity, fence, write) : campaignsNowhere(identity, write);
+export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
+  const identity = electionIdentity(requester);
+  if (fence) return [leads(identity, fence, write)];
+  const own = campaignsNowhere(identity, write);
+  return requester.impersonator ? [own, campaignsNowhere(requester.user.name, write)] : [own];
 }
 
 function leads(identity: string, { key, createRevision }: Fence, { resource, name }: FencedWrite): Guard {

@@ -1,6 +1,5 @@
-/** Impersonation (`kubectl --as`): a user needs the verb `impersonate` for each name, group and other attribute that it takes over. */
+/** Impersonation (`kubectl --as`): a user needs the verb `impersonate` for each name, group and other attribute that it assumes. */
 import { badRequest } from '@flotilla/api';
-import type { HttpRequest } from '@flotilla/wire';
 import type { ResourceAttributes } from '../request/attributes.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
 import { authorize } from '../authorization/authorize.ts';
@@ -10,43 +9,35 @@ import { type DistinctHeaders, headerExtra } from '../request/header-extra.ts';
 const authenticatedGroup = 'system:authenticated';
 const unauthenticatedGroup = 'system:unauthenticated';
 
-interface Wish {
-  readonly name: string;
-  readonly uid: string;
-  readonly groups: readonly string[];
-  readonly extra: Readonly<Record<string, readonly string[]>>;
+/** @param name in lower case. */
+export function isImpersonationHeader(name: string): boolean {
+  return name.startsWith('impersonate-');
 }
 
-/** The user as whom the request runs: the caller, or the user that the caller impersonates. @throws ApiError Forbidden, BadRequest. */
-export function actingUser(
+/** The user that the headers name, if the caller may impersonate it. @throws ApiError Forbidden, BadRequest. */
+export async function impersonate(
   authorizer: Authorizer,
   caller: User,
-  request: HttpRequest,
+  headers: DistinctHeaders,
   signal: AbortSignal,
-): User | Promise<User> {
-  for (const header in request.headers) if (header.startsWith('impersonate-')) return impersonated();
-  return caller;
-
-  async function impersonated(): Promise<User> {
-    const wish = wishOf(request.headersDistinct);
-    if (wish.name === '') {
-      throw badRequest('requested groups, a uid or extra fields without impersonating a user');
-    }
-    for (const attributes of rightsFor(wish)) await authorize(authorizer, caller, attributes, signal);
-    const account = accountOfUserName(wish.name);
-    const groups = wish.groups.length === 0 && account ? accountGroups(account.namespace) : wish.groups;
-    const known = groups.includes(authenticatedGroup) || groups.includes(unauthenticatedGroup);
-    const own = wish.name === anonymous.name ? unauthenticatedGroup : authenticatedGroup;
-    return {
-      name: wish.name,
-      groups: known ? groups : [...groups, own],
-      ...(wish.uid !== '' && { uid: wish.uid }),
-      ...(Object.keys(wish.extra).length > 0 && { extra: wish.extra }),
-    };
-  }
+): Promise<User> {
+  const requested = requestedUser(headers);
+  const { name, uid, extra } = requested;
+  if (name === '') throw badRequest('requested groups, a uid or extra fields without impersonating a user');
+  for (const attributes of requiredPermissions(requested)) await authorize(authorizer, caller, attributes, signal);
+  const account = accountOfUserName(name);
+  const groups = requested.groups.length === 0 && account ? accountGroups(account.namespace) : requested.groups;
+  const hasImplicitGroup = groups.includes(authenticatedGroup) || groups.includes(unauthenticatedGroup);
+  const implicitGroup = name === anonymous.name ? unauthenticatedGroup : authenticatedGroup;
+  return {
+    name,
+    groups: hasImplicitGroup ? groups : [...groups, implicitGroup],
+    ...(uid !== '' && { uid }),
+    ...(Object.keys(extra).length > 0 && { extra }),
+  };
 }
 
-function wishOf(headers: DistinctHeaders): Wish {
+function requestedUser(headers: DistinctHeaders): Required<User> {
   const first = (name: string): string => headers[name]?.[0] ?? '';
   return {
     name: first('impersonate-user'),
@@ -56,8 +47,8 @@ function wishOf(headers: DistinctHeaders): Wish {
   };
 }
 
-function rightsFor({ name, uid, groups, extra }: Wish): readonly ResourceAttributes[] {
-  const right = (resource: string, more: Partial<ResourceAttributes>): ResourceAttributes => {
+function requiredPermissions({ name, uid, groups, extra }: Required<User>): readonly ResourceAttributes[] {
+  const permission = (resource: string, more: Partial<ResourceAttributes>): ResourceAttributes => {
     return {
       type: 'resource',
       verb: 'impersonate',
@@ -72,11 +63,11 @@ function rightsFor({ name, uid, groups, extra }: Wish): readonly ResourceAttribu
   const identity = { group: 'authentication.k8s.io' };
   const account = accountOfUserName(name);
   return [
-    account ? right('serviceaccounts', account) : right('users', { name }),
-    ...groups.map((group) => right('groups', { name: group })),
+    account ? permission('serviceaccounts', account) : permission('users', { name }),
+    ...groups.map((group) => permission('groups', { name: group })),
     ...Object.entries(extra).flatMap(([key, values]) =>
-      values.map((value) => right('userextras', { ...identity, subresource: key, name: value })),
+      values.map((value) => permission('userextras', { ...identity, subresource: key, name: value })),
     ),
-    ...(uid === '' ? [] : [right('uids', { ...identity, name: uid })]),
+    ...(uid === '' ? [] : [permission('uids', { ...identity, name: uid })]),
   ];
 }

@@ -106,6 +106,8 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     return {
       headers: headersOf(flow, level),
       hold(bytes) {
+        // The client has gone while its request was served, and nothing would release these bytes.
+        if (!isTaken) return;
         if (level.heldBytes > 0 && level.heldBytes + bytes > heldMaxBytes) throw refused();
         held += bytes;
         level.heldBytes += bytes;

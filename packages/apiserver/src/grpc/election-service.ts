@@ -15,7 +15,9 @@ import {
   clampInteger,
   type v3electionpb,
 } from '@flotilla/wire';
-import type { Identify, IdentifyCandidate } from '../request/user.ts';
+import { electionPath, electionsPath } from '../request/attributes.ts';
+import { electionIdentity } from '../request/user.ts';
+import type { FilteredCalls, NonResourceRequest } from './filtered-calls.ts';
 import type { StoreWatch } from '../cache/store-watch.ts';
 import type { StandingWatches } from '../registry/standing-watches.ts';
 import { campaignKey, candidateKey, electionName, electionPrefix } from '../elections/keys.ts';
@@ -32,78 +34,80 @@ export interface ElectionOptions {
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
   readonly standing: StandingWatches;
-  /** Returns the caller's name, if the caller may campaign in the election. */
-  readonly campaigner: IdentifyCandidate;
-  /** Returns the caller's name, if the caller may see the leader. */
-  readonly observer: Identify;
+  readonly calls: FilteredCalls;
+}
+
+const observing = { verb: 'get', path: electionsPath };
+
+function campaigning(election: Uint8Array | null | undefined): NonResourceRequest {
+  return { verb: 'campaign', path: electionPath(Buffer.from(election ?? '').toString()) };
 }
 
 export function electionHandlers(options: ElectionOptions): Handlers<typeof flotillaElectionService> {
-  const { client, storeWatch, campaigner, observer } = options;
+  const { client, storeWatch, calls } = options;
   return {
-    async Campaign(request, context) {
-      const candidate = candidateOf(await campaigner(context, request.name), request.name, toId(request.lease));
-      await checkOwner(client, candidate.lease, candidate.identity, context);
-      const createRevision = await enter(client, candidate, request.value, context);
-      const elected = await awaitElection(options, candidate, createRevision, context);
-      if (!elected) {
-        // The caller left while waiting. Withdraw its key, so that an absent candidate cannot become leader.
-        await withdraw(client, candidate, createRevision);
-        throw new RpcError(StatusCode.CANCELLED, 'context canceled');
-      }
-      return {
-        header: headerOf(elected.header),
-        leader: { name: request.name, key: Buffer.from(candidate.key), rev: createRevision, lease: request.lease },
-      };
-    },
+    Campaign: (request, context) =>
+      calls.unary(context, { ...campaigning(request.name), isLongRunning: true }, async (requester) => {
+        const candidate = candidateOf(electionIdentity(requester), request.name, toId(request.lease));
+        await checkOwner(client, candidate.lease, candidate.identity, context);
+        const createRevision = await enter(client, candidate, request.value, context);
+        const elected = await awaitElection(options, candidate, createRevision, context);
+        if (!elected) {
+          // The caller left while waiting. Withdraw its key, so that an absent candidate cannot become leader.
+          await withdraw(client, candidate, createRevision);
+          throw new RpcError(StatusCode.CANCELLED, 'context canceled');
+        }
+        return {
+          header: headerOf(elected.header),
+          leader: { name: request.name, key: Buffer.from(candidate.key), rev: createRevision, lease: request.lease },
+        };
+      }),
 
-    async Proclaim(request, context) {
-      const { candidate, createRevision } = await leaderKeyOf(request.leader, (election) =>
-        campaigner(context, election),
-      );
-      await checkOwner(client, candidate.lease, candidate.identity, context);
-      const { header, succeeded } = await storeCall(() =>
-        client.kv.txn(
-          {
-            compare: [{ key: candidate.key, target: 'createRevision', result: 'equal', operand: createRevision }],
-            success: [{ type: 'put', key: candidate.key, value: request.value, lease: candidate.lease }],
-          },
-          limitsOf(context),
-        ),
-      );
-      if (!succeeded) throw new RpcError(StatusCode.UNKNOWN, 'election: not leader');
-      return { header: headerOf(header) };
-    },
+    Proclaim: (request, context) =>
+      calls.unary(context, campaigning(request.leader?.name), async (requester) => {
+        const { candidate, createRevision } = leaderKeyOf(request.leader, electionIdentity(requester));
+        await checkOwner(client, candidate.lease, candidate.identity, context);
+        const { header, succeeded } = await storeCall(() =>
+          client.kv.txn(
+            {
+              compare: [{ key: candidate.key, target: 'createRevision', result: 'equal', operand: createRevision }],
+              success: [{ type: 'put', key: candidate.key, value: request.value, lease: candidate.lease }],
+            },
+            limitsOf(context),
+          ),
+        );
+        if (!succeeded) throw new RpcError(StatusCode.UNKNOWN, 'election: not leader');
+        return { header: headerOf(header) };
+      }),
 
-    async Leader(request, context) {
-      await observer(context);
-      const found = await storeCall(() => oldest(client, electionName(request.name), context));
-      const leader = found.kvs[0];
-      if (!leader) throw new RpcError(StatusCode.UNKNOWN, 'election: no leader');
-      return { header: headerOf(found.header), kv: wireKeyValue(leader) };
-    },
-
-    async *Observe(request, context) {
-      await observer(context);
-      const name = electionName(request.name);
-      let told = 0;
-      for await (const _ of prefixChanges(storeWatch, electionPrefix(name), context.signal)) {
-        const found = await storeCall(() => oldest(client, name, context));
+    Leader: (request, context) =>
+      calls.unary(context, observing, async () => {
+        const found = await storeCall(() => oldest(client, electionName(request.name), context));
         const leader = found.kvs[0];
-        if (!leader || leader.modRevision === told) continue;
-        told = leader.modRevision;
-        yield { header: headerOf(found.header), kv: wireKeyValue(leader) };
-      }
-    },
+        if (!leader) throw new RpcError(StatusCode.UNKNOWN, 'election: no leader');
+        return { header: headerOf(found.header), kv: wireKeyValue(leader) };
+      }),
 
-    async Resign(request, context) {
-      const { candidate, createRevision } = await leaderKeyOf(request.leader, (election) =>
-        campaigner(context, election),
-      );
-      await checkOwner(client, candidate.lease, candidate.identity, context);
-      const header = await storeCall(() => withdraw(client, candidate, createRevision));
-      return { header: headerOf(header) };
-    },
+    Observe: (request, context) =>
+      calls.stream(context, observing, async function* () {
+        const name = electionName(request.name);
+        let sentRevision = 0;
+        for await (const _ of prefixChanges(storeWatch, electionPrefix(name), context.signal)) {
+          const found = await storeCall(() => oldest(client, name, context));
+          const leader = found.kvs[0];
+          if (!leader || leader.modRevision === sentRevision) continue;
+          sentRevision = leader.modRevision;
+          yield { header: headerOf(found.header), kv: wireKeyValue(leader) };
+        }
+      }),
+
+    Resign: (request, context) =>
+      calls.unary(context, campaigning(request.leader?.name), async (requester) => {
+        const { candidate, createRevision } = leaderKeyOf(request.leader, electionIdentity(requester));
+        await checkOwner(client, candidate.lease, candidate.identity, context);
+        const header = await storeCall(() => withdraw(client, candidate, createRevision));
+        return { header: headerOf(header) };
+      }),
   };
 }
 
@@ -113,13 +117,13 @@ function candidateOf(identity: string, nameBytes: Uint8Array, lease: bigint): Ca
 }
 
 /** @throws RpcError INVALID_ARGUMENT for a key that is not the candidate's own. */
-async function leaderKeyOf(
+function leaderKeyOf(
   leader: v3electionpb.ILeaderKey | null | undefined,
-  identify: (election: Uint8Array) => Promise<string>,
-): Promise<{ candidate: Candidate; createRevision: number }> {
+  identity: string,
+): { candidate: Candidate; createRevision: number } {
   if (!leader) throw new RpcError(StatusCode.INVALID_ARGUMENT, '"leader" field must be provided');
   const name = leader.name ?? new Uint8Array();
-  const candidate = candidateOf(await identify(name), name, toId(leader.lease));
+  const candidate = candidateOf(identity, name, toId(leader.lease));
   if (Buffer.from(leader.key ?? '').toString() !== candidate.key) {
     throw new RpcError(StatusCode.INVALID_ARGUMENT, `flotilla: the leader's key must be ${candidate.key}`);
   }
@@ -211,9 +215,8 @@ function wireKeyValue(kv: KeyValue): NonNullable<v3electionpb.ILeaderResponse['k
 }
 
 /**
- * Notifies a reader of changes below a prefix: once at the start, then after each change.
  * Yields at once, and again whenever something below the prefix changed since the last yield; ends with the signal.
- * A reader that reads the store at each turn misses no state, because the subscription stands before the first read.
+ * A caller that reads the store after each yield misses no state, because the subscription precedes the first read.
  */
 async function* prefixChanges(storeWatch: StoreWatch, prefix: string, signal: AbortSignal): AsyncGenerator<void, void> {
   let changed = true;

@@ -16,55 +16,60 @@ import {
   toId,
 } from '@flotilla/wire';
 import { OperatingError } from '@flotilla/base';
-import type { Identify } from '../request/user.ts';
+import { electionsPath } from '../request/attributes.ts';
+import { electionIdentity } from '../request/user.ts';
+import type { FilteredCalls } from './filtered-calls.ts';
 import { leaseHex, leaseOwnerKey } from '../elections/keys.ts';
 
-export function leaseHandlers(client: EtcdClient, leaseHolder: Identify): Handlers<typeof flotillaLeaseService> {
+export function leaseHandlers(client: EtcdClient, calls: FilteredCalls): Handlers<typeof flotillaLeaseService> {
+  const permission = { verb: 'lease', path: electionsPath };
   return {
-    async LeaseGrant(request, context) {
-      const identity = await leaseHolder(context);
-      const granted = await storeCall(() =>
-        client.lease.grant({ ttlSeconds: clampInteger(request.TTL), id: toId(request.ID) }, limitsOf(context)),
-      );
-      await storeCall(() =>
-        client.kv.put(
-          { key: leaseOwnerKey(leaseHex(granted.id)), value: identity, lease: granted.id },
-          limitsOf(context),
-        ),
-      );
-      return { header: headerOf(granted.header), ID: fromId(granted.id), TTL: granted.ttlSeconds };
-    },
+    LeaseGrant: (request, context) =>
+      calls.unary(context, permission, async (requester) => {
+        const granted = await storeCall(() =>
+          client.lease.grant({ ttlSeconds: clampInteger(request.TTL), id: toId(request.ID) }, limitsOf(context)),
+        );
+        const owner = {
+          key: leaseOwnerKey(leaseHex(granted.id)),
+          value: electionIdentity(requester),
+          lease: granted.id,
+        };
+        await storeCall(() => client.kv.put(owner, limitsOf(context)));
+        return { header: headerOf(granted.header), ID: fromId(granted.id), TTL: granted.ttlSeconds };
+      }),
 
-    async LeaseRevoke(request, context) {
-      const id = toId(request.ID);
-      const header = await checkOwner(client, id, await leaseHolder(context), context);
-      await storeCall(() => client.lease.revoke(id, limitsOf(context)));
-      return { header: headerOf(header) };
-    },
-
-    async *LeaseKeepAlive(requests, context) {
-      const identity = await leaseHolder(context);
-      // A lease's owner never changes, and an id is not reused while its stream is open.
-      const own = new Set<bigint>();
-      for await (const request of requests) {
+    LeaseRevoke: (request, context) =>
+      calls.unary(context, permission, async (requester) => {
         const id = toId(request.ID);
-        if (!own.has(id) && (await ownsLease(client, id, identity, context))) own.add(id);
-        yield own.has(id) ? await renew(client, id, context) : { ID: request.ID, TTL: 0 };
-      }
-    },
+        const header = await checkOwner(client, id, electionIdentity(requester), context);
+        await storeCall(() => client.lease.revoke(id, limitsOf(context)));
+        return { header: headerOf(header) };
+      }),
 
-    async LeaseTimeToLive(request, context) {
-      const id = toId(request.ID);
-      await checkOwner(client, id, await leaseHolder(context), context);
-      const answer = await storeCall(() => client.lease.timeToLive(id, { ...limitsOf(context), keys: request.keys }));
-      return {
-        header: headerOf(answer.header),
-        ID: request.ID,
-        TTL: answer.ttlSeconds,
-        grantedTTL: answer.grantedTtlSeconds,
-        keys: [...answer.keys],
-      };
-    },
+    LeaseKeepAlive: (requests, context) =>
+      calls.stream(context, permission, async function* (requester) {
+        // A lease's owner never changes, and an id is not reused while its stream is open.
+        const own = new Set<bigint>();
+        for await (const request of requests) {
+          const id = toId(request.ID);
+          if (!own.has(id) && (await ownsLease(client, id, electionIdentity(requester), context))) own.add(id);
+          yield own.has(id) ? await renew(client, id, context) : { ID: request.ID, TTL: 0 };
+        }
+      }),
+
+    LeaseTimeToLive: (request, context) =>
+      calls.unary(context, permission, async (requester) => {
+        const id = toId(request.ID);
+        await checkOwner(client, id, electionIdentity(requester), context);
+        const lease = await storeCall(() => client.lease.timeToLive(id, { ...limitsOf(context), keys: request.keys }));
+        return {
+          header: headerOf(lease.header),
+          ID: request.ID,
+          TTL: lease.ttlSeconds,
+          grantedTTL: lease.grantedTtlSeconds,
+          keys: [...lease.keys],
+        };
+      }),
   };
 }
 
@@ -116,10 +121,7 @@ export function headerOf(header: ResponseHeader): etcdserverpb.IResponseHeader {
   };
 }
 
-/**
- * Failures of the store, as the caller of a gRPC service sees them: with the store's own status and text.
- * Runs a call on the store; its failures become RpcErrors.
- */
+/** Runs a call on the store. Its errors become RpcErrors with the store's own code and message. */
 export async function storeCall<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();

@@ -1,6 +1,5 @@
 /**
- * `flotilla.v1.Resources`: the registry's verbs over gRPC. The same objects, options and failures as over REST; only what
- * carries them differs.
+ * `flotilla.v1.Resources`: the registry's verbs over gRPC, with the same objects, options and errors as over REST.
  */
 import { setMaxListeners } from 'node:events';
 import {
@@ -13,9 +12,7 @@ import {
   groupDiscoveryList,
   methodNotAllowed,
   resourceOf,
-  servesVerb,
   timeout,
-  unknownResource,
 } from '@flotilla/api';
 import { startTimer } from '@flotilla/base';
 import {
@@ -26,78 +23,188 @@ import {
   type resourcesService,
   clampInteger,
 } from '@flotilla/wire';
-import { type RequestAttributes, type RequestVerb, requestAttributes } from '../request/attributes.ts';
-import type { User } from '../request/user.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import type { Fence } from '../elections/fence.ts';
-import type { AuditedRequest, Auditor } from '../audit/auditor.ts';
-import type { FlowControl, FlowRequest } from '../flow-control/flow-control.ts';
-import { type Seat, creationsWidth, listWidth } from '../flow-control/seat.ts';
-import { failureOf } from '../request/failure.ts';
+import { type Authorized, type FilteredCall, FilteredRequest } from '../filters/chain.ts';
+import { type Seat, creationsWidth } from '../flow-control/seat.ts';
 import { fieldValidationOf } from '../http/query.ts';
 import { bookmarkObject, bytesIn } from '../http/render.ts';
-import { type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import { listObject } from '../registry/list.ts';
-import type { Registry } from '../registry/registry.ts';
+import { type Write, type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
+import type { RequestVerb } from '../request/attributes.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
-import { rpcErrorOf } from './api-call.ts';
-import type { Admission } from './calls.ts';
-import { type Ref, auditedCall, misdirectedCall } from './audited-call.ts';
-import type { Callers } from './callers.ts';
+import { statusOf } from './errors.ts';
+import type { FilteredCalls } from './filtered-calls.ts';
+import { type ResourceInfo, type ResourceMessage, type ServedResources, resourceResolver } from './resource-info.ts';
 
-export interface ResourcesServiceOptions {
-  readonly registry: Registry;
-  /** The failure of a call for a resource that is not served. */
-  missing(): Error;
+export interface ResourcesService extends ServedResources {
+  readonly calls: FilteredCalls;
   readonly dispatch: Dispatch;
-  readonly callers: Callers;
-  readonly flow: FlowControl;
-  /** The groups that are served besides the core group, by whatever server. Clients reach those of aggregated servers over REST. */
-  named(): readonly GroupDiscovery[];
-  /** Undefined: there is no audit log. */
-  readonly auditor: Auditor | undefined;
-  readonly seat: Admission['seat'];
-  /** Time that a call other than a watch may take, milliseconds. */
+  /** The API groups other than core, including aggregated ones, which clients reach over REST. */
+  namedGroups(): readonly GroupDiscovery[];
+  /** Timeout of every call but a watch. */
   readonly requestTimeoutMs: number;
-  readonly onBug: (error: unknown) => void;
 }
 
-interface Located {
-  readonly target: Target;
-  readonly subresource: string;
+export function resourcesHandlers(service: ResourcesService): Handlers<typeof resourcesService> {
+  return {
+    Get: unary(service, 'get', get),
+    List: unary(service, 'list', list),
+    Watch: (message, context) => watch(service, message, context),
+    Create: unary(service, 'create', create),
+    CreateMany: ({ requests }, context) =>
+      withTimeout(service, context, (timed) => createMany(service, requests, timed)),
+    Update: unary(service, 'update', update),
+    Patch: unary(service, 'patch', patch),
+    Delete: unary(service, 'delete', remove),
+    Discover: (_, context) => service.calls.unary(context, { verb: 'get', path: '/apis' }, () => discover(service)),
+  };
 }
 
-interface Caller {
-  readonly user: User;
+/** An authenticated call with a deadline. */
+interface TimedCall {
+  readonly call: FilteredCall;
+  /** Aborted when the client disconnects, or with the reason `timedOut`. */
   readonly signal: AbortSignal;
-  readonly seat: Seat;
-  readonly audited: AuditedRequest | undefined;
 }
 
-/** The call in which a request runs: its own, or one that it shares with others. */
-interface Frame {
-  readonly context: CallContext;
-  /** Aborted when the client goes away, and with the reason `timeIsOver` when the call has taken too long. */
+/** What a handler gets once its request has passed the filters. */
+interface ResourceCall extends Authorized<ResourceInfo> {
   readonly signal: AbortSignal;
-  /** The seat of a request. @throws ApiError TooManyRequests. */
-  enter(request: FlowRequest): Seat | Promise<Seat>;
+  readonly seat: Seat | undefined;
 }
 
-const timeIsOver = new DOMException('The time of the call is over', 'TimeoutError');
+interface Result<Response> {
+  /** The HTTP status of the same request over REST, for the audit log and the metrics. Default: 200. */
+  readonly code?: number;
+  readonly response: Response;
+}
 
-type Work<T> = (located: Located, caller: Caller) => Promise<T>;
+type Handler<Message, Response> = (
+  service: ResourcesService,
+  message: Message,
+  call: ResourceCall,
+) => Promise<Result<Response>>;
+type ObjectResult = Promise<Result<flotilla.v1.IObjectResponse>>;
 
-/** The fields by which the messages name their objects. */
-interface Asked {
-  readonly ref?: Ref;
-  readonly field_selector?: string;
-  readonly label_selector?: string;
+const timedOut = new DOMException('The call timed out', 'TimeoutError');
+
+function unary<Message extends ResourceMessage, Response>(
+  service: ResourcesService,
+  verb: RequestVerb,
+  handle: Handler<Message, Response>,
+): (message: Message, context: CallContext) => Promise<Response> {
+  return (message, context) =>
+    withTimeout(service, context, (timed) => {
+      const request = new FilteredRequest(timed.call, resourceResolver(service, verb, message));
+      return serve(service, request, timed, (call) => handle(service, message, call));
+    });
+}
+
+async function withTimeout<T>(
+  { calls, requestTimeoutMs }: ResourcesService,
+  context: CallContext,
+  work: (timed: TimedCall) => Promise<T>,
+): Promise<T> {
+  const controller = new AbortController();
+  const follow = (): void => controller.abort(context.signal.reason);
+  if (context.signal.aborted) follow();
+  context.signal.addEventListener('abort', follow);
+  const timer = startTimer(requestTimeoutMs, () => controller.abort(timedOut), { unref: true });
+  try {
+    return await work({ call: await calls.authenticated(context), signal: controller.signal });
+  } finally {
+    timer.cancel();
+    context.signal.removeEventListener('abort', follow);
+  }
+}
+
+/** Runs a request through the filters and its handler. @throws RpcError. */
+async function serve<Response>(
+  { calls }: ResourcesService,
+  request: FilteredRequest<ResourceInfo>,
+  { call, signal }: TimedCall,
+  handle: (call: ResourceCall) => Promise<Result<Response>>,
+): Promise<Response> {
+  try {
+    const { user, impersonator, info, audited } = await request.run();
+    const { code = 200, response } = await handle({ user, impersonator, info, audited, signal, seat: call.seat });
+    request.complete(code);
+    return response;
+  } catch (error) {
+    const isLate = signal.reason === timedOut;
+    throw calls.fail(request, isLate ? timeout('request did not complete within the allotted timeout', 1) : error);
+  }
+}
+
+async function get({ dispatch }: ResourcesService, message: flotilla.v1.GetRequest, call: ResourceCall): ObjectResult {
+  const { target, subresource } = call.info;
+  return { response: objectResponse(await dispatch.get(target, subresource, message.resource_version, call), call) };
+}
+
+async function list(
+  { dispatch }: ResourcesService,
+  message: flotilla.v1.ListRequest,
+  call: ResourceCall,
+): Promise<Result<flotilla.v1.IListResponse>> {
+  const { target } = call.info;
+  const options = {
+    resourceVersion: message.resource_version,
+    resourceVersionMatch: message.resource_version_match,
+    labelSelector: message.label_selector,
+    fieldSelector: message.field_selector,
+    limit: Math.max(0, clampInteger(message.limit)),
+    continue: message.continue,
+    sendInitialEvents: undefined,
+  };
+  const page = await dispatch.list(target, options, call);
+  call.audited?.answered(() => listObject(target.kind, page));
+  call.seat?.hold(page.versions.reduce((sum, { bytes }) => sum + bytes.length, 0));
+  return {
+    response: {
+      resource_version: String(page.revision),
+      continue: page.continue,
+      remaining_item_count: page.remainingItemCount ?? 0,
+      items: page.versions.map((version) => bytesIn(target.kind, version)),
+    },
+  };
+}
+
+/** Does not use `calls.stream`: a second generator would add promises to each event of each watcher. */
+async function* watch(
+  service: ResourcesService,
+  message: flotilla.v1.WatchRequest,
+  context: CallContext,
+): AsyncGenerator<flotilla.v1.IWatchResponse | Encoded, void> {
+  const { calls, registry } = service;
+  const request = new FilteredRequest(await calls.authenticated(context), resourceResolver(service, 'watch', message));
+  try {
+    const { user, impersonator, info, audited } = await request.run();
+    const options = {
+      resourceVersion: message.resource_version,
+      resourceVersionMatch: message.resource_version_match,
+      labelSelector: message.label_selector,
+      fieldSelector: message.field_selector,
+      allowWatchBookmarks: message.allow_watch_bookmarks,
+      bookmarksAtOnce: true,
+      sendInitialEvents: message.send_initial_events ? true : undefined,
+      timeoutSeconds: Math.max(0, clampInteger(message.timeout_seconds)),
+    };
+    const batches = await registry.watch(info.target, options, { user, impersonator, signal: context.signal });
+    audited?.started(200);
+    // Send the response headers now, so that the client knows that its watch is established.
+    yield { events: [] };
+    for await (const outputs of batches) yield watchResponse(info.target, outputs);
+  } catch (error) {
+    throw calls.failStream(request, error, context);
+  } finally {
+    request.complete(200);
+  }
 }
 
 /** The fields that all write messages have. */
-interface WriteRequest {
-  readonly ref?: Ref;
+interface WriteMessage {
   readonly fence?: flotilla.v1.IFence | null;
   readonly field_validation?: string | null;
   readonly dry_run?: boolean | null;
@@ -105,265 +212,104 @@ interface WriteRequest {
   readonly force?: boolean | null;
 }
 
-export function resourcesHandlers(options: ResourcesServiceOptions): Handlers<typeof resourcesService> {
-  const { registry, dispatch, callers, flow, auditor, seat, onBug } = options;
-
-  /** @throws ApiError for a request that nothing serves, which the audit log is told of. */
-  const served = (verb: RequestVerb, { ref }: Asked, user: User, context: CallContext): Located => {
-    try {
-      const located = locate(options, ref);
-      const { target, subresource } = located;
-      if (!servesVerb(target.kind, subresource, verb)) throw methodNotAllowed(resourceOf(target), verb);
-      return located;
-    } catch (error) {
-      const { code, status } = failureOf(error).error;
-      auditor?.begin(misdirectedCall(user, verb, ref, context))?.complete(code, status);
-      throw error;
-    }
-  };
-
-  /** Locates and authorises a request, and tells the audit log about it. @throws whatever refuses it. */
-  const serve = async <T>(verb: RequestVerb, request: Asked, frame: Frame, work: Work<T>): Promise<T> => {
-    const { context, signal } = frame;
-    let audited: AuditedRequest | undefined;
-    try {
-      const user = await callers.known(context);
-      const located = served(verb, request, user, context);
-      const { target } = located;
-      const attributes = attributesOf(verb, located, request);
-      audited = auditor?.begin(auditedCall(user, attributes, target.kind, context));
-      const isMutating = verb !== 'get' && verb !== 'list';
-      const width = verb === 'list' ? listWidth(registry.count(target.kind), 0) : 1;
-      const own = await frame.enter({ user, attributes, isMutating, width });
-      const { reason } = await callers.allowed(context, attributes);
-      audited?.allowed(reason);
-      const answer = await work(located, { user, signal, seat: own, audited });
-      audited?.complete(200);
-      return answer;
-    } catch (error) {
-      const isLate = signal.reason === timeIsOver;
-      const told = isLate ? timeout('request did not complete within the allotted timeout', 1) : error;
-      const { error: refusal } = failureOf(told);
-      audited?.complete(refusal.code, refusal.status);
-      throw told;
-    }
-  };
-
-  /** Runs `work` in the frame of a call: its time is bounded, and it takes one seat. @throws RpcError. */
-  const inFrame = async <T>(context: CallContext, work: (frame: Frame) => Promise<T>): Promise<T> => {
-    const end = new AbortController();
-    const follow = (): void => end.abort(context.signal.reason);
-    if (context.signal.aborted) follow();
-    context.signal.addEventListener('abort', follow);
-    const timer = startTimer(options.requestTimeoutMs, () => end.abort(timeIsOver), { unref: true });
-    try {
-      const enter: Frame['enter'] = (request) => seat(context, () => flow.enter(request, context.signal));
-      return await work({ context, signal: end.signal, enter });
-    } catch (error) {
-      throw rpcErrorOf(error, onBug);
-    } finally {
-      timer.cancel();
-      context.signal.removeEventListener('abort', follow);
-    }
-  };
-
-  const call = <T>(verb: RequestVerb, request: Asked, context: CallContext, work: Work<T>): Promise<T> =>
-    inFrame(context, (frame) => serve(verb, request, frame, work));
-
-  const writing =
-    (
-      operation: 'create' | 'update' | 'patch',
-      request: WriteRequest,
-      bytes: Uint8Array | null | undefined,
-      contentType = '',
-    ): Work<flotilla.v1.IObjectResponse> =>
-    async ({ target, subresource }, caller) => {
-      const at = operation === 'create' && subresource === '' ? { ...target, name: '' } : target;
-      const body = textOf(bytes);
-      caller.audited?.sent(body);
-      // Components name themselves; a caller that does not is recorded by its identity.
-      const fieldManager = request.field_manager || caller.user.name;
-      const force = request.force ?? false;
-      const { answer, json } = await dispatch.write(
-        { operation, target: at, subresource, body, contentType, fieldManager, force },
-        writeContext(request, caller),
-      );
-      return objectResponse(answer, caller, json);
-    };
-
-  const outcomeOf = async (request: flotilla.v1.ICreateRequest, frame: Frame): Promise<flotilla.v1.ICreateOutcome> => {
-    try {
-      return await serve('create', request, frame, writing('create', request, request.object));
-    } catch (thrown) {
-      const { error, isBug } = failureOf(thrown);
-      if (isBug) onBug(thrown);
-      return { refusal: Buffer.from(JSON.stringify(error.status)) };
-    }
-  };
-
-  return {
-    Get: (request, context) =>
-      call('get', request, context, async ({ target, subresource }, caller) =>
-        objectResponse(await dispatch.get(target, subresource, request.resource_version, caller), caller),
-      ),
-
-    List: (request, context) =>
-      call('list', request, context, async ({ target }, caller) => {
-        const list = await dispatch.list(
-          { ...target, name: '' },
-          {
-            resourceVersion: request.resource_version,
-            resourceVersionMatch: request.resource_version_match,
-            labelSelector: request.label_selector,
-            fieldSelector: request.field_selector,
-            limit: Math.max(0, clampInteger(request.limit)),
-            continue: request.continue,
-            sendInitialEvents: undefined,
-          },
-          caller,
-        );
-        caller.audited?.answered(() => listObject(target.kind, list));
-        caller.seat.hold(list.versions.reduce((sum, { bytes }) => sum + bytes.length, 0));
-        return {
-          resource_version: String(list.revision),
-          continue: list.continue,
-          remaining_item_count: list.remainingItemCount ?? 0,
-          items: list.versions.map((version) => bytesIn(target.kind, version)),
-        };
-      }),
-
-    async *Watch(request, context) {
-      let audited: AuditedRequest | undefined;
-      let failure: Status | undefined;
-      try {
-        const user = await callers.known(context);
-        const located = served('watch', request, user, context);
-        const attributes = attributesOf('watch', located, request);
-        audited = auditor?.begin(auditedCall(user, attributes, located.target.kind, context));
-        const { reason } = await callers.allowed(context, attributes);
-        audited?.allowed(reason);
-        const batches = await registry.watch(
-          { ...located.target, name: '' },
-          {
-            resourceVersion: request.resource_version,
-            resourceVersionMatch: request.resource_version_match,
-            labelSelector: request.label_selector,
-            fieldSelector: request.field_selector,
-            allowWatchBookmarks: request.allow_watch_bookmarks,
-            bookmarksAtOnce: true,
-            sendInitialEvents: request.send_initial_events ? true : undefined,
-            timeoutSeconds: Math.max(0, clampInteger(request.timeout_seconds)),
-          },
-          { user, signal: context.signal },
-        );
-        audited?.started(200);
-        // Send the response headers now, so that the client knows that its watch is established.
-        yield { events: [] };
-        for await (const outputs of batches) yield watchResponse(located.target, outputs);
-      } catch (error) {
-        if (!context.signal.aborted) failure = failureOf(error).error.status;
-        throw rpcErrorOf(error, onBug);
-      } finally {
-        audited?.complete(failure?.code ?? 200, failure);
-      }
-    },
-
-    Create: (request, context) => call('create', request, context, writing('create', request, request.object)),
-    Update: (request, context) => call('update', request, context, writing('update', request, request.object)),
-    Patch: (request, context) =>
-      call('patch', request, context, writing('patch', request, request.patch, request.content_type)),
-
-    CreateMany: ({ requests }, context) =>
-      inFrame(context, async (frame) => {
-        const [first] = requests;
-        if (!first) return { outcomes: [] };
-        checkCreations(requests);
-        const user = await callers.known(context);
-        // The transaction of each creation listens to the signal.
-        setMaxListeners(0, frame.signal);
-        // One seat serves all: they are at the same resource, so they have the same priority.
-        const attributes = attributesOf('create', served('create', first, user, context), first);
-        const shared = await frame.enter({
-          user,
-          attributes,
-          isMutating: true,
-          width: creationsWidth(requests.length),
-        });
-        // All begin in the same turn, so their transactions reach the store together and share a record of its log.
-        const seated: Frame = { ...frame, enter: () => shared };
-        const outcomes = requests.map((request) => outcomeOf(request, seated));
-        return { outcomes: await Promise.all(outcomes) };
-      }),
-
-    Delete: (request, context) =>
-      call('delete', request, context, async ({ target, subresource }, caller) => {
-        if (subresource !== '' || target.name === '') throw methodNotAllowed(resourceOf(target), 'delete');
-        const deleteOptions = parseDeleteOptions(textOf(request.options));
-        return objectResponse(await registry.delete(target, deleteOptions, writeContext(request, caller)), caller);
-      }),
-
-    async Discover(_, context) {
-      try {
-        await callers.known(context);
-        const core = groupDiscoveryList(registry.kinds.current.kinds, 'core');
-        const lists = [core, { ...core, items: options.named() }];
-        return { documents: lists.map((list) => Buffer.from(JSON.stringify(list))) };
-      } catch (error) {
-        throw rpcErrorOf(error, onBug);
-      }
-    },
-  };
+function create(service: ResourcesService, message: flotilla.v1.ICreateRequest, call: ResourceCall): ObjectResult {
+  return write(service, message, call, { operation: 'create', body: textOf(message.object), contentType: '' });
 }
 
-/** Creations that one call may hold. */
-const creationsMax = 500;
-
-/** @throws ApiError BadRequest for creations that can't share a call. */
-function checkCreations(requests: readonly flotilla.v1.ICreateRequest[]): void {
-  if (requests.length > creationsMax) throw badRequest(`one call creates at most ${creationsMax} objects`);
-  const places = requests.map(({ ref }) => `${ref?.group ?? ''}/${ref?.resource ?? ''}/${ref?.subresource ?? ''}`);
-  if (new Set(places).size > 1) throw badRequest('the creations of one call must be at the same resource');
+function update(service: ResourcesService, message: flotilla.v1.UpdateRequest, call: ResourceCall): ObjectResult {
+  return write(service, message, call, { operation: 'update', body: textOf(message.object), contentType: '' });
 }
 
-function attributesOf(
-  verb: RequestVerb,
-  { target, subresource }: Located,
-  { field_selector: fieldSelector = '', label_selector: labelSelector = '' }: Asked,
-): RequestAttributes {
-  // These calls ignore the name in their reference. A right to the object of that name must not open the whole collection.
-  const isCollection = verb === 'list' || verb === 'watch' || (verb === 'create' && subresource === '');
-  const asked = isCollection ? { ...target, name: '' } : target;
-  return requestAttributes(verb, { target: asked, subresource, fieldSelector, labelSelector });
+function patch(service: ResourcesService, message: flotilla.v1.PatchRequest, call: ResourceCall): ObjectResult {
+  return write(service, message, call, {
+    operation: 'patch',
+    body: textOf(message.patch),
+    contentType: message.content_type,
+  });
 }
 
-/** @throws ApiError NotFound for a kind or subresource that is not served, BadRequest for a path that can't be. */
-function locate({ registry, missing }: ResourcesServiceOptions, ref: Ref): Located {
-  const { group = '', version = '', resource = '', namespace = '', name = '', subresource = '' } = ref ?? {};
-  const { current } = registry.kinds;
-  const kind = current.byResource({ group: group ?? '', version: version ?? '', resource: resource ?? '' });
-  if (!kind) throw missing();
-  const sub = subresource ?? '';
-  if (sub !== '' && !kind.resource.subresources.some((known) => known.name === sub)) throw unknownResource();
-  const target: Target = { kind, namespace: namespace ?? '', name: name ?? '' };
-  if (!kind.namespaced && target.namespace !== '') throw badRequest(`${kind.plural} have no namespace`);
-  for (const part of [target.namespace, target.name]) {
-    if (part.includes('/') || part === '.' || part === '..')
-      throw badRequest(`invalid path segment ${JSON.stringify(part)}`);
+async function write(
+  { dispatch }: ResourcesService,
+  message: WriteMessage,
+  call: ResourceCall,
+  { operation, body, contentType }: Pick<Write, 'operation' | 'body'> & { readonly contentType: string },
+): ObjectResult {
+  const { target, subresource } = call.info;
+  call.audited?.sent(body);
+  // Components set a field manager. For other clients it is the user name.
+  const fieldManager = message.field_manager || call.user.name;
+  const force = message.force ?? false;
+  const { answer, json, isNew } = await dispatch.write(
+    { operation, target, subresource, body, contentType, fieldManager, force },
+    writeContext(message, call),
+  );
+  return { code: isNew ? 201 : 200, response: objectResponse(answer, call, json) };
+}
+
+async function remove(
+  { registry }: ResourcesService,
+  message: flotilla.v1.DeleteRequest,
+  call: ResourceCall,
+): ObjectResult {
+  const { target, subresource } = call.info;
+  if (subresource !== '' || target.name === '') throw methodNotAllowed(resourceOf(target), 'delete');
+  const options = parseDeleteOptions(textOf(message.options));
+  return { response: objectResponse(await registry.delete(target, options, writeContext(message, call)), call) };
+}
+
+const batchMaxSize = 500;
+
+/** Each creation succeeds or fails by itself. The call fails as a whole only if it gets no seat. @throws RpcError. */
+async function createMany(
+  service: ResourcesService,
+  messages: readonly flotilla.v1.ICreateRequest[],
+  timed: TimedCall,
+): Promise<flotilla.v1.ICreateManyResponse> {
+  const [head] = messages;
+  if (!head) return { outcomes: [] };
+  const requestOf = (message: flotilla.v1.ICreateRequest): FilteredRequest<ResourceInfo> =>
+    new FilteredRequest(timed.call, resourceResolver(service, 'create', message, creationsWidth(messages.length)));
+  const first = requestOf(head);
+  try {
+    checkBatch(messages);
+    // One seat serves all: they address the same resource, so they have the same priority level.
+    await first.queue();
+  } catch (error) {
+    throw service.calls.fail(first, error);
   }
-  if (kind.namespaced && target.name !== '' && target.namespace === '') {
-    throw badRequest('an empty namespace may not be set when a resource name is provided');
-  }
-  return { target, subresource: sub };
+  // The transaction of each creation listens to the signal.
+  setMaxListeners(0, timed.signal);
+  // All start in the same turn, so their transactions reach the store together and share a record of its log.
+  const outcomes = messages.map((message, index) =>
+    serve(service, index === 0 ? first : requestOf(message), timed, (call) => create(service, message, call)).catch(
+      (error: unknown) => ({ refusal: Buffer.from(JSON.stringify(statusOf(error))) }),
+    ),
+  );
+  return { outcomes: await Promise.all(outcomes) };
 }
 
-function writeContext(request: WriteRequest, { user, signal, audited }: Caller): WriteContext {
-  const fieldValidation = fieldValidationOf(request.field_validation ?? '');
+/** @throws ApiError BadRequest for creations that cannot share a call. */
+function checkBatch(messages: readonly flotilla.v1.ICreateRequest[]): void {
+  if (messages.length > batchMaxSize) throw badRequest(`one call creates at most ${batchMaxSize} objects`);
+  const resources = messages.map(({ ref }) => `${ref?.group ?? ''}/${ref?.resource ?? ''}/${ref?.subresource ?? ''}`);
+  if (new Set(resources).size > 1) throw badRequest('the creations of one call must be at the same resource');
+}
+
+function discover({ registry, namedGroups }: ResourcesService): flotilla.v1.IDiscoverResponse {
+  const core = groupDiscoveryList(registry.kinds.current.kinds, 'core');
+  const lists = [core, { ...core, items: namedGroups() }];
+  return { documents: lists.map((document) => Buffer.from(JSON.stringify(document))) };
+}
+
+function writeContext(message: WriteMessage, { user, impersonator, signal, audited }: ResourceCall): WriteContext {
+  const fieldValidation = fieldValidationOf(message.field_validation ?? '');
   return {
     user,
+    impersonator,
     signal,
-    fence: fenceOf(request.fence),
-    dryRun: request.dry_run ?? false,
-    options: givenOptions({ fieldManager: request.field_manager, fieldValidation: request.field_validation }),
+    fence: fenceOf(message.fence),
+    dryRun: message.dry_run ?? false,
+    options: givenOptions({ fieldManager: message.field_manager, fieldValidation: message.field_validation }),
     // Warnings are for people, and gRPC is for components. So the body is not checked for warnings.
     fieldValidation: fieldValidation === 'Warn' ? 'Ignore' : fieldValidation,
     warn: () => undefined,
@@ -380,7 +326,11 @@ function textOf(bytes: Uint8Array | null | undefined): string {
   return bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : '';
 }
 
-function objectResponse(object: KubeObject | Status, { audited }: Caller, json?: Buffer): flotilla.v1.IObjectResponse {
+function objectResponse(
+  object: KubeObject | Status,
+  { audited }: ResourceCall,
+  json?: Buffer,
+): flotilla.v1.IObjectResponse {
   audited?.answered(() => object);
   return { object: json ?? Buffer.from(JSON.stringify(object)) };
 }

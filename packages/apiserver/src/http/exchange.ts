@@ -1,13 +1,12 @@
 /** One request as handlers see it, and what they answer. */
 import type { HttpRequest } from '@flotilla/wire';
 import type { AuditedRequest } from '../audit/auditor.ts';
-import type { User } from '../request/user.ts';
+import type { Requester } from '../request/user.ts';
 
-export interface Exchange {
+export interface Exchange extends Requester {
   readonly request: HttpRequest;
   readonly method: string;
   readonly url: URL;
-  readonly user: User;
   /** Takes the facts about the request for the audit log; undefined where the request is not logged. */
   readonly audited: AuditedRequest | undefined;
   /** Aborted when the client goes away, its time is over, or the server stops. */

@@ -8,11 +8,10 @@ import {
   deleteOptionsModel,
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
-import type { User } from '../request/user.ts';
+import type { Requester } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
-export interface RequestContext {
-  readonly user: User;
+export interface RequestContext extends Requester {
   /** Aborted when the caller goes away or its time is over. */
   readonly signal: AbortSignal;
 }

@@ -7,7 +7,7 @@ import { type KubeObject, type Target, conflict, deepEqual, objectModified, reso
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Draft, draftOf, withRevision } from '../cache/version.ts';
-import { fenceGuard } from '../elections/fence.ts';
+import { fenceGuards } from '../elections/fence.ts';
 import { commit } from '../store/commit.ts';
 import type { Guard } from '../store/guard.ts';
 import { type WriteContext } from './request.ts';
@@ -114,8 +114,11 @@ function changes({ type, object }: Change, current: StoredObject | undefined): b
   return current?.isOutdated === true || !deepEqual(object, current?.object);
 }
 
-function guardsOf(target: Target, { object, guards = [] }: Change, { user, fence }: WriteContext): readonly Guard[] {
-  return [fenceGuard(user.name, fence, { resource: resourceOf(target), name: object.metadata.name }), ...guards];
+function guardsOf(target: Target, { object, guards = [] }: Change, context: WriteContext): readonly Guard[] {
+  return [
+    ...fenceGuards(context, context.fence, { resource: resourceOf(target), name: object.metadata.name }),
+    ...guards,
+  ];
 }
 
 /** @param draft undefined for a deletion. */

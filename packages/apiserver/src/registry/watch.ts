@@ -10,6 +10,7 @@ import { collectionPrefix } from '../store/keys.ts';
 import { selection } from './selection.ts';
 import { selectedOutputs, servedOutputs } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
+import { electionIdentity } from '../request/user.ts';
 
 export interface WatchSources {
   readonly cache: KindCache;
@@ -72,7 +73,7 @@ function limit(
   { cache, standing, clock, random }: WatchSources,
   watcher: Watcher,
   { timeoutSeconds, allowWatchBookmarks, bookmarksAtOnce = false }: WatchOptions,
-  { user, signal }: RequestContext,
+  { signal, ...requester }: RequestContext,
 ): void {
   const asked = timeoutSeconds > 0 ? timeoutSeconds : minTimeoutSeconds * (1 + random());
   const seconds = Math.min(asked, maxTimeoutSeconds);
@@ -82,7 +83,7 @@ function limit(
   if (allowWatchBookmarks) {
     if (bookmarksAtOnce) {
       bookmark();
-      watcher.onEnd(standing.add(user.name, bookmark));
+      watcher.onEnd(standing.add(electionIdentity(requester), bookmark));
     }
     timers.push(clock.every(bookmarkEveryMs, bookmark));
     timers.push(clock.after(Math.max(0, seconds * 1_000 - bookmarkBeforeEndMs), bookmark));

@@ -43,6 +43,18 @@ export interface PathAttributes {
 
 export type Attributes = ResourceAttributes | PathAttributes;
 
+/** What the filter chain needs to know about a request. */
+export interface RequestInfo {
+  readonly attributes: Attributes;
+  /** Such as `v1`; empty for a non-resource URL. */
+  readonly apiVersion: string;
+  /** True if the client decides how long the request lasts. It then takes no seat, and its duration is not measured. */
+  readonly isLongRunning: boolean;
+  readonly isMutating: boolean;
+  /** The number of seats that the request takes; 0 bypasses priority and fairness. */
+  readonly width: number;
+}
+
 /** Elections as a whole: holding leases, asking who leads. The right to do so is a row of the policy like any other. */
 export const electionsPath = '/flotilla/elections';
 

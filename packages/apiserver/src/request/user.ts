@@ -1,5 +1,4 @@
-/** Identifies the caller of a gRPC call. */
-import type { CallContext } from '@flotilla/wire';
+/** Users, and the names and groups by which nodes and ServiceAccounts appear as users. */
 
 export interface User {
   readonly name: string;
@@ -10,6 +9,21 @@ export interface User {
   readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
+export interface Requester {
+  /** The user that the request runs as. */
+  readonly user: User;
+  /** The authenticated user, if it impersonates `user`. */
+  readonly impersonator: User | undefined;
+}
+
+/**
+ * The name that owns the requester's leases, candidacies and fences. It is always the authenticated user: impersonation
+ * lends permissions, but neither takes over another's leadership nor sheds one's own.
+ */
+export function electionIdentity({ user, impersonator }: Requester): string {
+  return (impersonator ?? user).name;
+}
+
 export const anonymous: User = { name: 'system:anonymous', groups: ['system:unauthenticated'] };
 
 /** Every user that showed a credential is in this group too. */
@@ -18,16 +32,6 @@ const authenticatedGroup = 'system:authenticated';
 export function authenticated(name: string, groups: readonly string[], more: Pick<User, 'uid' | 'extra'> = {}): User {
   return { name, groups: groups.includes(authenticatedGroup) ? groups : [...groups, authenticatedGroup], ...more };
 }
-
-export function isAnonymous(user: User): boolean {
-  return user === anonymous;
-}
-
-/** The name of a gRPC call's user. @throws RpcError when there is none, or it may not do this. */
-export type Identify = (context: CallContext) => Promise<string>;
-
-/** As `Identify`, for what concerns one election. */
-export type IdentifyCandidate = (context: CallContext, election: Uint8Array) => Promise<string>;
 
 // Kubelets as users: `system:node:NAME`, in the group of the nodes.
 

@@ -1,44 +1,35 @@
-/**
- * From a request to its answer. The order is fixed: host, credential, limits, authorisation, then the work. A failure of any
- * step is a Status.
- */
+/** Serves a REST request: checks its host, runs the filter chain and the route, and sends the response. Any error becomes a Status. */
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, type Status, timeout } from '@flotilla/api';
 import type { HttpHandler, HttpRequest, HttpResponse } from '@flotilla/wire';
-import type { Authenticator } from '../authentication/authenticator.ts';
 import { requestCredentials } from '../authentication/credentials.ts';
 import type { FrontProxies } from '../authentication/front-proxy/front-proxies.ts';
-import { actingUser } from '../filters/impersonation.ts';
-import type { Authorizer } from '../authorization/authorizer.ts';
-import { authorize } from '../authorization/authorize.ts';
-import type { User } from '../request/user.ts';
-import type { AuditedCall, AuditedRequest, Auditor } from '../audit/auditor.ts';
-import type { FlowControl } from '../flow-control/flow-control.ts';
-import type { Seat } from '../flow-control/seat.ts';
+import {
+  type Authorized,
+  type CallHead,
+  FilteredCall,
+  FilteredRequest,
+  type Filters,
+  type RequestResolver,
+} from '../filters/chain.ts';
+import { isImpersonationHeader } from '../filters/impersonation.ts';
 import { readBody } from '../http/body.ts';
-import { compressed, ownBytes, sendStream, sendWhole } from '../http/send.ts';
-import { failureOf, plainFailure } from '../request/failure.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
-import type { KnownHosts } from './known-hosts.ts';
-import type { RequestMetrics } from '../filters/metrics.ts';
 import { failureFormat } from '../http/negotiate.ts';
 import { timeoutMsOf } from '../http/query.ts';
-import type { Asked, Route } from './router.ts';
+import { compressed, ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
+import { failureOf, plainFailure } from '../request/failure.ts';
+import type { KnownHosts } from './known-hosts.ts';
+import type { Asked, Route } from './router.ts';
 
 export interface ListenerOptions {
   readonly hosts: KnownHosts;
-  readonly authenticator: Authenticator;
-  /** Undefined: there are none. */
   readonly frontProxies: FrontProxies | undefined;
-  readonly authorizer: Authorizer;
-  readonly flow: FlowControl;
-  /** Absent: there is no audit log. */
-  readonly auditor: Auditor | undefined;
+  readonly filters: Filters;
   readonly route: (asked: Asked) => Route;
-  /** Time that a request other than a stream may take, milliseconds. */
+  /** Timeout of every request that is not long-running. */
   readonly requestTimeoutMs: number;
-  readonly metrics: RequestMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Aborted when the server stops. */
@@ -49,138 +40,114 @@ export function createListener(options: ListenerOptions): HttpHandler {
   const { logger } = options;
   return (request, response) => {
     serve(options, request, response).catch((error: unknown) => {
-      // The answer has already begun, so the only way to report the failure is to cut it off.
-      logger.debug('an answer was cut off', { path: request.url, error: messageOf(error) });
+      // The response has already begun, so the only way to report the error is to abort it.
+      logger.debug('response aborted', { path: request.url, error: messageOf(error) });
       response.destroy();
     });
   };
 }
 
 /** Shared by all requests: creating an error with a stack for each would cost more than many requests do. */
-const nobodyWaits = new DOMException('This operation was aborted', 'AbortError');
+const clientGone = new DOMException('This operation was aborted', 'AbortError');
+
+interface RoutedRequest extends Route {
+  readonly url: URL;
+}
 
 async function serve(options: ListenerOptions, request: HttpRequest, response: HttpResponse): Promise<void> {
-  const { clock, metrics } = options;
-  const startedMs = clock.monotonicMs();
+  const { clock } = options;
   const controller = new AbortController();
-  // Once the answer is sent, no work is left to abort.
-  const abort = (): void => (response.writableFinished ? undefined : controller.abort(nobodyWaits));
+  // Once the response is sent, no work is left to abort.
+  const abort = (): void => (response.writableFinished ? undefined : controller.abort(clientGone));
   response.on('close', abort);
   response.on('error', abort);
   options.signal.addEventListener('abort', abort, { once: true });
-  const outcome = await answerOf(options, { request, response }, controller);
+  const call = new FilteredCall(options.filters, headOf(options, request, controller.signal));
+  const filtered = new FilteredRequest(call, resolverOf(options, request));
+  let answer: Answer | StreamAnswer;
+  let failure: Status | undefined;
   try {
-    if ('chunks' in outcome.answer) {
-      outcome.audited?.started(outcome.answer.code);
-      await sendStream(response, outcome.answer, { signal: controller.signal, clock });
-    } else await sendWhole(request, response, outcome.answer, clock);
-  } finally {
-    outcome.seat?.leave();
-    outcome.audited?.complete(outcome.answer.code, outcome.failure);
-    options.signal.removeEventListener('abort', abort);
-    const seconds = (clock.monotonicMs() - startedMs) / 1_000;
-    metrics.observe({ verb: outcome.verb, resource: outcome.resource, code: outcome.answer.code, seconds });
-  }
-}
-
-interface Outcome {
-  readonly answer: Answer | StreamAnswer;
-  readonly verb: string;
-  readonly resource: string;
-  /** Undefined for a stream, and for a request that was refused before it got a seat. */
-  readonly seat: Seat | undefined;
-  readonly audited: AuditedRequest | undefined;
-  /** Why the request was refused. */
-  readonly failure?: Status;
-}
-
-async function answerOf(
-  options: ListenerOptions,
-  { request, response }: { readonly request: HttpRequest; readonly response: HttpResponse },
-  controller: AbortController,
-): Promise<Outcome> {
-  const method = request.method ?? 'GET';
-  let verb = method;
-  let resource = '';
-  let seat: Seat | undefined;
-  let audited: AuditedRequest | undefined;
-  let caller: User | undefined;
-  try {
-    if (!options.hosts.has(request.headers.host)) throw misdirected(request.headers.host);
-    const credentials = requestCredentials(request, options.frontProxies);
-    const { signal } = controller;
-    caller = await options.authenticator.authenticate(credentials, signal);
-    const url = urlOf(request);
-    const route = options.route({ method, url, isUpgrade: isTakenOver(request) });
-    ({ verb, resource } = labelsOf(route));
-    const { attributes, isMutating, width } = route;
-    audited = options.auditor?.begin(auditedCall(caller, route, request));
-    const user = await actingUser(options.authorizer, caller, request, signal);
-    if (user !== caller) audited?.impersonated(user);
-    if (!route.isLongRunning) {
-      seat = await options.flow.enter({ user, attributes, isMutating, width }, signal);
-    }
-    const reason = await authorize(options.authorizer, user, attributes, signal);
-    audited?.allowed(reason);
-    const exchange: Exchange = {
-      request,
-      method,
-      url,
-      user,
-      audited,
-      signal,
-      readBody: () => {
-        if (request.headers.expect !== undefined) response.writeContinue();
-        return readBody(request);
-      },
-    };
-    const limitMs = route.isLongRunning ? undefined : Math.min(options.requestTimeoutMs, timeoutMsOf(url.searchParams));
-    const work = route.answer(exchange);
-    const made = await (limitMs === undefined ? work : inTime(work, { clock: options.clock, limitMs, controller }));
-    const answer = 'body' in made ? await compressed(request, made) : made;
-    if ('body' in answer) seat?.hold(ownBytes(answer.body));
-    return { answer: traced(answer, seat, audited), verb, resource, seat, audited };
+    answer = await handle(options, await filtered.run(), { request, response, controller });
+    if ('body' in answer) call.seat?.hold(ownBytes(answer.body));
   } catch (error) {
-    const { answer, failure } = failureAnswer(options, request, error);
-    audited ??= options.auditor?.begin(auditedCall(caller, attempted(options, request), request));
-    return { answer: traced(answer, seat, audited), verb, resource, seat, audited, failure };
+    ({ answer, failure } = failureAnswer(options, request, error));
+  }
+  try {
+    const { audited } = filtered;
+    // These headers tell the client how the request was classified, and where to find it in the audit log.
+    if (audited || call.seat?.headers) {
+      const headers = { ...answer.headers, ...call.seat?.headers, ...(audited && { 'audit-id': audited.id }) };
+      answer = { ...answer, headers };
+    }
+    if ('chunks' in answer) {
+      audited?.started(answer.code);
+      await sendStream(response, answer, { signal: controller.signal, clock });
+    } else await sendWhole(request, response, answer, clock);
+  } finally {
+    call.close();
+    options.signal.removeEventListener('abort', abort);
+    filtered.complete(answer.code, failure);
   }
 }
 
-type Attempted = Pick<Route, 'attributes' | 'apiVersion'>;
-
-function auditedCall(user: User | undefined, { attributes, apiVersion }: Attempted, request: HttpRequest): AuditedCall {
+function headOf({ hosts, frontProxies }: ListenerOptions, request: HttpRequest, signal: AbortSignal): CallHead {
+  const { headers } = request;
   return {
-    user,
-    attributes,
-    apiVersion,
-    uri: request.url ?? '/',
-    sourceIp: request.socket.remoteAddress ?? '',
-    userAgent: request.headers['user-agent'] ?? '',
+    method: request.method ?? 'GET',
+    signal,
+    impersonation: Object.keys(headers).some(isImpersonationHeader) ? request.headersDistinct : undefined,
+    credentials() {
+      if (!hosts.has(headers.host)) throw misdirected(headers.host);
+      return requestCredentials(request, frontProxies);
+    },
+    source: () => ({ sourceIp: request.socket.remoteAddress ?? '', userAgent: headers['user-agent'] ?? '' }),
   };
 }
 
-/**
- * Describes a request that failed before its route was known. A request without a route counts as one for a plain path.
- */
-function attempted({ route }: ListenerOptions, request: HttpRequest): Attempted {
-  const { method = 'GET', url: path = '/' } = request;
-  try {
-    return route({ method, url: urlOf(request), isUpgrade: isTakenOver(request) });
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    return { attributes: { type: 'path', verb: method.toLowerCase(), path }, apiVersion: '' };
-  }
+function resolverOf({ route }: ListenerOptions, request: HttpRequest): RequestResolver<RoutedRequest> {
+  const { method = 'GET', url: uri = '/' } = request;
+  const resolve = (): RoutedRequest => {
+    const url = urlOf(request);
+    return { url, ...route({ method, url, isUpgrade: isTakenOver(request) }) };
+  };
+  return {
+    resolve,
+    describe(info) {
+      try {
+        const { attributes, apiVersion } = info ?? resolve();
+        return { attributes, apiVersion, uri };
+      } catch (error) {
+        if (!(error instanceof ApiError)) throw error;
+        // A request without a route is logged as one for a non-resource URL.
+        return { attributes: { type: 'path', verb: method.toLowerCase(), path: uri }, apiVersion: '', uri };
+      }
+    },
+  };
 }
 
-/** With the headers that tell how the request was classified, and where it is in the audit log. */
-function traced<T extends Answer | StreamAnswer>(
-  answer: T,
-  seat: Seat | undefined,
-  audited: AuditedRequest | undefined,
-): T {
-  if (!seat?.headers && !audited) return answer;
-  return { ...answer, headers: { ...answer.headers, ...seat?.headers, ...(audited && { 'audit-id': audited.id }) } };
+async function handle(
+  { clock, requestTimeoutMs }: ListenerOptions,
+  { user, impersonator, audited, info: route }: Authorized<RoutedRequest>,
+  { request, response, controller }: { request: HttpRequest; response: HttpResponse; controller: AbortController },
+): Promise<Answer | StreamAnswer> {
+  const { url } = route;
+  const exchange: Exchange = {
+    request,
+    method: request.method ?? 'GET',
+    url,
+    user,
+    impersonator,
+    audited,
+    signal: controller.signal,
+    readBody: () => {
+      if (request.headers.expect !== undefined) response.writeContinue();
+      return readBody(request);
+    },
+  };
+  const limitMs = route.isLongRunning ? undefined : Math.min(requestTimeoutMs, timeoutMsOf(url.searchParams));
+  const work = route.answer(exchange);
+  const answer = await (limitMs === undefined ? work : withTimeout(work, { clock, limitMs, controller }));
+  return 'body' in answer ? compressed(request, answer) : answer;
 }
 
 function misdirected(host: string | undefined): ApiError {
@@ -195,14 +162,8 @@ function urlOf(request: HttpRequest): URL {
   }
 }
 
-function labelsOf({ attributes, isLongRunning }: Route): { verb: string; resource: string } {
-  if (attributes.type === 'path') return { verb: attributes.verb.toUpperCase(), resource: '' };
-  const isStream = isLongRunning && attributes.verb !== 'watch';
-  return { verb: isStream ? 'CONNECT' : attributes.verb.toUpperCase(), resource: attributes.resource };
-}
-
-/** Stops waiting for `work` when its time is over. The work is told through its signal, and may still continue. */
-async function inTime<T>(
+/** Stops waiting for `work` after `limitMs`. The work is aborted through its signal, but may still continue. */
+async function withTimeout<T>(
   work: Promise<T>,
   {
     clock,

@@ -219,9 +219,10 @@ class ResourceRequest {
   }
 
   #write(): WriteContext {
-    const { request, user, signal, audited } = this.#exchange;
+    const { request, user, impersonator, signal, audited } = this.#exchange;
     return {
       user,
+      impersonator,
       signal,
       fence: fenceOf(request.headers),
       dryRun: dryRunOf(this.#query),

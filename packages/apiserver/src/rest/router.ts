@@ -3,7 +3,7 @@ import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
 import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
-import type { Attributes } from '../request/attributes.ts';
+import type { Attributes, RequestInfo } from '../request/attributes.ts';
 import { pageFile, pageRoot } from '../dashboard/page-files.ts';
 import type { Documents } from '../discovery/documents.ts';
 import type { Health } from '../discovery/health.ts';
@@ -13,15 +13,8 @@ import { type Answer, type Exchange, type StreamAnswer, jsonAnswer } from '../ht
 import { type ResourcePath, parseResourcePath } from '../http/resource-path.ts';
 import { type createResources, isLongRunning, resourceAttributes } from './resources.ts';
 
-/** A request that was understood; `answer` is called once it is allowed. */
-export interface Route {
-  readonly attributes: Attributes;
-  /** Such as `v1`; empty for a path that is no resource. */
-  readonly apiVersion: string;
-  readonly isLongRunning: boolean;
-  readonly isMutating: boolean;
-  /** The number of seats that the request takes. */
-  readonly width: number;
+export interface Route extends RequestInfo {
+  /** Called once the request has passed the filter chain. */
   answer(exchange: Exchange): Promise<Answer | StreamAnswer>;
 }
 

@@ -56,8 +56,7 @@ import { electionHandlers } from '../grpc/election-service.ts';
 import { leaseHandlers } from '../grpc/lease-service.ts';
 import { followFlowConfiguration } from '../flow-control/configuration.ts';
 import { createFlowControl } from '../flow-control/flow-control.ts';
-import { createAdmission } from '../grpc/calls.ts';
-import { createCallers } from '../grpc/callers.ts';
+import { FilteredCalls } from '../grpc/filtered-calls.ts';
 import { resourcesHandlers } from '../grpc/resources.ts';
 import { sealingClient } from '../encryption/encrypting-client.ts';
 import { failureOf } from '../request/failure.ts';
@@ -240,6 +239,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   const { audit } = options;
   const auditor = audit && createAuditor(audit.policy, openAuditLog(audit.log, { clock, logger }), clock);
   const metrics = new MetricsRegistry();
+  const filters = { authenticator, auditor, flow, authorizer, metrics: createRequestMetrics(metrics, flow), clock };
   const kubelets = createKubeletAccess(registry, {
     tls: options.kubeletTls ?? { cert: undefined, key: undefined, ca: undefined },
     dial,
@@ -390,23 +390,21 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
 
   function grpcFace(onRequest: HttpHandler): RpcServer {
     const onBug = (error: unknown): void => logger.error('a call failed unexpectedly', { err: error });
-    const callers = createCallers({ authenticator, authorizer, onBug });
-    const { admit, seat } = createAdmission(callers, auditor, onBug);
+    const calls = new FilteredCalls(filters, onBug);
     const server = createRpcServer('flotilla', {
       maxReceiveBytes: grpcMessageMaxBytes,
       staleMs: grpcStaleMs,
-      admit,
+      admit: calls.admit,
       onRequest,
       onBug: (path, error) => logger.error('a call failed unexpectedly', { path, err: error }),
     });
-    const { leaseHolder, campaigner, observer } = callers;
-    const named = (): readonly GroupDiscovery[] => servedGroups(kinds.current.kinds, aggregation.view);
+    const namedGroups = (): readonly GroupDiscovery[] => servedGroups(kinds.current.kinds, aggregation.view);
     server.add(
       resourcesService,
-      resourcesHandlers({ registry, missing, dispatch, named, callers, flow, auditor, seat, requestTimeoutMs, onBug }),
+      resourcesHandlers({ registry, missing, dispatch, namedGroups, calls, requestTimeoutMs }),
     );
-    server.add(flotillaLeaseService, leaseHandlers(client, leaseHolder));
-    server.add(flotillaElectionService, electionHandlers({ client, storeWatch, standing, campaigner, observer }));
+    server.add(flotillaLeaseService, leaseHandlers(client, calls));
+    server.add(flotillaElectionService, electionHandlers({ client, storeWatch, standing, calls }));
     return server;
   }
 
@@ -426,14 +424,10 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
     });
     return createListener({
       hosts: knownHosts(options.tlsCert),
-      authenticator,
       frontProxies: access.frontProxies,
-      authorizer,
-      flow,
-      auditor,
+      filters,
       route: router,
       requestTimeoutMs,
-      metrics: createRequestMetrics(metrics, flow),
       clock,
       logger,
       signal: stopping.signal,
@@ -449,6 +443,7 @@ async function storeAnswers(client: EtcdClient, signal: AbortSignal): Promise<vo
 function systemContext(signal: AbortSignal): WriteContext {
   return {
     user: authenticated('system:apiserver', ['system:masters']),
+    impersonator: undefined,
     signal,
     fence: undefined,
     dryRun: false,

@@ -17,7 +17,7 @@ export interface Connection<T> {
 /** @throws ApiError of the webhook or policy that refuses the connection. */
 export async function admittedConnection<T extends object>(
   registry: Registry,
-  { user, signal, audited }: Exchange,
+  { user, impersonator, signal, audited }: Exchange,
   { target, subresource, kind, options, open }: Connection<T>,
 ): Promise<StreamAnswer> {
   const type = bodyType<object>('v1', kind, connectOptionsModels[kind]);
@@ -26,7 +26,16 @@ export async function admittedConnection<T extends object>(
   const warn = (text: string): void => void warnings.push(text);
   const admitted = await registry.admit(
     { operation: 'CONNECT', target, subresource, object, bodyType: type },
-    { user, signal, fence: undefined, dryRun: false, fieldValidation: 'Ignore', warn, annotate: audited?.annotate },
+    {
+      user,
+      impersonator,
+      signal,
+      fence: undefined,
+      dryRun: false,
+      fieldValidation: 'Ignore',
+      warn,
+      annotate: audited?.annotate,
+    },
     (changed) => changed as typeof object,
   );
   const answer = await open(admitted);

@@ -150,17 +150,20 @@ t.test('a small role that names very many actions costs a bounded time, and gets
   }
 });
 
-t.test('a right to one object is none to delete a collection, and gRPC refuses to act as another', async (t) => {
-  const rules = [rule(['deletecollection'], ['configmaps'], { resourceNames: ['one'] })];
-  await made(rolesIn('team', 'roles'), { metadata: { name: 'sweeper' }, rules });
-  await made(rolesIn('team', 'rolebindings'), binding('sweeper', roleRef('Role', 'sweeper'), user('sweeper')));
-  const path = `${inNamespace('team', 'configmaps')}?fieldSelector=metadata.name%3Done`;
-  t.equal((await (await as('sweeper')).remove(path)).code, 403);
-  const grpc = grpcClient(cluster, cluster.admin);
-  t.teardown(() => grpc.close());
-  const [ref, metadata] = [{ version: 'v1', resource: 'secrets' }, { 'impersonate-user': 'jane' }];
-  await t.rejects(grpc.resources.List({ ref }, { metadata }), { message: /impersonation is served over REST only/u });
-});
+t.test(
+  'a right to one object is none to delete a collection, and gRPC acts with the rights of the impersonated user',
+  async (t) => {
+    const rules = [rule(['deletecollection'], ['configmaps'], { resourceNames: ['one'] })];
+    await made(rolesIn('team', 'roles'), { metadata: { name: 'sweeper' }, rules });
+    await made(rolesIn('team', 'rolebindings'), binding('sweeper', roleRef('Role', 'sweeper'), user('sweeper')));
+    const path = `${inNamespace('team', 'configmaps')}?fieldSelector=metadata.name%3Done`;
+    t.equal((await (await as('sweeper')).remove(path)).code, 403);
+    const grpc = grpcClient(cluster, cluster.admin);
+    t.teardown(() => grpc.close());
+    const [ref, metadata] = [{ version: 'v1', resource: 'secrets' }, { 'impersonate-user': 'jane' }];
+    await t.rejects(grpc.resources.List({ ref }, { metadata }), { message: /User "jane" cannot list/u });
+  },
+);
 
 t.test('a kubelet reads what the pods on its node name, and nothing else', async (t) => {
   const kubelet = await as('system:node:n1', ['system:nodes']);

@@ -131,3 +131,12 @@ t.test('seats are lent and come back, and nobody who waits is forgotten', async 
     { numRuns: 60 },
   );
 });
+
+t.test('a response for a client that has gone holds no memory of its priority level', async (t) => {
+  const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
+  const abandoned = await flow.enter(request('jane', [], lists), never);
+  abandoned.leave();
+  abandoned.hold(256 * 1024 * 1024);
+  const next = await flow.enter(request('joe', [], lists), never);
+  t.doesNotThrow(() => next.hold(1));
+});

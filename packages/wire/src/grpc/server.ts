@@ -116,7 +116,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
       return deaf;
     }
     const context = new ServerCallContext(stream, route);
-    if (this.#admit && !this.#isAdmitted(this.#admit, stream, { context, mounted })) return deaf;
+    if (this.#admit && !this.#isAdmitted(this.#admit, stream, { context, mounted, route })) return deaf;
     if (mounted.kind === 'unary') return new UnaryCall(this.#host, { stream, route, mounted, context });
     const call = new StreamCall(this.#host, { stream, route, mounted, context });
     stream.receiver = call;
@@ -132,10 +132,14 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
   #isAdmitted(
     admit: NonNullable<RpcServerOptions['admit']>,
     stream: Http2Stream,
-    { context, mounted }: { readonly context: ServerCallContext; readonly mounted: MountedMethod },
+    {
+      context,
+      mounted,
+      route,
+    }: { readonly context: ServerCallContext; readonly mounted: MountedMethod; readonly route: Route },
   ): boolean {
     try {
-      stream.onOver = admit(context, mounted.method);
+      stream.onOver = admit(context, mounted.method, route.fields);
       return true;
     } catch (error) {
       stream.sendTrailers(failureBlock(this.#host.statusOf(mounted, error), { alone: true }));

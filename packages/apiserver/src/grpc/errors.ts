@@ -1,7 +1,7 @@
-/** Failures of the API over gRPC: the Status as JSON in a trailer, and the gRPC status nearest to its reason. */
-import type { StatusReason } from '@flotilla/api';
+/** API errors over gRPC: the Status goes into a trailer as JSON, and the gRPC code is the closest match for its reason. */
+import { ApiError, type Status, type StatusReason } from '@flotilla/api';
 import { RpcError, StatusCode, type Trailers } from '@flotilla/wire';
-import { failureOf } from '../request/failure.ts';
+import { failureOf, plainFailure } from '../request/failure.ts';
 
 const statusTrailer = 'flotilla-status-bin';
 
@@ -35,4 +35,26 @@ export function rpcErrorOf(thrown: unknown, onBug: (error: unknown) => void): Rp
   const code = error.reason in codeOfReason ? codeOfReason[error.reason as StatusReason] : StatusCode.UNKNOWN;
   const trailers: Trailers = { [statusTrailer]: Buffer.from(JSON.stringify(error.status)) };
   return new RpcError(code, error.message, { trailers, cause: error });
+}
+
+/** For the errors of leases and elections, which have no Status of their own. Default: 500. */
+const httpStatusOfCode: Readonly<Partial<Record<StatusCode, number>>> = {
+  [StatusCode.CANCELLED]: 499,
+  // etcd's code for "not leader" and "no leader".
+  [StatusCode.UNKNOWN]: 409,
+  [StatusCode.INVALID_ARGUMENT]: 400,
+  [StatusCode.DEADLINE_EXCEEDED]: 504,
+  [StatusCode.NOT_FOUND]: 404,
+  [StatusCode.PERMISSION_DENIED]: 403,
+  [StatusCode.RESOURCE_EXHAUSTED]: 429,
+  [StatusCode.FAILED_PRECONDITION]: 409,
+  [StatusCode.OUT_OF_RANGE]: 400,
+  [StatusCode.UNAVAILABLE]: 503,
+};
+
+/** The Status of anything that a handler throws. For an error from `rpcErrorOf` it is the one in the trailer. */
+export function statusOf(thrown: unknown): Status {
+  if (!(thrown instanceof RpcError)) return failureOf(thrown).error.status;
+  if (thrown.cause instanceof ApiError) return thrown.cause.status;
+  return plainFailure(httpStatusOfCode[thrown.status] ?? 500, thrown.message).status;
 }

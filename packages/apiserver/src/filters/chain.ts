@@ -1,0 +1,180 @@
+/**
+ * The filter chain that every request passes, over REST and gRPC alike, in kube-apiserver's order:
+ *
+ *     authentication → audit → impersonation → priority and fairness → authorization → (handler) → metrics
+ *
+ * A *call* is one HTTP request or one gRPC call. It carries one API request, or a batch of them (`CreateMany`).
+ * Authentication, impersonation and the seat belong to the call; audit, authorization and metrics to each request.
+ * What differs between the protocols is behind `CallHead` and `RequestResolver`.
+ */
+import type { Status } from '@flotilla/api';
+import type { Clock } from '@flotilla/base';
+import type { AuditedCall, AuditedRequest, Auditor } from '../audit/auditor.ts';
+import type { Authenticator } from '../authentication/authenticator.ts';
+import type { Credentials } from '../authentication/credentials.ts';
+import { authorize } from '../authorization/authorize.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
+import type { FlowControl } from '../flow-control/flow-control.ts';
+import type { Seat } from '../flow-control/seat.ts';
+import type { RequestInfo } from '../request/attributes.ts';
+import type { DistinctHeaders } from '../request/header-extra.ts';
+import type { Requester, User } from '../request/user.ts';
+import { impersonate } from './impersonation.ts';
+import type { RequestMetrics } from './metrics.ts';
+
+export interface Filters {
+  readonly authenticator: Authenticator;
+  /** Undefined if there is no audit log. */
+  readonly auditor: Auditor | undefined;
+  readonly flow: FlowControl;
+  readonly authorizer: Authorizer;
+  readonly metrics: RequestMetrics;
+  readonly clock: Clock;
+}
+
+/** What the connection and the headers tell about a call. */
+export interface CallHead {
+  /** The HTTP method. */
+  readonly method: string;
+  /** Aborted when the client disconnects. */
+  readonly signal: AbortSignal;
+  /** Undefined unless the call has an `Impersonate-*` header. */
+  readonly impersonation: DistinctHeaders | undefined;
+  /** @throws ApiError to reject the call as unauthenticated. */
+  credentials(): Credentials;
+  source(): Pick<AuditedCall, 'sourceIp' | 'userAgent'>;
+}
+
+export interface RequestResolver<Info extends RequestInfo> {
+  /** Called after authentication. @throws ApiError for a request that the server does not serve. */
+  resolve(): Info;
+  /** Describes the request for the audit log. @param info undefined if the request failed before it was resolved. */
+  describe(info: Info | undefined): Pick<AuditedCall, 'attributes' | 'apiVersion' | 'uri'>;
+}
+
+/** A request that has passed all filters. */
+export interface Authorized<Info> extends Requester {
+  readonly info: Info;
+  /** Undefined if the request is not audited. */
+  readonly audited: AuditedRequest | undefined;
+}
+
+/** The state that the requests of one call share. Its owner must `close` it. */
+export class FilteredCall {
+  readonly filters: Filters;
+  readonly head: CallHead;
+  readonly startedMs: number;
+  /** Called when the call starts to queue for its seat. */
+  onQueued: (() => void) | undefined;
+  #caller: User | Promise<User> | undefined;
+  #user: User | Promise<User> | undefined;
+  #seat: Seat | undefined;
+  #isClosed = false;
+
+  constructor(filters: Filters, head: CallHead) {
+    this.filters = filters;
+    this.head = head;
+    this.startedMs = filters.clock.monotonicMs();
+  }
+
+  /** Synchronous for a client certificate. @throws ApiError Unauthorized. */
+  authenticate(): User | Promise<User> {
+    return (this.#caller ??= this.filters.authenticator.authenticate(this.head.credentials(), this.head.signal));
+  }
+
+  /** The caller, if it was authenticated synchronously. */
+  get certifiedCaller(): User | undefined {
+    return this.#caller instanceof Promise ? undefined : this.#caller;
+  }
+
+  /** The user that the call runs as. @throws ApiError Forbidden, BadRequest. */
+  impersonate(caller: User): User | Promise<User> {
+    const { impersonation, signal } = this.head;
+    if (!impersonation) return caller;
+    return (this.#user ??= impersonate(this.filters.authorizer, caller, impersonation, signal));
+  }
+
+  get seat(): Seat | undefined {
+    return this.#seat;
+  }
+
+  /** @throws ApiError TooManyRequests. */
+  async takeSeat(user: User, { attributes, isMutating, width }: RequestInfo): Promise<void> {
+    this.onQueued?.();
+    this.#seat = await this.filters.flow.enter({ user, attributes, isMutating, width }, this.head.signal);
+    if (this.#isClosed) this.#seat.leave();
+  }
+
+  /** Releases the seat: the response has been sent, or the client is gone. */
+  close(): void {
+    this.#isClosed = true;
+    this.#seat?.leave();
+  }
+}
+
+/** One API request in the chain. Its owner must `complete` it, whether it passes or not. */
+export class FilteredRequest<Info extends RequestInfo> {
+  readonly #call: FilteredCall;
+  readonly #resolver: RequestResolver<Info>;
+  #caller: User | undefined;
+  #info: Info | undefined;
+  #seated: Authorized<Info> | undefined;
+  #audited: AuditedRequest | undefined;
+  #isAuditBegun = false;
+  #isComplete = false;
+
+  constructor(call: FilteredCall, resolver: RequestResolver<Info>) {
+    this.#call = call;
+    this.#resolver = resolver;
+    this.#caller = call.certifiedCaller;
+  }
+
+  /** Runs the filters. @throws ApiError of the filter that rejects the request. */
+  async run(): Promise<Authorized<Info>> {
+    const { filters, head } = this.#call;
+    const request = this.#seated ?? (await this.#runUntilSeated());
+    const reason = await authorize(filters.authorizer, request.user, request.info.attributes, head.signal);
+    request.audited?.allowed(reason);
+    return request;
+  }
+
+  /** Runs the filters before authorization. The first request of a batch does so to get the seat for all. */
+  async queue(): Promise<void> {
+    this.#seated = await this.#runUntilSeated();
+  }
+
+  async #runUntilSeated(): Promise<Authorized<Info>> {
+    const call = this.#call;
+    const caller = (this.#caller = await call.authenticate());
+    const info = (this.#info = this.#resolver.resolve());
+    const { audited } = this;
+    const user = await call.impersonate(caller);
+    const impersonator = user === caller ? undefined : caller;
+    if (impersonator) audited?.impersonated(user);
+    if (!info.isLongRunning && info.width > 0 && !call.seat) await call.takeSeat(user, info);
+    return { user, impersonator, info, audited };
+  }
+
+  /** Begins the audit record on first use, with what is known of the request by then. */
+  get audited(): AuditedRequest | undefined {
+    if (this.#isAuditBegun) return this.#audited;
+    this.#isAuditBegun = true;
+    const { filters, head } = this.#call;
+    this.#audited = filters.auditor?.begin({
+      user: this.#caller,
+      ...this.#resolver.describe(this.#info),
+      ...head.source(),
+    });
+    return this.#audited;
+  }
+
+  /** Records the outcome in the audit log and the metrics. Only the first outcome counts. @param code an HTTP status. */
+  complete(code: number, failure?: Status): void {
+    if (this.#isComplete) return;
+    this.#isComplete = true;
+    const { filters, head, startedMs } = this.#call;
+    this.audited?.complete(code, failure);
+    const seconds = (filters.clock.monotonicMs() - startedMs) / 1_000;
+    filters.metrics.observe({ method: head.method, info: this.#info, code, seconds });
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Runs gRPC calls through the filter chain. A call is authenticated as soon as its headers arrive, so that the message of
+ * an unknown client is never read. The other filters need the message, and run when the handler is called.
+ */
+import { assert } from '@flotilla/base';
+import { type CallContext, type Method, type RpcError, type RpcServerOptions, resourcesService } from '@flotilla/wire';
+import { callCredentials } from '../authentication/credentials.ts';
+import { type CallHead, FilteredCall, FilteredRequest, type Filters, type RequestResolver } from '../filters/chain.ts';
+import { isImpersonationHeader } from '../filters/impersonation.ts';
+import { createPendingCalls } from '../flow-control/pending-calls.ts';
+import type { RequestInfo } from '../request/attributes.ts';
+import type { DistinctHeaders } from '../request/header-extra.ts';
+import { type Requester, authenticated } from '../request/user.ts';
+import { rpcErrorOf, statusOf } from './errors.ts';
+
+type Admit = NonNullable<RpcServerOptions['admit']>;
+type Metadata = Parameters<Admit>[2];
+
+/** The non-resource URL and verb that a call is authorized as. Such calls take no seat. */
+export interface NonResourceRequest {
+  readonly verb: string;
+  readonly path: string;
+  readonly isLongRunning?: boolean;
+}
+
+/** The methods whose calls take a seat. Streams and elections take none, because they mostly wait. */
+const seated: ReadonlySet<Method> = new Set<Method>([
+  resourcesService.Get,
+  resourcesService.List,
+  resourcesService.Create,
+  resourcesService.CreateMany,
+  resourcesService.Update,
+  resourcesService.Patch,
+  resourcesService.Delete,
+]);
+
+/** Stands in for the user of a bearer token until the token is verified. */
+const unverified = authenticated('', []);
+
+interface OpenCall {
+  readonly call: FilteredCall;
+  readonly method: Method;
+}
+
+export class FilteredCalls {
+  readonly #filters: Filters;
+  readonly #onBug: (error: unknown) => void;
+  readonly #pending = createPendingCalls();
+  readonly #open = new WeakMap<CallContext, OpenCall>();
+
+  /** @param onBug called for errors that are bugs in this server. */
+  constructor(filters: Filters, onBug: (error: unknown) => void) {
+    this.#filters = filters;
+    this.#onBug = onBug;
+  }
+
+  /** The gRPC server's hook for the headers of a call. */
+  readonly admit: Admit = (context, method, metadata) => {
+    const call = new FilteredCall(this.#filters, headOf(context, metadata));
+    this.#open.set(context, { call, method });
+    let rejected: FilteredRequest<RequestInfo> | undefined;
+    const reject = (error: unknown): RpcError => {
+      rejected ??= new FilteredRequest(call, nonResourceResolver(method, { verb: 'post', path: method.path }));
+      return this.fail(rejected, error);
+    };
+    try {
+      const caller = call.authenticate();
+      // Recorded here, because the handler is not called unless the client sends its message.
+      if (caller instanceof Promise) caller.catch(reject);
+      if (!seated.has(method)) return () => call.close();
+      const release = this.#pending.add(caller instanceof Promise ? unverified : caller);
+      call.onQueued = release;
+      return () => {
+        release();
+        call.close();
+      };
+    } catch (error) {
+      throw reject(error);
+    }
+  };
+
+  /** The call, once it is authenticated. @throws RpcError UNAUTHENTICATED, which `admit` has recorded. */
+  async authenticated(context: CallContext): Promise<FilteredCall> {
+    const { call } = this.#opened(context);
+    try {
+      await call.authenticate();
+      return call;
+    } catch (error) {
+      // A bug was logged by `admit`.
+      throw rpcErrorOf(error, () => undefined);
+    }
+  }
+
+  /** Completes a request that has failed. @returns the error for the client. */
+  fail(request: FilteredRequest<RequestInfo>, error: unknown): RpcError {
+    const status = statusOf(error);
+    request.complete(status.code ?? 500, status);
+    return rpcErrorOf(error, this.#onBug);
+  }
+
+  /** Like `fail`, for a stream: cancellation is the usual way for a client to end one, and counts as success. */
+  failStream(request: FilteredRequest<RequestInfo>, error: unknown, context: CallContext): RpcError {
+    if (context.signal.aborted) request.complete(200);
+    return this.fail(request, error);
+  }
+
+  /** Serves a unary call that addresses no resource. @throws RpcError. */
+  async unary<T>(
+    context: CallContext,
+    as: NonResourceRequest,
+    handle: (requester: Requester) => T | Promise<T>,
+  ): Promise<T> {
+    const request = await this.#nonResource(context, as);
+    try {
+      const response = await handle(await request.run());
+      request.complete(200);
+      return response;
+    } catch (error) {
+      throw this.fail(request, error);
+    }
+  }
+
+  /** Serves a streaming call that addresses no resource. @throws RpcError. */
+  async *stream<T>(
+    context: CallContext,
+    as: NonResourceRequest,
+    handle: (requester: Requester) => AsyncIterable<T>,
+  ): AsyncGenerator<T, void> {
+    const request = await this.#nonResource(context, { ...as, isLongRunning: true });
+    try {
+      const authorized = await request.run();
+      authorized.audited?.started(200);
+      yield* handle(authorized);
+    } catch (error) {
+      throw this.failStream(request, error, context);
+    } finally {
+      request.complete(200);
+    }
+  }
+
+  async #nonResource(context: CallContext, as: NonResourceRequest): Promise<FilteredRequest<RequestInfo>> {
+    return new FilteredRequest(
+      await this.authenticated(context),
+      nonResourceResolver(this.#opened(context).method, as),
+    );
+  }
+
+  #opened(context: CallContext): OpenCall {
+    const open = this.#open.get(context);
+    assert(open !== undefined, 'a handler is called only for an admitted call');
+    return open;
+  }
+}
+
+function nonResourceResolver(
+  method: Method,
+  { verb, path, isLongRunning = false }: NonResourceRequest,
+): RequestResolver<RequestInfo> {
+  const attributes = { type: 'path', verb, path } as const;
+  return {
+    resolve: () => ({ attributes, apiVersion: '', isLongRunning, isMutating: false, width: 0 }),
+    describe: () => ({ attributes, apiVersion: '', uri: method.path }),
+  };
+}
+
+function headOf(context: CallContext, metadata: Metadata): CallHead {
+  return {
+    method: 'POST',
+    signal: context.signal,
+    impersonation: impersonationOf(metadata),
+    credentials: () => callCredentials(context),
+    source: () => ({
+      sourceIp: context.peer.replace(/:[0-9]+$/u, ''),
+      userAgent: context.metadata('user-agent') ?? '',
+    }),
+  };
+}
+
+function impersonationOf(metadata: Metadata): DistinctHeaders | undefined {
+  let headers: Record<string, string[]> | undefined;
+  for (const { name, value } of metadata) if (isImpersonationHeader(name)) ((headers ??= {})[name] ??= []).push(value);
+  return headers;
+}

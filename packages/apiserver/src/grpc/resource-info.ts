@@ -1,0 +1,115 @@
+/** Resolves the reference in a `flotilla.v1.Resources` message to what the filters and the handler need. */
+import {
+  type Kind,
+  type Target,
+  badRequest,
+  methodNotAllowed,
+  resourceOf,
+  servesVerb,
+  unknownResource,
+} from '@flotilla/api';
+import type { flotilla } from '@flotilla/wire';
+import type { RequestResolver } from '../filters/chain.ts';
+import { listWidth } from '../flow-control/seat.ts';
+import type { Registry } from '../registry/registry.ts';
+import {
+  type RequestAttributes,
+  type RequestInfo,
+  type RequestVerb,
+  requestAttributes,
+} from '../request/attributes.ts';
+
+type Ref = flotilla.v1.IResourceRef | null | undefined;
+
+/** The fields by which a message selects its objects. */
+export interface ResourceMessage {
+  readonly ref?: Ref;
+  readonly field_selector?: string;
+  readonly label_selector?: string;
+}
+
+export interface ResourceInfo extends RequestInfo {
+  readonly attributes: RequestAttributes;
+  readonly target: Target;
+  readonly subresource: string;
+}
+
+export interface ServedResources {
+  readonly registry: Registry;
+  /** The error for a resource that is not served. */
+  missing(): Error;
+}
+
+/** @param width the seats to take, for all verbs but `list`. */
+export function resourceResolver(
+  served: ServedResources,
+  verb: RequestVerb,
+  message: ResourceMessage,
+  width = 1,
+): RequestResolver<ResourceInfo> {
+  return {
+    resolve() {
+      const { target, subresource } = locate(served, message.ref);
+      if (!servesVerb(target.kind, subresource, verb)) throw methodNotAllowed(resourceOf(target), verb);
+      const { field_selector: fieldSelector = '', label_selector: labelSelector = '' } = message;
+      // These calls ignore the name in their reference. Access to the object of that name must not open the whole collection.
+      const isCollection = verb === 'list' || verb === 'watch' || (verb === 'create' && subresource === '');
+      const addressed = isCollection ? { ...target, name: '' } : target;
+      return {
+        target: addressed,
+        subresource,
+        attributes: requestAttributes(verb, { target: addressed, subresource, fieldSelector, labelSelector }),
+        apiVersion: target.kind.version,
+        isLongRunning: verb === 'watch',
+        isMutating: verb !== 'get' && verb !== 'list',
+        width: verb === 'list' ? listWidth(served.registry.count(target.kind), 0) : width,
+      };
+    },
+    describe(info) {
+      const attributes = info?.attributes ?? unresolvedAttributes(verb, message.ref);
+      return { attributes, apiVersion: attributes.version ?? '', uri: restPath(attributes, info?.target.kind) };
+    },
+  };
+}
+
+/** @throws ApiError NotFound for a kind or subresource that is not served, BadRequest for an invalid reference. */
+function locate({ registry, missing }: ServedResources, ref: Ref): Pick<ResourceInfo, 'target' | 'subresource'> {
+  const { group, version, resource, subresource, namespace, name } = partsOf(ref);
+  const kind = registry.kinds.current.byResource({ group, version, resource });
+  if (!kind) throw missing();
+  if (subresource !== '' && !kind.resource.subresources.some((known) => known.name === subresource)) {
+    throw unknownResource();
+  }
+  if (!kind.namespaced && namespace !== '') throw badRequest(`${kind.plural} have no namespace`);
+  for (const part of [namespace, name]) {
+    if (part.includes('/') || part === '.' || part === '..')
+      throw badRequest(`invalid path segment ${JSON.stringify(part)}`);
+  }
+  if (kind.namespaced && name !== '' && namespace === '') {
+    throw badRequest('an empty namespace may not be set when a resource name is provided');
+  }
+  return { target: { kind, namespace, name }, subresource };
+}
+
+function partsOf(ref: Ref): Record<'group' | 'version' | 'resource' | 'subresource' | 'namespace' | 'name', string> {
+  return {
+    group: ref?.group ?? '',
+    version: ref?.version ?? '',
+    resource: ref?.resource ?? '',
+    subresource: ref?.subresource ?? '',
+    namespace: ref?.namespace ?? '',
+    name: ref?.name ?? '',
+  };
+}
+
+function unresolvedAttributes(verb: RequestVerb, ref: Ref): RequestAttributes {
+  return { type: 'resource', verb, ...partsOf(ref) };
+}
+
+/** The path of the same request over REST, which is how the audit log shows a call. */
+function restPath(attributes: RequestAttributes, kind: Kind | undefined): string {
+  const { group, version = '', resource, subresource, namespace, name } = attributes;
+  const scope = kind?.namespaced !== false && namespace !== '' ? ['namespaces', namespace] : [];
+  const parts = [group === '' ? 'api' : 'apis', group, version, ...scope, resource, name, subresource];
+  return `/${parts.filter((part) => part !== '').join('/')}`;
+}
