@@ -17,8 +17,8 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import type { ApiClient } from './client.ts';
-import { isNamespaceTerminating, isNotFound } from './errors.ts';
+import type { ApiClient } from './client/client.ts';
+import { isNamespaceTerminating, isNotFound } from './transport/errors.ts';
 
 export interface EventDraft {
   readonly type: 'Normal' | 'Warning';

@@ -14,8 +14,8 @@ export {
   clientOver,
   createApiClient,
   createRenewableClient,
-} from './client.ts';
-export type { Candidate, ElectionService, Victory } from './election-service.ts';
+} from './client/client.ts';
+export type { Candidate, ElectionService, Victory } from './transport/election-service.ts';
 export {
   ApiError,
   apiUnimplemented,
@@ -32,7 +32,7 @@ export {
   isTooManyRequests,
   isUnimplemented,
   isUnreachable,
-} from './errors.ts';
+} from './transport/errors.ts';
 export {
   type EventDraft,
   type EventRecorder,
@@ -40,26 +40,26 @@ export {
   type EventSubject,
   createEventRecorder,
 } from './event-recorder.ts';
-export { type Indexer, type Indexers, type ReadonlyIndexer, createIndexer, namespaceIndex } from './indexer.ts';
-export { type InformerFactory, createInformerFactory } from './informer-factory.ts';
+export { type Indexer, type Indexers, type ReadonlyIndexer, createIndexer, namespaceIndex } from './informer/indexer.ts';
+export { type InformerFactory, createInformerFactory } from './informer/informer-factory.ts';
 export {
   type ChangeHandlers,
   type Informer,
   type InformerOptions,
   createInformer,
   withoutManagedFields,
-} from './informer.ts';
-export { keyOf, nameKey, nameOfKey, revisionOf } from './keys.ts';
+} from './informer/informer.ts';
+export { keyOf, nameKey, nameOfKey, revisionOf } from './client/keys.ts';
 export { type KubeconfigOptions, kubeconfigOf, loadKubeconfig } from '@flotilla/base/kubeconfig';
 export {
   type LeaderElector,
   type LeaderElectorOptions,
   type LeaderTerm,
   createLeaderElector,
-} from './leader-elector.ts';
+} from './election/leader-elector.ts';
 export { type MemoryCall, type MemoryServer, type MemoryVerb, createMemoryServer } from './memory/memory-server.ts';
-export { type Discovery, type ServedResource, discoverResources } from './served-resources.ts';
-export { type PodBinding, bindPod, evictPod, readScale, writeScale } from './subresources.ts';
+export { type Discovery, type ServedResource, discoverResources } from './client/served-resources.ts';
+export { type PodBinding, bindPod, evictPod, readScale, writeScale } from './client/subresources.ts';
 export type {
   CallOptions,
   Fence,
@@ -74,6 +74,6 @@ export type {
   WatchEvent,
   WatchOptions,
   WriteOptions,
-} from './transport.ts';
-export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue.ts';
-export { type Reconcile, type Requeue, type WorkersOptions, runWorkers } from './workers.ts';
+} from './transport/transport.ts';
+export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue/work-queue.ts';
+export { type Reconcile, type Requeue, type WorkersOptions, runWorkers } from './work-queue/workers.ts';

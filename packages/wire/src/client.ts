@@ -3,13 +3,13 @@
  * retry and what is safe to repeat.
  */
 import type { Socket } from 'node:net';
-import { type ChannelContext, type ChannelTls, connectorTo } from './channel-socket.ts';
+import { type ChannelContext, type ChannelTls, connectorTo } from './sockets/channel-socket.ts';
 import { callHead } from './grpc/call-head.ts';
 import { CallChannel } from './grpc/channel.ts';
 import { callStreaming } from './grpc/client-streaming.ts';
 import { callUnary } from './grpc/client-unary.ts';
-import type { BidiMethod, Method, ServerStreamMethod, ServiceTable, UnaryMethod } from './service.ts';
-import { RpcError, StatusCode } from './status.ts';
+import type { BidiMethod, Method, ServerStreamMethod, ServiceTable, UnaryMethod } from './rpc/service.ts';
+import { RpcError, StatusCode } from './rpc/status.ts';
 
 export interface ChannelOptions {
   /** `host:port`, or `unix:PATH`. */

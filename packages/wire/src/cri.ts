@@ -3,7 +3,7 @@
  * kubelet with containerd loads them.
  */
 import { containerd, runtime } from '../gen/cri.js';
-import { serverStream, unary } from './service.ts';
+import { serverStream, unary } from './rpc/service.ts';
 
 export { containerd, runtime } from '../gen/cri.js';
 

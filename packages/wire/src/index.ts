@@ -1,6 +1,6 @@
 /** The wire protocol: messages, service tables, and the gRPC server and client that use them. */
 export { authpb, etcdserverpb, flotilla, grpc, mvccpb, v3electionpb, v3lockpb } from '../gen/wire.js';
-export type { ChannelContext, ChannelTls } from './channel-socket.ts';
+export type { ChannelContext, ChannelTls } from './sockets/channel-socket.ts';
 export {
   type CallOf,
   type CallOptions,
@@ -15,8 +15,8 @@ export type { HttpHandler, HttpRequest, HttpResponse } from './http/exchange.ts'
 export { type UpgradeListener, asksForWebSocket, listenForUpgrades } from './http/upgrades.ts';
 export { type ClientStream, type StreamOptions, openStream } from './grpc/client-stream.ts';
 export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';
-export { oneHandshake, shownCertificate } from './client-certificate.ts';
-export { pushFormOf, runPushed } from './push-form.ts';
+export { oneHandshake, shownCertificate } from './sockets/tls-socket.ts';
+export { pushFormOf, runPushed } from './rpc/push-form.ts';
 export {
   type CallObserver,
   type RpcServer,
@@ -24,7 +24,7 @@ export {
   type RpcServerOptions,
   createRpcServer,
   rpcServerKinds,
-} from './rpc-server.ts';
+} from './rpc/server.ts';
 export {
   type BidiHandler,
   type BidiMethod,
@@ -50,7 +50,7 @@ export {
   pushed,
   serverStream,
   unary,
-} from './service.ts';
+} from './rpc/service.ts';
 export {
   authService,
   clusterService,
@@ -65,5 +65,5 @@ export {
   resourcesService,
   watchService,
 } from './services.ts';
-export { RpcError, StatusCode, type Trailers, isRpcError } from './status.ts';
-export { isTlsSocket } from './tls-socket.ts';
+export { RpcError, StatusCode, type Trailers, isRpcError } from './rpc/status.ts';
+export { isTlsSocket } from './sockets/is-tls.ts';

@@ -1,6 +1,6 @@
 /** The service tables: every method of proto/, by service. */
 import { etcdserverpb, flotilla, grpc, v3electionpb, v3lockpb } from '../gen/wire.js';
-import { bidi, serverStream, unary } from './service.ts';
+import { bidi, serverStream, unary } from './rpc/service.ts';
 
 /** `etcdserverpb.KV` */
 export const kvService = {

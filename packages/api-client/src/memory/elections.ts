@@ -1,8 +1,8 @@
 /** The in-memory server's leases and elections: the oldest candidate leads, and a fence holds while its key leads. */
 import { type Clock, type Timer, assert, OperatingError } from '@flotilla/base';
-import type { ElectionService } from '../election-service.ts';
-import { apiUnreachable } from '../errors.ts';
-import type { Fence } from '../transport.ts';
+import type { ElectionService } from '../transport/election-service.ts';
+import { apiUnreachable } from '../transport/errors.ts';
+import type { Fence } from '../transport/transport.ts';
 
 export interface MemoryElections extends ElectionService {
   holds(fence: Fence): boolean;

@@ -18,10 +18,10 @@ import {
   unknownResource,
 } from '@flotilla/api';
 import { type Clock, OperatingError, type Randomness, systemClock, systemRandomness } from '@flotilla/base';
-import { type ApiClient, clientOver } from '../client.ts';
-import { apiUnreachable } from '../errors.ts';
-import { asItIs } from '../json.ts';
-import type { Fence, Patch, ResourceRef, Selectors, Transport, WatchEvent, WriteOptions } from '../transport.ts';
+import { type ApiClient, clientOver } from '../client/client.ts';
+import { apiUnreachable } from '../transport/errors.ts';
+import { asItIs } from '../transport/json.ts';
+import type { Fence, Patch, ResourceRef, Selectors, Transport, WatchEvent, WriteOptions } from '../transport/transport.ts';
 import { type MemoryElections, createMemoryElections } from './elections.ts';
 import { type History, type HistoryEvent, createHistory, versioned } from './history.ts';
 import { collectionOf, memoryRegistry } from './memory-registry.ts';

@@ -9,8 +9,8 @@ import type { EventEmitter } from 'node:events';
 import type * as grpcjs from '@grpc/grpc-js';
 import { messageOf } from '@flotilla/base';
 import { toBuffer } from '../buffer.ts';
-import { type ClientCertificate, clientCertificateOf } from '../client-certificate.ts';
-import { pushFormOf, runPushed } from '../push-form.ts';
+import { type ClientCertificate, clientCertificateOf } from '../sockets/tls-socket.ts';
+import { pushFormOf, runPushed } from '../rpc/push-form.ts';
 import {
   type BidiHandler,
   type CallContext,
@@ -24,9 +24,9 @@ import {
   type ServerStreamHandler,
   type ServiceTable,
   type UnaryHandler,
-} from '../service.ts';
-import type { CallObserver, RpcServerOptions } from '../rpc-server.ts';
-import { RpcError, StatusCode, type Trailers, cancelled } from '../status.ts';
+} from '../rpc/service.ts';
+import type { CallObserver, RpcServerOptions } from '../rpc/server.ts';
+import { RpcError, StatusCode, type Trailers, cancelled } from '../rpc/status.ts';
 import { library } from './library.cts';
 
 /** A request together with the bytes it came as. */

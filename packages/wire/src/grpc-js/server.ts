@@ -1,8 +1,8 @@
 /** The server of `@grpc/grpc-js` behind the interface that our own has. */
 import type { Duplex } from 'node:stream';
 import type * as grpcjs from '@grpc/grpc-js';
-import type { RpcServer, RpcServerOptions } from '../rpc-server.ts';
-import type { Handlers, ServiceTable } from '../service.ts';
+import type { RpcServer, RpcServerOptions } from '../rpc/server.ts';
+import type { Handlers, ServiceTable } from '../rpc/service.ts';
 import { library } from './library.cts';
 import { mountService } from './mount.ts';
 

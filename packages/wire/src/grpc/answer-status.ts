@@ -1,6 +1,6 @@
 /** Reads the end of an answer: a status out of header fields, HTTP's status or a reset. */
 import type { HeaderField } from '../http2/static-table.ts';
-import { RpcError, StatusCode, type Trailers } from '../status.ts';
+import { RpcError, StatusCode, type Trailers } from '../rpc/status.ts';
 
 /** The fields of an answer that are no trailers of ours. */
 const ownNames: ReadonlySet<string> = new Set(['grpc-status', 'grpc-message', 'content-type']);

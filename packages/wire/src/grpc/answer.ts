@@ -3,7 +3,7 @@ import { messageOf } from '@flotilla/base';
 import type { AnswerReceiver, ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import type { HeaderField } from '../http2/static-table.ts';
 import type { Ending } from '../http2/stream.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { statusOfReset, statusOfTrailers, valueOf, withoutStatus } from './answer-status.ts';
 import { type Encoding, isEncoding } from './compression.ts';
 import { MessageReader, wholeMessage } from './message-reader.ts';

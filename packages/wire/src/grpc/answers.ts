@@ -1,7 +1,7 @@
 /** The header blocks of answers: encoded once where they are always the same. */
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
-import type { Trailers } from '../status.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import type { Trailers } from '../rpc/status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { messageOf } from '@flotilla/base';
 
 type Field = readonly [name: string, value: string];

@@ -1,7 +1,7 @@
 /** The header block with which a client's call begins. */
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import { defaultMaxFrameBytes } from '../http2/protocol.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { timeoutText } from './timeout.ts';
 
 export interface CallHead {

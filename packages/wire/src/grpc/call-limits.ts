@@ -1,5 +1,5 @@
 /** The limits of a client's call: its time-out and its signal can end the call from outside. */
-import { StatusCode } from '../status.ts';
+import { StatusCode } from '../rpc/status.ts';
 import type { Deadlines, Expiring } from './deadlines.ts';
 
 export interface CallLimits {

@@ -9,7 +9,7 @@ import type { Socket } from 'node:net';
 import { type Backoff, type Timer, createBackoff, startTimer, systemRandomness } from '@flotilla/base';
 import { ClientConnection } from '../http2/client-connection.ts';
 import { defaultLimits } from '../http2/limits.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { textOfLoss } from './answer.ts';
 import { Deadlines } from './deadlines.ts';
 

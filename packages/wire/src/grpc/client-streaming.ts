@@ -5,7 +5,7 @@
 import { messageOf } from '@flotilla/base';
 import type { ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import { ErrorCode } from '../http2/protocol.ts';
-import { RpcError } from '../status.ts';
+import { RpcError } from '../rpc/status.ts';
 import { type AnswerTaker, openCall } from './answer.ts';
 import { CallEnd, type CallLimits } from './call-limits.ts';
 import type { CallChannel, WaitingCall } from './channel.ts';

@@ -1,7 +1,7 @@
 /** A call with one request and one response, at its client. */
 import type { ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import { ErrorCode } from '../http2/protocol.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { type AnswerTaker, openCall } from './answer.ts';
 import { CallEnd, type CallLimits } from './call-limits.ts';
 import type { CallChannel, WaitingCall } from './channel.ts';

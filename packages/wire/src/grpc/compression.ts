@@ -2,7 +2,7 @@
 import { kMaxLength } from 'node:buffer';
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { codeOf } from '@flotilla/base';
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 
 export type Encoding = 'identity' | 'gzip' | 'deflate';
 

@@ -1,6 +1,6 @@
 /** The state that all calls of one server share. */
-import type { RpcServerOptions } from '../rpc-server.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import type { RpcServerOptions } from '../rpc/server.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { toRpcError } from './answers.ts';
 import { Deadlines } from './deadlines.ts';
 import type { MountedMethod } from './methods.ts';

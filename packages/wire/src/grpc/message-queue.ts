@@ -4,7 +4,7 @@
  *
  * Invariant: a message and a reader never both wait.
  */
-import type { RequestStream } from '../service.ts';
+import type { RequestStream } from '../rpc/service.ts';
 
 /** Beyond this many waiting bytes, the sender is paused. */
 export const maxWaitingBytes = 256 * 1024;

@@ -2,7 +2,7 @@
  * Puts messages together from the fragments of a body, however it was cut. Memory grows with what has arrived, not with
  * what a prefix announces: the buffer grows by a constant factor, so that little is copied twice.
  */
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { type Encoding, decompress } from './compression.ts';
 
 const prefixBytes = 5;

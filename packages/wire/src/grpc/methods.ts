@@ -1,6 +1,6 @@
 /** The methods that are mounted on a server, by path. */
-import { pushFormOf } from '../push-form.ts';
-import type { CallObserver, RpcServerOptions } from '../rpc-server.ts';
+import { pushFormOf } from '../rpc/push-form.ts';
+import type { CallObserver, RpcServerOptions } from '../rpc/server.ts';
 import {
   type Handlers,
   type Method,
@@ -8,8 +8,8 @@ import {
   Pushed,
   type ServiceTable,
   type UnaryHandler,
-} from '../service.ts';
-import { RpcError, StatusCode } from '../status.ts';
+} from '../rpc/service.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 
 /** A method with what implements it. */
 export type MountedMethod = {

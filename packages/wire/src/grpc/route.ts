@@ -1,7 +1,7 @@
 /** Reads the head of a request for a gRPC server: its method and conditions, or the reason to refuse it. */
 import type { RequestHead } from '../http2/request-head.ts';
 import type { HeaderField } from '../http2/static-table.ts';
-import { RpcError, StatusCode } from '../status.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
 import { failureBlock, httpRefusal } from './answers.ts';
 import { type Encoding, isEncoding } from './compression.ts';
 import type { MethodTable, MountedMethod } from './methods.ts';

@@ -2,9 +2,9 @@
 import { messagePrefixBytes } from '../http2/message-prefix.ts';
 import { runSize } from '../http2/message-run.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
-import { runPushed } from '../push-form.ts';
-import { Encoded, type EncodedRun, type ResponseSink } from '../service.ts';
-import { RpcError, StatusCode, cancelled } from '../status.ts';
+import { runPushed } from '../rpc/push-form.ts';
+import { Encoded, type EncodedRun, type ResponseSink } from '../rpc/service.ts';
+import { RpcError, StatusCode, cancelled } from '../rpc/status.ts';
 import { failureBlock, okAlone, okTrailers, responseHead } from './answers.ts';
 import type { ServerCallContext } from './call-context.ts';
 import type { Expiring } from './deadlines.ts';

@@ -1,7 +1,7 @@
 /** A call with one request and one response: no promise and no closure unless its handler makes one. */
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
-import { Encoded } from '../service.ts';
-import { RpcError, StatusCode, cancelled } from '../status.ts';
+import { Encoded } from '../rpc/service.ts';
+import { RpcError, StatusCode, cancelled } from '../rpc/status.ts';
 import { failureBlock, okTrailers, responseHead } from './answers.ts';
 import type { ServerCallContext } from './call-context.ts';
 import type { Expiring } from './deadlines.ts';

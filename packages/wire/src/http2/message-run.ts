@@ -2,7 +2,7 @@
  * Messages of one stream that differ only in a few bytes, laid out in as few frames as they fit in: each is a copy of the one
  * before it with those bytes written over.
  */
-import type { EncodedRun } from '../service.ts';
+import type { EncodedRun } from '../rpc/service.ts';
 import { messagePrefixBytes, writePrefix } from './message-prefix.ts';
 
 /** A part of a run that fills one frame. */

@@ -7,7 +7,7 @@
  */
 import type { Duplex } from 'node:stream';
 import { type ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, maxWindowBytes } from './protocol.ts';
-import type { EncodedRun } from '../service.ts';
+import type { EncodedRun } from '../rpc/service.ts';
 import { messagePrefixBytes, writePrefix } from './message-prefix.ts';
 import { nextPart, runSize, writePart } from './message-run.ts';
 import type { Sender } from './sender.ts';

@@ -7,8 +7,8 @@
 import type { Lease } from '@flotilla/api';
 import { messageOf, sleep, timeoutSignal } from '@flotilla/base';
 import type { Election, ElectionOptions, Leadership } from './election.ts';
-import { isAlreadyExists, isConflict } from './errors.ts';
-import { revisionOf } from './keys.ts';
+import { isAlreadyExists, isConflict } from '../transport/errors.ts';
+import { revisionOf } from '../client/keys.ts';
 import { heldLease, readLease, releasedLease, writeLease } from './lease-object.ts';
 import { farewell, farewellMs } from './lease-session.ts';
 

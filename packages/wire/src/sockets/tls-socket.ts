@@ -1,7 +1,7 @@
 /** The identity in a client's certificate. */
 import { constants } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
-import type { ClientCertificate } from './service.ts';
+import type { ClientCertificate } from '../rpc/service.ts';
 
 export type { ClientCertificate };
 

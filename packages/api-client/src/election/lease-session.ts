@@ -5,7 +5,7 @@
  * was answered was *sent*. A lost connection alone loses nothing.
  */
 import { type Clock, type Logger, messageOf, sleep, timeoutSignal, untilSharedMoment } from '@flotilla/base';
-import type { ElectionService } from './election-service.ts';
+import type { ElectionService } from '../transport/election-service.ts';
 
 export interface LeaseSession {
   readonly lease: bigint;

@@ -4,13 +4,13 @@
  */
 import { type DeleteOptions, type Kind, type KubeObject, type Model, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
-import { aggregatedTransport } from './aggregated-transport.ts';
-import { withGatheredCreations } from './gathered-creations.ts';
-import { grpcTransport } from './grpc-transport.ts';
-import { asObject, asStatus } from './json.ts';
-import { patientTransport } from './patient-transport.ts';
-import { replaceableTransport } from './replaceable-transport.ts';
-import { restTransport } from './rest-transport.ts';
+import { aggregatedTransport } from '../transport/aggregated-transport.ts';
+import { withGatheredCreations } from '../transport/batched-creates.ts';
+import { grpcTransport } from '../transport/grpc-transport.ts';
+import { asObject, asStatus } from '../transport/json.ts';
+import { patientTransport } from '../transport/retrying-transport.ts';
+import { replaceableTransport } from '../transport/replaceable-transport.ts';
+import { restTransport } from '../transport/rest-transport.ts';
 import type {
   CallOptions,
   Fence,
@@ -23,7 +23,7 @@ import type {
   WatchEvent,
   WatchOptions,
   WriteOptions,
-} from './transport.ts';
+} from '../transport/transport.ts';
 
 /**
  * The part of a kind that a client needs. Every `Kind<T>` of @flotilla/api has it; for any other kind, write a plain

@@ -20,9 +20,9 @@ import {
   messageOf,
   sleep,
 } from '@flotilla/base';
-import type { InNamespace, ResourceClient } from './client.ts';
-import { isExpired, isResourceVersionTooLarge } from './errors.ts';
-import type { ObjectList, Selectors, WatchEvent } from './transport.ts';
+import type { InNamespace, ResourceClient } from '../client/client.ts';
+import { isExpired, isResourceVersionTooLarge } from '../transport/errors.ts';
+import type { ObjectList, Selectors, WatchEvent } from '../transport/transport.ts';
 
 export interface ReflectorSink<T extends KubeObject> {
   /** The whole collection as of the list's version. */

@@ -1,7 +1,7 @@
 /** Shared informers: each collection has one list and one watch, however many readers use it. */
 import type { KubeObject } from '@flotilla/api';
 import type { TaskGroup } from '@flotilla/base';
-import type { ApiClient, ResourceType } from './client.ts';
+import type { ApiClient, ResourceType } from '../client/client.ts';
 import { type Informer, type InformerOptions, createInformer } from './informer.ts';
 
 /** The options that differ from kind to kind. */

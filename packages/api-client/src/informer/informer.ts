@@ -24,11 +24,11 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import type { ApiClient, InNamespace, ResourceType } from './client.ts';
+import type { ApiClient, InNamespace, ResourceType } from '../client/client.ts';
 import { type Indexers, type ReadonlyIndexer, createIndexer } from './indexer.ts';
-import { keyOf, revisionOf } from './keys.ts';
+import { keyOf, revisionOf } from '../client/keys.ts';
 import { createReflector } from './reflector.ts';
-import type { ObjectList, Selectors, WatchEvent } from './transport.ts';
+import type { ObjectList, Selectors, WatchEvent } from '../transport/transport.ts';
 
 export interface ChangeHandlers<T extends KubeObject> {
   added?(object: T): void;

@@ -5,8 +5,8 @@
  */
 import { type Backoff, createBackoff, messageOf, sleep } from '@flotilla/base';
 import type { Election, ElectionOptions, Leadership } from './election.ts';
-import type { ElectionService, Victory } from './election-service.ts';
-import { isForbidden, isUnimplemented } from './errors.ts';
+import type { ElectionService, Victory } from '../transport/election-service.ts';
+import { isForbidden, isUnimplemented } from '../transport/errors.ts';
 import { type LeaseSession, openLeaseSession } from './lease-session.ts';
 
 export function fencedElection(elections: ElectionService, options: ElectionOptions): Election {

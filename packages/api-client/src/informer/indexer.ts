@@ -6,7 +6,7 @@
  */
 import type { KubeObject } from '@flotilla/api';
 import { assert } from '@flotilla/base';
-import { keyOf } from './keys.ts';
+import { keyOf } from '../client/keys.ts';
 
 /** Index name → the values under which an object is found. */
 export type Indexers<T extends KubeObject> = Readonly<Record<string, (object: T) => readonly string[]>>;

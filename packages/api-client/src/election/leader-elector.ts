@@ -25,13 +25,13 @@ import {
   systemRandomness,
   untilSharedMoment,
 } from '@flotilla/base';
-import type { ApiClient } from './client.ts';
+import type { ApiClient } from '../client/client.ts';
 import type { ElectionOptions, Leadership } from './election.ts';
-import { isLeaderFenced, isUnimplemented } from './errors.ts';
+import { isLeaderFenced, isUnimplemented } from '../transport/errors.ts';
 import { fencedElection } from './fenced-election.ts';
 import { heldLease, readLease, writeLease } from './lease-object.ts';
 import { plainElection } from './plain-election.ts';
-import type { Fence } from './transport.ts';
+import type { Fence } from '../transport/transport.ts';
 
 export interface LeaderTerm {
   /** Absent where the server has no fences. */

@@ -1,7 +1,7 @@
 /** The subresources that components call, as functions: bind and evict a pod, read and set a scale. */
 import { type DeleteOptions, type KubeObject, type Pod, type Scale, pods } from '@flotilla/api';
 import type { ApiClient, ChangeOptions, ObjectName, ResourceType } from './client.ts';
-import type { CallOptions } from './transport.ts';
+import type { CallOptions } from '../transport/transport.ts';
 
 export interface PodBinding {
   /** The pod; its uid, when given, must still be the one that is bound. */

@@ -7,7 +7,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { AssertionFailure, type Logger, messageOf, silentLogger } from '@flotilla/base';
-import { isConflict, isLeaderFenced, isTooManyRequests } from './errors.ts';
+import { isConflict, isLeaderFenced, isTooManyRequests } from '../transport/errors.ts';
 import type { WorkQueue } from './work-queue.ts';
 
 /** Asks to see the key again after a while, even if nothing happens. */

@@ -1,7 +1,7 @@
 /** The coordination.k8s.io/v1 Lease of a leader, as `kubectl get leases -n kube-system` shows it. */
 import { type Lease, leases, microTimestamp } from '@flotilla/api';
-import type { ApiClient } from './client.ts';
-import { isNotFound } from './errors.ts';
+import type { ApiClient } from '../client/client.ts';
+import { isNotFound } from '../transport/errors.ts';
 
 export const leaseNamespace = 'kube-system';
 

@@ -1,8 +1,8 @@
 /** A gRPC server under service tables, whichever implements it. */
 import type { Duplex } from 'node:stream';
-import type { HttpHandler } from './http/exchange.ts';
-import { GrpcJsServer } from './grpc-js/server.ts';
-import { FlotillaServer } from './grpc/server.ts';
+import type { HttpHandler } from '../http/exchange.ts';
+import { GrpcJsServer } from '../grpc-js/server.ts';
+import { FlotillaServer } from '../grpc/server.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
 import type { StatusCode } from './status.ts';
 

@@ -3,8 +3,8 @@
  * `plain-election.ts` over Lease objects for servers without it.
  */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
-import type { ApiClient } from './client.ts';
-import type { Fence } from './transport.ts';
+import type { ApiClient } from '../client/client.ts';
+import type { Fence } from '../transport/transport.ts';
 
 export interface ElectionOptions {
   readonly client: ApiClient;
