@@ -3,6 +3,7 @@
  * retry and what is safe to repeat.
  */
 import type { Socket } from 'node:net';
+import { startTimer } from '@flotilla/base';
 import { type ChannelContext, type ChannelTls, connectorTo } from './sockets/channel-socket.ts';
 import { callHead } from './grpc/call-head.ts';
 import { CallChannel } from './grpc/channel.ts';
@@ -119,4 +120,29 @@ function headsOf({ options }: CallChannel, path: string): (call: CallOptions) =>
     last = { call: { ...(timeoutMs !== undefined && { timeoutMs }), ...(metadata && { metadata }) }, head };
     return head;
   };
+}
+
+/** Waits for a channel's connection attempt. */
+export interface ConnectLimits {
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Connects, if not connected yet. Resolves with whether the target accepted or refused the connection within the
+ * limits. A target that does neither is down, unreachable or not ready, and a call would wait for it.
+ */
+export function hasAnswered({ calls }: Channel, { timeoutMs, signal }: ConnectLimits): Promise<boolean> {
+  return new Promise((resolve) => {
+    const settle = (isAnswered: boolean): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', giveUp);
+      resolve(isAnswered);
+    };
+    const giveUp = (): void => settle(false);
+    const timer = startTimer(timeoutMs, giveUp);
+    signal?.addEventListener('abort', giveUp, { once: true });
+    if (signal?.aborted === true) return giveUp();
+    calls.attempt(() => settle(true));
+  });
 }

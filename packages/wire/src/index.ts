@@ -1,30 +1,15 @@
 /** The wire protocol: messages, service tables, and the gRPC server and client that use them. */
 export { authpb, etcdserverpb, flotilla, grpc, mvccpb, v3electionpb, v3lockpb } from '../gen/wire.js';
 export type { ChannelContext, ChannelTls } from './sockets/channel-socket.ts';
-export {
-  type CallOf,
-  type CallOptions,
-  type Channel,
-  type ChannelOptions,
-  type ServiceClient,
-  connectService,
-  openChannel,
-} from './client.ts';
-export { type ConnectLimits, hasAnswered } from './connecting.ts';
+export { type CallOf, type CallOptions, type Channel, type ChannelOptions, type ConnectLimits, type ServiceClient, connectService, hasAnswered, openChannel } from './client.ts';
 export type { HttpHandler, HttpRequest, HttpResponse } from './http/exchange.ts';
 export { type UpgradeListener, asksForWebSocket, listenForUpgrades } from './http/upgrades.ts';
 export { type ClientStream, type StreamOptions, openStream } from './grpc/client-stream.ts';
 export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';
-export { oneHandshake, shownCertificate } from './sockets/tls-socket.ts';
+export { isTlsSocket, oneHandshake, shownCertificate } from './sockets/tls-socket.ts';
 export { pushFormOf, runPushed } from './rpc/push-form.ts';
-export {
-  type CallObserver,
-  type RpcServer,
-  type RpcServerKind,
-  type RpcServerOptions,
-  createRpcServer,
-  rpcServerKinds,
-} from './rpc/server.ts';
+export type { CallObserver, RpcServer, RpcServerOptions } from './rpc/server.ts';
+export { type RpcServerKind, createRpcServer, rpcServerKinds } from './server.ts';
 export {
   type BidiHandler,
   type BidiMethod,
@@ -66,4 +51,3 @@ export {
   watchService,
 } from './services.ts';
 export { RpcError, StatusCode, type Trailers, isRpcError } from './rpc/status.ts';
-export { isTlsSocket } from './sockets/is-tls.ts';

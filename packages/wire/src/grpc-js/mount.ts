@@ -8,7 +8,6 @@
 import type { EventEmitter } from 'node:events';
 import type * as grpcjs from '@grpc/grpc-js';
 import { messageOf } from '@flotilla/base';
-import { toBuffer } from '../buffer.ts';
 import { type ClientCertificate, clientCertificateOf } from '../sockets/tls-socket.ts';
 import { pushFormOf, runPushed } from '../rpc/push-form.ts';
 import {
@@ -310,4 +309,9 @@ function metadataOf(trailers: Trailers): grpcjs.Metadata {
     metadata.set(key, typeof value === 'string' ? value : toBuffer(value));
   }
   return metadata;
+}
+
+/** The same bytes as a Buffer, without a copy. grpc-js accepts only Buffers. */
+function toBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

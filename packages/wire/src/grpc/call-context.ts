@@ -1,10 +1,9 @@
 /** The context that our own server gives a handler about its call. Each part is computed when it is first used: most calls need little. */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type ClientCertificate, shownCertificate } from '../sockets/tls-socket.ts';
+import { type ClientCertificate, isTlsSocket, shownCertificate } from '../sockets/tls-socket.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { CallContext } from '../rpc/service.ts';
-import { isTlsSocket } from '../sockets/is-tls.ts';
 import { type Route, metadataOf } from './route.ts';
 
 const noBytes = new Uint8Array(0);

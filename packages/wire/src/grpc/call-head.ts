@@ -2,7 +2,7 @@
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import { defaultMaxFrameBytes } from '../http2/protocol.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
-import { timeoutText } from './timeout.ts';
+import { timeoutText } from './deadlines.ts';
 
 export interface CallHead {
   readonly scheme: 'http' | 'https';

@@ -9,7 +9,7 @@ import { messageOf } from '@flotilla/base';
 import { ClientConnection, type OpenRequest } from '../http2/client-connection.ts';
 import { defaultLimits } from '../http2/limits.ts';
 import type { BidiMethod } from '../rpc/service.ts';
-import { isTlsSocket } from '../sockets/is-tls.ts';
+import { isTlsSocket } from '../sockets/tls-socket.ts';
 import { type AnswerTaker, cancelledByCaller, openCall } from './answer.ts';
 import { callHead } from './call-head.ts';
 import { greetingTimeoutMs } from './channel.ts';

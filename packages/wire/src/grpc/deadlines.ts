@@ -51,3 +51,23 @@ export class Deadlines {
     if (next < Infinity) this.#setTimer(next);
   }
 }
+
+/** The header `grpc-timeout`: up to eight digits and a unit. */
+const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
+const maxDigits = 8;
+
+/** In milliseconds; NaN for what is no time-out. */
+export function parseTimeoutMs(text: string): number {
+  const unit = unitMs[text.charAt(text.length - 1)];
+  const digits = text.slice(0, -1);
+  return unit === undefined || !/^\d{1,8}$/.test(digits) ? Number.NaN : Number(digits) * unit;
+}
+
+/** Formats a timeout, rounded up to a value that the header can express. The maximum is 11,000 years. */
+export function timeoutText(timeoutMs: number): string {
+  for (const unit of ['m', 'S', 'M']) {
+    const count = Math.max(1, Math.ceil(timeoutMs / (unitMs[unit] ?? 1)));
+    if (count < 10 ** maxDigits) return `${count}${unit}`;
+  }
+  return `${Math.min(Math.ceil(timeoutMs / 3_600_000), 10 ** maxDigits - 1)}H`;
+}

@@ -5,7 +5,7 @@ import { RpcError, StatusCode } from '../rpc/status.ts';
 import { failureBlock, httpRefusal } from './answers.ts';
 import { type Encoding, isEncoding } from './compression.ts';
 import type { MethodTable, MountedMethod } from './methods.ts';
-import { parseTimeoutMs } from './timeout.ts';
+import { parseTimeoutMs } from './deadlines.ts';
 
 export interface Route {
   /** Undefined when the call is refused. */

@@ -1,5 +1,5 @@
 /** A call with a stream of responses. Its handler runs in the push form; the call is the sink that it writes to. */
-import { messagePrefixBytes } from '../http2/message-prefix.ts';
+import { messagePrefixBytes } from '../http2/protocol.ts';
 import { runSize } from '../http2/message-run.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
 import { runPushed } from '../rpc/push-form.ts';

@@ -19,7 +19,7 @@ import {
 import { type FrameHeader, FrameReader, type FrameTaker } from './frame-reader.ts';
 import type { Flusher } from './flusher.ts';
 import { Inbound } from './inbound.ts';
-import type { ConnectionLimits } from './limits.ts';
+import { type ConnectionLimits, Standstill } from './limits.ts';
 import type { SlabPool } from './output.ts';
 import {
   ConnectionError,
@@ -33,7 +33,6 @@ import {
 } from './protocol.ts';
 import { type Application, Requests } from './requests.ts';
 import { Sender } from './sender.ts';
-import { Standstill } from './standstill.ts';
 
 export interface ConnectionOptions<Route> {
   readonly socket: Duplex;

@@ -7,8 +7,7 @@ import type { FrameHeader } from './frame-reader.ts';
 import { HeaderAssembly } from './header-assembly.ts';
 import { KeepAlive, type KeepAliveOptions } from './keep-alive.ts';
 import { type ConnectionLimits, FloodGuard } from './limits.ts';
-import { FrameType, SettingId, protocolError } from './protocol.ts';
-import { ReceiveWindow } from './receive-window.ts';
+import { ConnectionError, ErrorCode, FrameType, SettingId, defaultWindowBytes, protocolError } from './protocol.ts';
 import type { Sender } from './sender.ts';
 import { streamWindowBytes } from './stream.ts';
 
@@ -89,5 +88,36 @@ export class Inbound {
     if (answerTo === undefined) return 'question';
     this.keepAlive.answered(answerTo);
     return 'answer';
+  }
+}
+
+/**
+ * The flow control of a connection's incoming data. Its window is given back as data is used: only the windows of streams hold a peer up.
+ */
+const connectionWindowBytes = 16 * 1024 * 1024;
+
+class ReceiveWindow {
+  readonly #sender: Sender;
+  /** How much was used since it was last given back. */
+  #owedBytes = 0;
+
+  constructor(sender: Sender) {
+    this.#sender = sender;
+  }
+
+  /** Announces the window to the peer. Call it once, after the first SETTINGS. */
+  announce(): void {
+    this.#sender.words(FrameType.WINDOW_UPDATE, 0, 0, connectionWindowBytes - defaultWindowBytes);
+  }
+
+  /** @throws ConnectionError FLOW_CONTROL_ERROR. */
+  arrived(length: number): void {
+    this.#owedBytes += length;
+    if (this.#owedBytes > connectionWindowBytes) {
+      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'more than the window of the connection');
+    }
+    if (this.#owedBytes < connectionWindowBytes >> 1) return;
+    this.#sender.words(FrameType.WINDOW_UPDATE, 0, 0, this.#owedBytes);
+    this.#owedBytes = 0;
   }
 }

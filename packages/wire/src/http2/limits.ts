@@ -1,6 +1,32 @@
 /** Limits on what a peer can make a connection keep or do. */
 import { ConnectionError, ErrorCode } from './protocol.ts';
-import { RateLimit } from './rate-limit.ts';
+
+/**
+ * A token bucket against floods: it allows a burst, and a rate for each second. The clock is read only when the bucket
+ * is used.
+ */
+class RateLimit {
+  readonly #burst: number;
+  readonly #perSecond: number;
+  #tokens: number;
+  #filledAt = 0;
+
+  constructor({ burst, perSecond }: { readonly burst: number; readonly perSecond: number }) {
+    this.#burst = burst;
+    this.#perSecond = perSecond;
+    this.#tokens = burst;
+  }
+
+  /** False when there is no token left. */
+  take(): boolean {
+    this.#tokens--;
+    if (this.#tokens >= this.#burst >> 1) return true;
+    const now = performance.now();
+    this.#tokens = Math.min(this.#burst, this.#tokens + ((now - this.#filledAt) / 1000) * this.#perSecond);
+    this.#filledAt = now;
+    return this.#tokens >= 0;
+  }
+}
 
 export interface ConnectionLimits {
   readonly maxConcurrentStreams: number;
@@ -88,5 +114,21 @@ export class FloodGuard {
 
   wasReset(streamId: number): boolean {
     return this.#endedByUs.has(streamId);
+  }
+}
+
+/**
+ * Counts for how many checks a number has not changed. With checks at regular intervals, no timer is needed for each
+ * item.
+ */
+export class Standstill {
+  #seen: number | undefined;
+  #looks = 0;
+
+  /** @returns how many looks in a row before this one have found the same number. */
+  look(progress: number): number {
+    this.#looks = progress === this.#seen ? this.#looks + 1 : 0;
+    this.#seen = progress;
+    return this.#looks;
   }
 }

@@ -3,7 +3,7 @@
  * before it with those bytes written over.
  */
 import type { EncodedRun } from '../rpc/service.ts';
-import { messagePrefixBytes, writePrefix } from './message-prefix.ts';
+import { messagePrefixBytes, writePrefix } from './protocol.ts';
 
 /** A part of a run that fills one frame. */
 export interface RunPart {

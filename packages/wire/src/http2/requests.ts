@@ -6,11 +6,10 @@
 import type { Duplex } from 'node:stream';
 import { type WholeBlock, readWord } from './header-assembly.ts';
 import { type HeaderBlock, HeaderBlocks } from './header-blocks.ts';
-import type { ConnectionLimits, FloodGuard } from './limits.ts';
+import { type ConnectionLimits, type FloodGuard, Standstill } from './limits.ts';
 import { ConnectionError, ErrorCode, FrameType, maxStreamId, protocolError } from './protocol.ts';
 import { type RequestHead, areTrailers, readRequestHead } from './request-head.ts';
 import type { Sender } from './sender.ts';
-import { Standstill } from './standstill.ts';
 import { Http2Stream, type StreamOwner, type StreamReceiver } from './stream.ts';
 
 /** Serves the requests of a connection. */

@@ -8,18 +8,8 @@
 import type { Duplex } from 'node:stream';
 import type { Flusher } from './flusher.ts';
 import { emptyTable } from './header-writer.ts';
-import { messagePrefixBytes, writePrefix } from './message-prefix.ts';
+import { ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, defaultWindowBytes, frameHeaderBytes, maxWindowBytes, messagePrefixBytes, writePrefix } from './protocol.ts';
 import { Output, type SlabPool } from './output.ts';
-import {
-  ConnectionError,
-  ErrorCode,
-  Flag,
-  FrameType,
-  defaultMaxFrameBytes,
-  defaultWindowBytes,
-  frameHeaderBytes,
-  maxWindowBytes,
-} from './protocol.ts';
 import type { Http2Stream } from './stream.ts';
 
 /** A socket that holds more than this is congested. */

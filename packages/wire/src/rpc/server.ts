@@ -1,8 +1,6 @@
 /** A gRPC server under service tables, whichever implements it. */
 import type { Duplex } from 'node:stream';
 import type { HttpHandler } from '../http/exchange.ts';
-import { GrpcJsServer } from '../grpc-js/server.ts';
-import { FlotillaServer } from '../grpc/server.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
 import type { StatusCode } from './status.ts';
 
@@ -61,13 +59,4 @@ export interface RpcServer {
   accept(socket: Duplex): void;
   /** Takes no new calls, lets those under way finish for `graceMs`, then ends all connections. */
   close(graceMs: number): Promise<void>;
-}
-
-/** The servers there are: our own, and the one of `@grpc/grpc-js`. */
-export const rpcServerKinds = ['flotilla', 'grpc-js'] as const;
-
-export type RpcServerKind = (typeof rpcServerKinds)[number];
-
-export function createRpcServer(kind: RpcServerKind, options: RpcServerOptions = {}): RpcServer {
-  return kind === 'flotilla' ? new FlotillaServer(options) : new GrpcJsServer(options);
 }

@@ -1,5 +1,6 @@
-/** The identity in a client's certificate. */
+/** Server-side TLS: safe handshake options, and the identity in a client's certificate. */
 import { constants } from 'node:crypto';
+import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import type { ClientCertificate } from '../rpc/service.ts';
 
@@ -40,4 +41,9 @@ export function clientCertificateOf(
     organizations: list(subject['O']),
     validUntilMs: Date.parse(certificate.valid_to),
   };
+}
+
+/** Reads a property of the socket: `instanceof` would load `node:tls`, which a process in clear text does not need. */
+export function isTlsSocket(socket: Duplex): socket is TLSSocket {
+  return 'encrypted' in socket && socket.encrypted === true;
 }
