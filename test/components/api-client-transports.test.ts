@@ -27,8 +27,9 @@ interface Server {
 
 /** The in-memory server passes the suite of the real one. */
 const memory = createMemoryServer();
-const servers: Readonly<Record<'grpc' | 'rest' | 'memory', () => Server>> = {
+const servers: Readonly<Record<'grpc' | 'builtin' | 'rest' | 'memory', () => Server>> = {
   grpc: () => ({ client: () => server.client('grpc'), restart: () => server.restart() }),
+  builtin: () => ({ client: () => server.client('grpc', 'admin', 'builtin'), restart: () => server.restart() }),
   rest: () => ({ client: () => server.client('rest'), restart: () => server.restart() }),
   memory: () => ({
     client: () => memory.client(),

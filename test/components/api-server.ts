@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ApiClient, createApiClient } from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { type ApiServerOptions, type RunningApiServer, startApiServer } from '@flotilla/apiserver';
 import * as x509 from '@peculiar/x509';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
@@ -26,7 +26,7 @@ export interface TestApiServer {
   /** PEM: the authority of the server's certificate, whose name is `localhost`. */
   readonly authority: string;
   /** A client with a connection of its own; `admin` may do everything. */
-  client(transport: TransportName, user?: TestUser): ApiClient;
+  client(transport: TransportName, user?: TestUser, grpcEngine?: ApiClientOptions['grpcEngine']): ApiClient;
   /** Ends the API server and starts another on the same port and store. */
   restart(): Promise<void>;
   stop(): Promise<void>;
@@ -59,9 +59,15 @@ export async function startTestApiServer(options: Partial<ApiServerOptions> = {}
   return {
     url: `https://${server.address}`,
     authority: certificate.cert,
-    client(transport, user = 'admin') {
+    client(transport, user = 'admin', grpcEngine) {
       const tls = { ca: certificate.cert, serverName: 'localhost' };
-      const client = createApiClient({ transport, server: `https://${server.address}`, tls, token: tokens[user] });
+      const client = createApiClient({
+        transport,
+        grpcEngine,
+        server: `https://${server.address}`,
+        tls,
+        token: tokens[user],
+      });
       clients.push(client);
       return client;
     },

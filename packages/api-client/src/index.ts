@@ -40,7 +40,13 @@ export {
   type EventSubject,
   createEventRecorder,
 } from './event-recorder.ts';
-export { type Indexer, type Indexers, type ReadonlyIndexer, createIndexer, namespaceIndex } from './informer/indexer.ts';
+export {
+  type Indexer,
+  type Indexers,
+  type ReadonlyIndexer,
+  createIndexer,
+  namespaceIndex,
+} from './informer/indexer.ts';
 export { type InformerFactory, createInformerFactory } from './informer/informer-factory.ts';
 export {
   type ChangeHandlers,

@@ -1,6 +1,6 @@
 import { type Transport, createMemoryServer } from '@flotilla/api-client';
 import t from 'tap';
-import { aggregatedTransport } from '../dist/aggregated-transport.js';
+import { aggregatedTransport } from '../dist/transport/aggregated-transport.js';
 
 const metric = {
   group: 'custom.metrics.k8s.io',

@@ -1,7 +1,7 @@
 import { notFound } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import t from 'tap';
-import { withGatheredCreations } from '../dist/gathered-creations.js';
+import { withGatheredCreations } from '../dist/transport/batched-creates.js';
 
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 

@@ -2,7 +2,7 @@ import { forbidden, tooManyRequests } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import t from 'tap';
-import { patientTransport } from '../dist/patient-transport.js';
+import { patientTransport } from '../dist/transport/retrying-transport.js';
 
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 const resource = { group: '', resource: 'pods' };

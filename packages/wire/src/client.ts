@@ -4,21 +4,39 @@
  */
 import type { Socket } from 'node:net';
 import { startTimer } from '@flotilla/base';
-import { type ChannelContext, type ChannelTls, connectorTo } from './sockets/channel-socket.ts';
+import { GrpcJsConnection } from './grpc-js/connection.ts';
+import { BuiltinConnection, type EncodedHead } from './grpc/call-connection.ts';
+import {
+  type ChannelContext,
+  type ChannelTls,
+  connectorTo,
+  socketAddressOf,
+  tlsOptionsOf,
+} from './sockets/channel-socket.ts';
 import { callHead } from './grpc/call-head.ts';
-import { CallChannel } from './grpc/channel.ts';
+import { CallChannel, type CallChannelOptions } from './grpc/channel.ts';
 import { callStreaming } from './grpc/client-streaming.ts';
 import { callUnary } from './grpc/client-unary.ts';
 import type { BidiMethod, Method, ServerStreamMethod, ServiceTable, UnaryMethod } from './rpc/service.ts';
 import { RpcError, StatusCode } from './rpc/status.ts';
 
-export interface ChannelOptions {
+/** The gRPC client implementations: `@grpc/grpc-js`, and Flotilla's own. */
+export const grpcEngines = ['grpc-js', 'builtin'] as const;
+
+export type GrpcEngine = (typeof grpcEngines)[number];
+
+/** The default engine is `builtin`. Only it can take a custom dialer: grpc-js opens its own sockets. */
+export type ChannelOptions = ChannelSettings &
+  (
+    | { readonly engine?: GrpcEngine; readonly connect?: never }
+    | { readonly engine?: 'builtin'; readonly connect: () => Socket }
+  );
+
+interface ChannelSettings {
   /** `host:port`, or `unix:PATH`. */
   readonly target: string;
   /** Absent: clear text. */
   readonly tls?: ChannelTls | ChannelContext;
-  /** Connects to the target where a plain connection does not reach it. */
-  readonly connect?: () => Socket;
   /** Largest message accepted, bytes. Default: unlimited. */
   readonly maxReceiveBytes?: number;
   /** Largest pause between attempts to connect again, milliseconds. Default: 1,000. */
@@ -61,16 +79,30 @@ export type ServiceClient<T extends ServiceTable> = { readonly [K in keyof T]: C
 /** Opens no connection yet: the first call does. */
 export function openChannel(options: ChannelOptions): Channel {
   const { target, tls } = options;
+  const authority = target.startsWith('unix:') ? 'localhost' : target;
+  const maxReceiveBytes = options.maxReceiveBytes ?? Infinity;
   const calls = new CallChannel({
     scheme: tls ? 'https' : 'http',
-    authority: target.startsWith('unix:') ? 'localhost' : target,
-    connect: options.connect ?? connectorTo(target, tls),
-    maxReceiveBytes: options.maxReceiveBytes ?? Infinity,
+    authority,
+    open: connectionFactory(options, { authority, maxReceiveBytes }),
+    maxReceiveBytes,
     maxReconnectBackoffMs: options.maxReconnectBackoffMs ?? 1000,
-    keepaliveMs: options.keepaliveMs ?? 10_000,
-    keepaliveTimeoutMs: options.keepaliveTimeoutMs ?? 10_000,
   });
   return { target, calls, close: () => calls.close() };
+}
+
+function connectionFactory(
+  { engine, target, tls, connect, keepaliveMs = 10_000, keepaliveTimeoutMs = 10_000 }: ChannelOptions,
+  shared: Pick<CallChannelOptions, 'authority' | 'maxReceiveBytes'>,
+): CallChannelOptions['open'] {
+  const keepalive = { keepaliveMs, keepaliveTimeoutMs };
+  if (engine === 'grpc-js') {
+    const address = socketAddressOf(target);
+    const options = { ...shared, ...keepalive, address, tls: tls && tlsOptionsOf(address, tls) };
+    return (user) => new GrpcJsConnection(options, user);
+  }
+  const dial = connect ?? connectorTo(target, tls);
+  return (user) => new BuiltinConnection(dial(), keepalive, user);
 }
 
 /** The methods of `table` as functions that call over `channel`. */
@@ -110,15 +142,14 @@ function callOf(channel: CallChannel, method: Method): unknown {
  * Calls of one method mostly have the same headers, so the last header block is reused. Servers recognise it by its
  * bytes too.
  */
-function headsOf({ options }: CallChannel, path: string): (call: CallOptions) => Uint8Array {
-  let last: { readonly call: CallOptions; readonly head: Uint8Array } | undefined;
-  return (call) => {
-    const { timeoutMs, metadata } = call;
-    if (last && last.call.timeoutMs === timeoutMs && last.call.metadata === metadata) return last.head;
-    const { scheme, authority } = options;
-    const head = callHead({ scheme, authority, path, timeoutMs, metadata });
-    last = { call: { ...(timeoutMs !== undefined && { timeoutMs }), ...(metadata && { metadata }) }, head };
-    return head;
+function headsOf({ options }: CallChannel, path: string): (call: CallOptions) => EncodedHead {
+  const { scheme, authority } = options;
+  let last: EncodedHead | undefined;
+  return ({ timeoutMs, metadata }) => {
+    if (last && last.timeoutMs === timeoutMs && last.metadata === metadata) return last;
+    const head = { scheme, authority, path, timeoutMs, metadata };
+    last = { ...head, block: callHead(head) };
+    return last;
   };
 }
 

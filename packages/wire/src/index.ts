@@ -1,8 +1,20 @@
 /** The wire protocol: messages, service tables, and the gRPC server and client that use them. */
 export { authpb, etcdserverpb, flotilla, grpc, mvccpb, v3electionpb, v3lockpb } from '../gen/wire.js';
 export type { ChannelContext, ChannelTls } from './sockets/channel-socket.ts';
-export { type CallOf, type CallOptions, type Channel, type ChannelOptions, type ConnectLimits, type ServiceClient, connectService, hasAnswered, openChannel } from './client.ts';
-export type { HttpHandler, HttpRequest, HttpResponse } from './http/exchange.ts';
+export {
+  type CallOf,
+  type CallOptions,
+  type Channel,
+  type ChannelOptions,
+  type GrpcEngine,
+  type ConnectLimits,
+  type ServiceClient,
+  connectService,
+  grpcEngines,
+  hasAnswered,
+  openChannel,
+} from './client.ts';
+export type { HttpHandler, HttpRequest, HttpResponse } from './rpc/http-exchange.ts';
 export { type UpgradeListener, asksForWebSocket, listenForUpgrades } from './http/upgrades.ts';
 export { type ClientStream, type StreamOptions, openStream } from './grpc/client-stream.ts';
 export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';

@@ -1,12 +1,14 @@
 import t from 'tap';
 import {
   type CallContext,
+  type ChannelOptions,
   Encoded,
   RpcError,
   StatusCode,
   connectService,
   etcdserverpb,
   fromId,
+  grpcEngines,
   isRpcError,
   kvService,
   openChannel,
@@ -15,12 +17,23 @@ import {
   toId,
   toSafeInteger,
 } from '@flotilla/wire';
-import { encode, iterate, iterateAndHold, serve, statusOf } from './support/rpc-fixture.ts';
+import {
+  type ServiceHandlers,
+  type Teardown,
+  encode,
+  iterate,
+  iterateAndHold,
+  serve,
+  statusOf,
+} from './support/rpc-fixture.ts';
 
-for (const kind of rpcServerKinds) {
-  t.test(`${kind}: a unary handler gets the decoded request, its own bytes and the metadata`, async (t) => {
+for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((other) => [one, other] as const))) {
+  const pair = `${engine} client, ${kind} server`;
+  const start = (test: Teardown, handlers: ServiceHandlers) => serve(test, kind, handlers, { engine });
+
+  t.test(`${pair}: a unary handler gets the decoded request, its own bytes and the metadata`, async (t) => {
     let seen: { key: string; bytes: Uint8Array; user: string | undefined } | undefined;
-    const { kv } = await serve(t, kind, {
+    const { kv } = await start(t, {
       kv: {
         Put(request, context: CallContext) {
           seen = {
@@ -40,14 +53,14 @@ for (const kind of rpcServerKinds) {
     t.same(seen?.bytes, etcdserverpb.PutRequest.encode({ key: encode('a'), value: encode('b') }).finish());
   });
 
-  t.test(`${kind}: a response that was encoded already travels as it is`, async (t) => {
+  t.test(`${pair}: a response that was encoded already travels as it is`, async (t) => {
     const bytes = etcdserverpb.RangeResponse.encode({ count: 3 }).finish();
-    const { kv } = await serve(t, kind, { kv: { Range: () => Promise.resolve(new Encoded(bytes)) } });
+    const { kv } = await start(t, { kv: { Range: () => Promise.resolve(new Encoded(bytes)) } });
     t.equal(toSafeInteger((await kv.Range({ key: encode('a') })).count), 3);
   });
 
-  t.test(`${kind}: an RpcError arrives with its status, text and trailers`, async (t) => {
-    const { kv, bugs } = await serve(t, kind, {
+  t.test(`${pair}: an RpcError arrives with its status, text and trailers`, async (t) => {
+    const { kv, bugs } = await start(t, {
       kv: {
         Put: () => {
           throw new RpcError(StatusCode.INVALID_ARGUMENT, 'etcdserver: key is not provided', {
@@ -64,22 +77,22 @@ for (const kind of rpcServerKinds) {
     t.same(bugs, []);
   });
 
-  t.test(`${kind}: any other error is INTERNAL and is reported as a bug`, async (t) => {
-    const { kv, bugs } = await serve(t, kind, { kv: { Put: () => Promise.reject(new TypeError('oops')) } });
+  t.test(`${pair}: any other error is INTERNAL and is reported as a bug`, async (t) => {
+    const { kv, bugs } = await start(t, { kv: { Put: () => Promise.reject(new TypeError('oops')) } });
     t.equal(await statusOf(kv.Put({ key: encode('a') })), StatusCode.INTERNAL);
     t.equal(bugs[0]?.path, '/etcdserverpb.KV/Put');
   });
 
-  t.test(`${kind}: a method without a handler answers UNIMPLEMENTED`, async (t) => {
-    const { kv } = await serve(t, kind, {});
+  t.test(`${pair}: a method without a handler answers UNIMPLEMENTED`, async (t) => {
+    const { kv } = await start(t, {});
     t.equal(await statusOf(kv.Compact({ revision: 1 })), StatusCode.UNIMPLEMENTED);
   });
 
   t.test(
-    `${kind}: a call that waits past its time-out fails with DEADLINE_EXCEEDED and aborts its handler`,
+    `${pair}: a call that waits past its time-out fails with DEADLINE_EXCEEDED and aborts its handler`,
     async (t) => {
       let aborted: Promise<unknown> = Promise.resolve();
-      const { kv } = await serve(t, kind, {
+      const { kv } = await start(t, {
         kv: {
           Put(_request, { signal }) {
             aborted = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
@@ -92,8 +105,8 @@ for (const kind of rpcServerKinds) {
     },
   );
 
-  t.test(`${kind}: a stream of responses arrives in order and ends`, async (t) => {
-    const { kv } = await serve(t, kind, {
+  t.test(`${pair}: a stream of responses arrives in order and ends`, async (t) => {
+    const { kv } = await start(t, {
       kv: {
         async *RangeStream() {
           for (let count = 1; count <= 3; count++) yield await Promise.resolve({ range_response: { count } });
@@ -107,11 +120,11 @@ for (const kind of rpcServerKinds) {
     t.same(counts, [1, 2, 3]);
   });
 
-  t.test(`${kind}: a slow reader holds up the handler instead of filling memory`, async (t) => {
+  t.test(`${pair}: a slow reader holds up the handler instead of filling memory`, async (t) => {
     let produced = 0;
     const total = 2000;
     const blob = new Uint8Array(64 * 1024);
-    const { kv } = await serve(t, kind, {
+    const { kv } = await start(t, {
       kv: {
         async *RangeStream() {
           for (; produced < total; produced++) {
@@ -132,8 +145,8 @@ for (const kind of rpcServerKinds) {
     await responses.return?.(undefined);
   });
 
-  t.test(`${kind}: a bidirectional stream answers each request`, async (t) => {
-    const { watch } = await serve(t, kind, {
+  t.test(`${pair}: a bidirectional stream answers each request`, async (t) => {
+    const { watch } = await start(t, {
       watch: {
         async *Watch(requests) {
           for await (const request of requests) yield { watch_id: request.cancel_request?.watch_id ?? 0 };
@@ -146,8 +159,8 @@ for (const kind of rpcServerKinds) {
     t.same(ids, [4, 5]);
   });
 
-  t.test(`${kind}: a pushed handler answers from a sink, and takes each request without iterating`, async (t) => {
-    const { watch, bugs } = await serve(t, kind, {
+  t.test(`${pair}: a pushed handler answers from a sink, and takes each request without iterating`, async (t) => {
+    const { watch, bugs } = await start(t, {
       watch: {
         Watch: pushed(async (requests, sink) => {
           await requests.forEach(({ cancel_request }) => sink.write({ watch_id: cancel_request?.watch_id ?? 0 }));
@@ -163,11 +176,11 @@ for (const kind of rpcServerKinds) {
     t.same(bugs, []);
   });
 
-  t.test(`${kind}: a pushed handler that fails ends its call with the status of its error`, async (t) => {
+  t.test(`${pair}: a pushed handler that fails ends its call with the status of its error`, async (t) => {
     const refuse = (): never => {
       throw new RpcError(StatusCode.FAILED_PRECONDITION, 'no');
     };
-    const { watch, kv } = await serve(t, kind, {
+    const { watch, kv } = await start(t, {
       watch: { Watch: pushed(async (requests) => await requests.forEach(refuse)) },
       kv: { RangeStream: pushed((_request, sink) => sink.end(new RpcError(StatusCode.NOT_FOUND, 'none'))) },
     });
@@ -178,12 +191,12 @@ for (const kind of rpcServerKinds) {
     t.equal(await statusOf(drain(kv.RangeStream({ key: encode('a') }))), StatusCode.NOT_FOUND);
   });
 
-  t.test(`${kind}: a client that leaves a stream aborts its handler and ends its requests`, async (t) => {
+  t.test(`${pair}: a client that leaves a stream aborts its handler and ends its requests`, async (t) => {
     let finished: () => void = () => undefined;
     const handlerFinished = new Promise<void>((resolve) => {
       finished = resolve;
     });
-    const { watch, bugs } = await serve(t, kind, {
+    const { watch, bugs } = await start(t, {
       watch: {
         async *Watch(requests) {
           for await (const request of requests) yield { watch_id: request.cancel_request?.watch_id ?? 0 };
@@ -202,8 +215,8 @@ for (const kind of rpcServerKinds) {
     t.same(bugs, []);
   });
 
-  t.test(`${kind}: an aborted signal cancels a stream of the client`, async (t) => {
-    const { watch } = await serve(t, kind, {
+  t.test(`${pair}: an aborted signal cancels a stream of the client`, async (t) => {
+    const { watch } = await start(t, {
       watch: {
         async *Watch(requests) {
           for await (const _request of requests) yield { watch_id: 1 };
@@ -219,8 +232,49 @@ for (const kind of rpcServerKinds) {
   });
 }
 
-t.test('a target that refuses connections fails the call as UNAVAILABLE', async (t) => {
-  const channel = openChannel({ target: '127.0.0.1:1' });
-  t.teardown(() => channel.close());
-  t.equal(await statusOf(connectService(channel, kvService).Range({ key: encode('a') })), StatusCode.UNAVAILABLE);
-});
+for (const engine of grpcEngines) {
+  const connect = (test: Teardown, options: Omit<ChannelOptions, 'engine' | 'connect'>) => {
+    const channel = openChannel({ ...options, engine });
+    test.teardown(() => channel.close());
+    return connectService(channel, kvService);
+  };
+  const echo: ServiceHandlers = { kv: { Put: ({ value }) => ({ prev_kv: { value } }) } };
+
+  t.test(`${engine}: a refused connection fails the call as UNAVAILABLE, and names the cause`, async (t) => {
+    await t.rejects(connect(t, { target: '127.0.0.1:1' }).Range({ key: encode('a') }), {
+      status: StatusCode.UNAVAILABLE,
+      message: /^no connection: connect ECONNREFUSED 127\.0\.0\.1:1$/,
+    });
+  });
+
+  t.test(`${engine}: the server sees the deadline, and grpc-js's user agent only from grpc-js`, async (t) => {
+    let seen: readonly (string | undefined)[] = [];
+    const Put = (_: unknown, context: CallContext) => {
+      seen = [context.metadata('user-agent'), context.metadata('grpc-timeout')];
+      return {};
+    };
+    const { kv } = await serve(t, 'flotilla', { kv: { Put } }, { engine });
+    await kv.Put({}, { timeoutMs: 60_000 });
+    t.equal(seen[0]?.startsWith('grpc-node-js/') ?? false, engine === 'grpc-js');
+    t.equal(seen[1], '60000m');
+  });
+
+  t.test(`${engine}: responses have no size limit unless one is set`, async (t) => {
+    const { kv, port } = await serve(t, 'flotilla', echo, { engine });
+    const value = Buffer.alloc(5 * 1024 * 1024);
+    t.equal((await kv.Put({ value })).prev_kv?.value?.length, value.length);
+    const limited = connect(t, { target: `127.0.0.1:${port}`, maxReceiveBytes: 1024 });
+    t.equal(await statusOf(limited.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
+    await t.resolves(limited.Put({}));
+  });
+
+  t.test(`${engine}: proxy variables are ignored, and a hostname is looked up`, async (t) => {
+    const { port } = await serve(t, 'flotilla', echo);
+    const { env } = process;
+    process.env = Object.fromEntries(
+      ['grpc_proxy', 'https_proxy', 'http_proxy'].map((name) => [name, 'http://127.0.0.1:1']),
+    );
+    t.teardown(() => void (process.env = env));
+    await t.resolves(connect(t, { target: `localhost:${port}` }).Put({}));
+  });
+}

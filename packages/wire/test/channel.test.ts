@@ -1,13 +1,21 @@
 /** How a client's calls share a connection, against a server that says every byte. */
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { type AddressInfo, type Socket, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import t from 'tap';
 import {
   type Channel,
+  type ChannelOptions,
   type ServiceClient,
   StatusCode,
   type UnaryMethod,
   connectService,
+  grpcEngines,
   hasAnswered,
   isRpcError,
   openChannel,
@@ -35,6 +43,7 @@ const ask: UnaryMethod<Uint8Array, Uint8Array, Uint8Array, Uint8Array> = {
 };
 const service = { Ask: ask };
 const prefaceBytes = 24;
+const internalError = 2;
 
 /** A connection as its server sees it. */
 class Heard {
@@ -59,7 +68,7 @@ class Heard {
   async requests(...streamIds: readonly number[]): Promise<void> {
     const come = (): readonly number[] =>
       this.frames
-        .filter(({ type, flags }) => type === FrameType.DATA && flags === Flag.END_STREAM)
+        .filter(({ type, flags }) => type === FrameType.DATA && (flags & Flag.END_STREAM) !== 0)
         .map((one) => one.streamId);
     while (come().length < streamIds.length) await new Promise<void>((resolve) => this.#lookers.push(resolve));
     t.strictSame(come(), streamIds);
@@ -92,7 +101,7 @@ interface ByHand {
   accepted(): Promise<Heard>;
 }
 
-async function serveByHand(test: Teardown): Promise<ByHand> {
+async function serveByHand(test: Teardown, options: Partial<Omit<ChannelOptions, 'connect'>>): Promise<ByHand> {
   const connections: Heard[] = [];
   const listener = createServer((socket) => {
     connections.push(new Heard(socket));
@@ -101,7 +110,7 @@ async function serveByHand(test: Teardown): Promise<ByHand> {
   listener.listen(0, '127.0.0.1');
   await once(listener, 'listening');
   const { port } = listener.address() as AddressInfo;
-  const channel = openChannel({ target: `127.0.0.1:${port}` });
+  const channel = openChannel({ target: `127.0.0.1:${port}`, ...options });
   test.teardown(() => {
     channel.close();
     listener.close();
@@ -124,7 +133,7 @@ const answer = (streamId: number, text: string): Buffer =>
     frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, streamId, block({ 'grpc-status': '0' })),
   ]);
 const reset = (streamId: number, code: number): Buffer => frame(FrameType.RST_STREAM, 0, streamId, words(code));
-const goAway = (lastStreamId: number): Buffer => frame(FrameType.GOAWAY, 0, 0, words(lastStreamId, 0));
+const goAway = (lastStreamId: number, code = 0): Buffer => frame(FrameType.GOAWAY, 0, 0, words(lastStreamId, code));
 
 const textOf = async (call: Promise<Uint8Array>): Promise<string> => Buffer.from(await call).toString();
 
@@ -139,9 +148,27 @@ async function failureOf(call: Promise<unknown>): Promise<unknown> {
 
 const request = Buffer.from('?');
 
+/** Runs `code` in a process of its own, with `client` and `request` in scope. Resolves with its output when it exits. */
+async function startClient(
+  test: Teardown,
+  { engine, port }: { engine: string; port: number },
+  code: string,
+): Promise<string> {
+  const script = `
+    import { connectService, openChannel } from '${import.meta.resolve('@flotilla/wire')}';
+    const bytes = { encode: (plain) => plain, decode: (plain) => Buffer.from(plain) };
+    const channel = openChannel({ engine: '${engine}', target: '127.0.0.1:${port}' });
+    const client = connectService(channel, { Ask: { kind: 'unary', path: '${ask.path}', request: bytes, response: bytes } });
+    const request = Buffer.from('?');
+    ${code}`;
+  const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', script]);
+  test.teardown(() => void running.child.kill());
+  return (await running).stdout;
+}
+
 // The first test: no other one's sockets are there yet.
-t.test('a connection keeps the process alive while a call is under way', async (t) => {
-  const { client, accepted } = await serveByHand(t);
+t.test('builtin: the socket is referenced only while a call is in flight', async (t) => {
+  const { client, accepted } = await serveByHand(t, { engine: 'builtin' });
   const sockets = (): number => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
   const first = client.Ask(request);
   const server = await accepted();
@@ -158,121 +185,244 @@ t.test('a connection keeps the process alive while a call is under way', async (
   }
 });
 
-t.test('calls share one connection, and leave once the server has introduced itself', async (t) => {
-  const { client, accepted } = await serveByHand(t);
-  const calls = [client.Ask(request), client.Ask(request)];
-  const server = await accepted();
-  await server.requests();
-  t.notOk(server.frames.some(({ type }) => type === FrameType.HEADERS));
-  server.say(settings());
-  await server.requests(1, 3);
-  server.say(answer(3, 'second'), answer(1, 'first'));
-  t.strictSame(await Promise.all(calls.map(textOf)), ['first', 'second']);
-});
-
-t.test('more calls than the server takes at a time wait for room', async (t) => {
-  const { client, accepted } = await serveByHand(t);
-  const calls = [client.Ask(request), client.Ask(request), client.Ask(request)];
-  const server = await accepted();
-  const maxConcurrentStreams = 3;
-  server.say(settings({ [maxConcurrentStreams]: 1 }));
-  for (const streamId of [1, 3, 5]) {
-    await server.requests(...[1, 3, 5].filter((id) => id <= streamId));
-    server.say(answer(streamId, `${streamId}`));
-  }
-  t.strictSame(await Promise.all(calls.map(textOf)), ['1', '3', '5']);
-});
-
-t.test(
-  'a server that goes answers what it has taken; the rest was never sent, and the next call connects anew',
-  async (t) => {
-    const { client, accepted } = await serveByHand(t);
-    const [first, second] = [client.Ask(request), client.Ask(request)];
+for (const engine of grpcEngines) {
+  t.test(`${engine}: a connection keeps the process alive only while a call is in flight`, async (t) => {
+    const { port, accepted } = await serveByHand(t, {});
+    const child = startClient(
+      t,
+      { engine, port },
+      `for (let i = 0; i < 2; i++) console.log(String(await client.Ask(request)));`,
+    );
     const server = await accepted();
     server.say(settings());
-    await server.requests(1, 3);
-    server.say(goAway(1));
-    t.strictSame(await failureOf(second), [StatusCode.UNAVAILABLE, true]);
-    const third = client.Ask(request);
-    const next = await accepted();
-    next.say(settings());
-    await next.requests(1);
-    server.say(answer(1, 'old'));
-    next.say(answer(1, 'new'));
-    t.strictSame([await textOf(first), await textOf(third)], ['old', 'new']);
-    await once(server.socket, 'close');
-  },
-);
-
-t.test('a failed call says whether it was certainly never sent', async (t) => {
-  const { client, accepted } = await serveByHand(t);
-  const slow = client.Ask(request, { timeoutMs: 20 });
-  t.strictSame(await failureOf(slow), [StatusCode.DEADLINE_EXCEEDED, true], 'the server has not introduced itself');
-  const [refused, dropped, lost] = [client.Ask(request), client.Ask(request), client.Ask(request)];
-  const server = await accepted();
-  server.say(settings());
-  await server.requests(1, 3, 5);
-  server.say(reset(1, 7), reset(3, 2));
-  t.strictSame(await failureOf(refused), [StatusCode.UNAVAILABLE, true]);
-  t.strictSame(await failureOf(dropped), [StatusCode.INTERNAL, false]);
-  server.socket.destroy();
-  t.strictSame(await failureOf(lost), [StatusCode.UNAVAILABLE, false]);
-  const unfit = client.Ask(request, { metadata: { token: 'two\nlines' } });
-  t.strictSame(await failureOf(unfit), [StatusCode.INTERNAL, true]);
-});
-
-t.test('what still comes of a call that was given up concerns nobody', async (t) => {
-  const { client, accepted } = await serveByHand(t);
-  const controller = new AbortController();
-  const givenUp = client.Ask(request, { signal: controller.signal });
-  const server = await accepted();
-  server.say(settings());
-  await server.requests(1);
-  controller.abort();
-  t.strictSame(await failureOf(givenUp), [StatusCode.CANCELLED, false]);
-  const next = client.Ask(request);
-  await server.requests(1, 3);
-  t.ok(server.frames.some(({ type, streamId }) => type === FrameType.RST_STREAM && streamId === 1));
-  server.say(answer(1, 'late'), answer(3, 'in time'));
-  t.equal(await textOf(next), 'in time');
-});
-
-t.test('a channel that is closed lets a call end that is under way, and takes no other', async (t) => {
-  const { client, channel, accepted } = await serveByHand(t);
-  const call = client.Ask(request);
-  const server = await accepted();
-  server.say(settings());
-  await server.requests(1);
-  channel.close();
-  t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
-  server.say(answer(1, 'the last'));
-  t.equal(await textOf(call), 'the last');
-  await once(server.socket, 'close');
-});
-
-t.test('where nobody listens a call fails, or waits until somebody does if it is told to', async (t) => {
-  const listener = createServer();
-  listener.listen(0, '127.0.0.1');
-  await once(listener, 'listening');
-  const { port } = listener.address() as AddressInfo;
-  await new Promise((resolve) => listener.close(resolve));
-  const channel = openChannel({ target: `127.0.0.1:${port}` });
-  const client = connectService(channel, service);
-  t.teardown(() => channel.close());
-  t.equal(await hasAnswered(channel, { timeoutMs: 300_000 }), true, 'a refusal is an answer');
-  t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
-  const patient = client.Ask(request, { waitForReady: true });
-  t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
-  let isNextTurn = false;
-  setImmediate(() => (isNextTurn = true));
-  await failureOf(client.Ask(request));
-  t.ok(isNextTurn, 'who tries again at once does not hold up the process');
-  const later = createServer((socket) => {
-    const server = new Heard(socket);
-    server.say(settings());
-    void server.requests(1).then(() => server.say(answer(1, 'at last')));
+    for (const streamIds of [[1], [1, 3]]) {
+      await server.requests(...streamIds);
+      server.say(answer(streamIds.at(-1) ?? 0, 'done'));
+    }
+    t.equal(await child, 'done\ndone\n', 'it exits without closing the channel');
   });
-  t.teardown(() => void later.close());
-  later.listen(port, '127.0.0.1');
-  t.equal(await textOf(patient), 'at last');
-});
+
+  t.test(`${engine}: the process exits after close, although the server keeps its side open`, async (t) => {
+    const { port, accepted } = await serveByHand(t, {});
+    const code = `
+      const controller = new AbortController();
+      const unanswered = client.Ask(request, { signal: controller.signal }).catch((error) => error.status);
+      await client.Ask(request);
+      channel.close();
+      controller.abort();
+      console.log(await unanswered);`;
+    const child = startClient(t, { engine, port }, code);
+    const server = await accepted();
+    server.socket.allowHalfOpen = true;
+    t.teardown(() => void server.socket.destroy());
+    server.say(settings());
+    await server.requests(1, 3);
+    server.say(answer(3, 'done'));
+    t.equal(Number(await child), StatusCode.CANCELLED);
+  });
+
+  t.test(
+    `${engine}: grpc-js is loaded by the first call that needs it; closing at once ends the process`,
+    async (t) => {
+      const { port } = await serveByHand(t, {});
+      const code = `
+      const { cache } = (await import('node:module')).createRequire(process.cwd() + '/');
+      const isLoaded = () => Object.keys(cache).some((path) => path.includes('@grpc'));
+      const before = isLoaded();
+      const call = client.Ask(request).catch((error) => error.wasNeverSent);
+      channel.close();
+      console.log(JSON.stringify([before, isLoaded(), await call]));`;
+      t.strictSame(JSON.parse(await startClient(t, { engine, port }, code)), [false, engine === 'grpc-js', true]);
+    },
+  );
+
+  t.test(`${engine}: a channel that is closed at any step of connecting leaves no socket open`, async (t) => {
+    const { port } = await serveByHand(t, {});
+    const code = `
+      for (let steps = 0; steps < 12; steps++) {
+        const other = openChannel({ engine: '${engine}', target: channel.target });
+        other.calls.attempt(() => undefined);
+        await new Promise(process.nextTick);
+        for (let step = 0; step < steps; step++) await undefined;
+        other.close();
+      }`;
+    await t.resolves(startClient(t, { engine, port }, code), 'the process exits');
+  });
+
+  t.test(`${engine}: a failed connection attempt is not repeated unless a call needs it`, async (t) => {
+    const directory = await mkdtemp(join(tmpdir(), 'flotilla-channel-'));
+    t.teardown(() => rm(directory, { recursive: true }));
+    const path = join(directory, 'socket');
+    const channel = openChannel({ target: `unix:${path}`, engine });
+    t.teardown(() => channel.close());
+    t.strictSame(await failureOf(connectService(channel, service).Ask(request)), [StatusCode.UNAVAILABLE, true]);
+    const listener = createServer((socket) => {
+      t.fail('no connection');
+      socket.destroy();
+    }).listen(path);
+    // Longer than grpc-js's first backoff.
+    await sleep(1300);
+    listener.close();
+  });
+
+  const losses: Readonly<Record<string, (server: Heard) => void>> = {
+    'a FIN': ({ socket }) => socket.end(),
+    'a TCP reset': ({ socket }) => socket.resetAndDestroy(),
+    'a GOAWAY with an error': ({ socket }) => socket.end(goAway(1, internalError)),
+  };
+  for (const [loss, lose] of Object.entries(losses)) {
+    t.test(`${engine}: after ${loss} a running call is UNAVAILABLE, and the next call reconnects`, async (t) => {
+      const { client, accepted } = await serveByHand(t, { engine });
+      const lost = failureOf(client.Ask(request));
+      const server = await accepted();
+      server.say(settings());
+      await server.requests(1);
+      lose(server);
+      t.strictSame(await lost, [StatusCode.UNAVAILABLE, false]);
+      const next = client.Ask(request);
+      const successor = await accepted();
+      successor.say(settings());
+      await successor.requests(1);
+      successor.say(answer(1, 'again'));
+      t.equal(await textOf(next), 'again');
+    });
+  }
+
+  t.test(`${engine}: closing a channel ends a connection attempt that the server never answers`, async (t) => {
+    const { client, channel, accepted } = await serveByHand(t, { engine });
+    const call = failureOf(client.Ask(request));
+    const server = await accepted();
+    channel.close();
+    t.strictSame(await call, [StatusCode.UNAVAILABLE, true]);
+    await new Promise((resolve) => server.socket.once('close', resolve));
+  });
+
+  t.test(`${engine}: a call fails when the server stops answering pings, and the next call reconnects`, async (t) => {
+    const { client, accepted } = await serveByHand(t, { engine, keepaliveMs: 20, keepaliveTimeoutMs: 20 });
+    const call = failureOf(client.Ask(request));
+    (await accepted()).say(settings());
+    t.strictSame(await call, [StatusCode.UNAVAILABLE, false]);
+    const next = failureOf(client.Ask(request));
+    (await accepted()).socket.destroy();
+    t.strictSame(await next, [StatusCode.UNAVAILABLE, true]);
+  });
+
+  t.test(`${engine}: calls share one connection, and leave once the server has introduced itself`, async (t) => {
+    const { client, accepted } = await serveByHand(t, { engine });
+    const calls = [client.Ask(request), client.Ask(request)];
+    const server = await accepted();
+    await server.requests();
+    t.notOk(server.frames.some(({ type }) => type === FrameType.HEADERS));
+    server.say(settings());
+    await server.requests(1, 3);
+    server.say(answer(3, 'second'), answer(1, 'first'));
+    t.strictSame(await Promise.all(calls.map(textOf)), ['first', 'second']);
+  });
+
+  t.test(`${engine}: more calls than the server takes at a time wait for room`, async (t) => {
+    const { client, accepted } = await serveByHand(t, { engine });
+    const calls = [client.Ask(request), client.Ask(request), client.Ask(request)];
+    const server = await accepted();
+    const maxConcurrentStreams = 3;
+    server.say(settings({ [maxConcurrentStreams]: 1 }));
+    for (const streamId of [1, 3, 5]) {
+      await server.requests(...[1, 3, 5].filter((id) => id <= streamId));
+      server.say(answer(streamId, `${streamId}`));
+    }
+    t.strictSame(await Promise.all(calls.map(textOf)), ['1', '3', '5']);
+  });
+
+  t.test(
+    `${engine}: a server that goes answers what it has taken; the rest was never sent, and the next call connects anew`,
+    async (t) => {
+      const { client, accepted } = await serveByHand(t, { engine });
+      const [first, second] = [client.Ask(request), client.Ask(request)];
+      const server = await accepted();
+      server.say(settings());
+      await server.requests(1, 3);
+      server.say(goAway(1));
+      t.strictSame(await failureOf(second), [StatusCode.UNAVAILABLE, true]);
+      const third = client.Ask(request);
+      const next = await accepted();
+      next.say(settings());
+      await next.requests(1);
+      server.say(answer(1, 'old'));
+      next.say(answer(1, 'new'));
+      t.strictSame([await textOf(first), await textOf(third)], ['old', 'new']);
+      await once(server.socket, 'close');
+    },
+  );
+
+  t.test(`${engine}: a failed call says whether it was certainly never sent`, async (t) => {
+    const { client, accepted } = await serveByHand(t, { engine });
+    const slow = client.Ask(request, { timeoutMs: 20 });
+    t.strictSame(await failureOf(slow), [StatusCode.DEADLINE_EXCEEDED, true], 'the server has not introduced itself');
+    const [refused, dropped, lost] = [client.Ask(request), client.Ask(request), client.Ask(request)];
+    const server = await accepted();
+    server.say(settings());
+    await server.requests(1, 3, 5);
+    server.say(reset(1, 7), reset(3, 2));
+    t.strictSame(await failureOf(refused), [StatusCode.UNAVAILABLE, true]);
+    t.strictSame(await failureOf(dropped), [StatusCode.INTERNAL, false]);
+    server.socket.destroy();
+    t.strictSame(await failureOf(lost), [StatusCode.UNAVAILABLE, false]);
+    const unfit = client.Ask(request, { metadata: { token: 'two\nlines' } });
+    t.strictSame(await failureOf(unfit), [StatusCode.INTERNAL, true]);
+  });
+
+  t.test(`${engine}: what still comes of a call that was given up concerns nobody`, async (t) => {
+    const { client, accepted } = await serveByHand(t, { engine });
+    const controller = new AbortController();
+    const givenUp = client.Ask(request, { signal: controller.signal });
+    const server = await accepted();
+    server.say(settings());
+    await server.requests(1);
+    controller.abort();
+    t.strictSame(await failureOf(givenUp), [StatusCode.CANCELLED, false]);
+    const next = client.Ask(request);
+    await server.requests(1, 3);
+    t.ok(server.frames.some(({ type, streamId }) => type === FrameType.RST_STREAM && streamId === 1));
+    server.say(answer(1, 'late'), answer(3, 'in time'));
+    t.equal(await textOf(next), 'in time');
+  });
+
+  t.test(`${engine}: a channel that is closed lets a call end that is under way, and takes no other`, async (t) => {
+    const { client, channel, accepted } = await serveByHand(t, { engine });
+    const call = client.Ask(request);
+    const server = await accepted();
+    server.say(settings());
+    await server.requests(1);
+    channel.close();
+    t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
+    server.say(answer(1, 'the last'));
+    t.equal(await textOf(call), 'the last');
+    await once(server.socket, 'close');
+  });
+
+  t.test(`${engine}: where nobody listens a call fails, or waits until somebody does if it is told to`, async (t) => {
+    const listener = createServer();
+    listener.listen(0, '127.0.0.1');
+    await once(listener, 'listening');
+    const { port } = listener.address() as AddressInfo;
+    await new Promise((resolve) => listener.close(resolve));
+    const channel = openChannel({ target: `127.0.0.1:${port}`, engine });
+    const client = connectService(channel, service);
+    t.teardown(() => channel.close());
+    t.equal(await hasAnswered(channel, { timeoutMs: 300_000 }), true, 'a refusal is an answer');
+    t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
+    const patient = client.Ask(request, { waitForReady: true });
+    t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
+    let isNextTurn = false;
+    setImmediate(() => (isNextTurn = true));
+    await failureOf(client.Ask(request));
+    t.ok(isNextTurn, 'who tries again at once does not hold up the process');
+    const later = createServer((socket) => {
+      const server = new Heard(socket);
+      server.say(settings());
+      void server.requests(1).then(() => server.say(answer(1, 'at last')));
+    });
+    t.teardown(() => void later.close());
+    later.listen(port, '127.0.0.1');
+    t.equal(await textOf(patient), 'at last');
+  });
+}

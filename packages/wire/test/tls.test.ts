@@ -2,9 +2,12 @@ import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
 import t from 'tap';
 import {
+  type ChannelTls,
   type ClientCertificate,
+  StatusCode,
   connectService,
   createRpcServer,
+  grpcEngines,
   kvService,
   openChannel,
   rpcServerKinds,
@@ -13,12 +16,13 @@ import {
 import { createAuthority } from './support/certificates.ts';
 import { collect } from './support/rpc-fixture.ts';
 
-for (const kind of rpcServerKinds) {
-  t.test(`${kind}: calls over TLS, with and without a client certificate`, async (t) => {
+for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((other) => [one, other] as const))) {
+  t.test(`${engine} client, ${kind} server: calls over TLS, with and without a client certificate`, async (t) => {
     const { ca, issue } = await createAuthority();
     const own = await issue({ commonName: 'server' });
     const client = await issue({ commonName: 'ann', organization: 'system:masters' });
     const seen: (ClientCertificate | undefined)[] = [];
+    const serverNames: unknown[] = [];
     const large = Buffer.alloc(100_000, 7);
     const server = createRpcServer(kind);
     server.add(kvService, {
@@ -33,10 +37,14 @@ for (const kind of rpcServerKinds) {
       },
     });
     const options = { ...own, ca, requestCert: true, rejectUnauthorized: false, noDelay: true, ALPNProtocols: ['h2'] };
-    const listener = createServer(options, (socket) => server.accept(socket));
+    const listener = createServer(options, (socket) => {
+      serverNames.push(socket.servername);
+      server.accept(socket);
+    });
     await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
     const target = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
-    const channels = [openChannel({ target, tls: { ca } }), openChannel({ target, tls: { ca, ...client } })];
+    const open = (tls: ChannelTls) => openChannel({ target, engine, tls });
+    const channels = [open({ ca }), open({ ca, ...client })];
     t.teardown(async () => {
       for (const channel of channels) channel.close();
       listener.close();
@@ -54,5 +62,11 @@ for (const kind of rpcServerKinds) {
     }
     t.equal(seen[0], undefined);
     t.match(seen.at(-1), { commonName: 'ann', organizations: ['system:masters'] });
+    t.same(serverNames, [false, false], 'an IP address is not sent as the server name');
+
+    const rejects = (tls: ChannelTls, message: RegExp) =>
+      t.rejects(connectService(open(tls), kvService).Put({}), { status: StatusCode.UNAVAILABLE, message });
+    await rejects({ ca, serverName: 'another.example' }, /does not match certificate/);
+    await rejects({ ca: (await createAuthority()).ca }, /certificate/);
   });
 }

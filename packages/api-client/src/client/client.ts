@@ -102,6 +102,11 @@ export interface ApiClientTls {
 
 export interface ApiClientOptions {
   readonly transport: 'grpc' | 'rest';
+  /**
+   * The gRPC implementation of the `grpc` transport: `@grpc/grpc-js`, or Flotilla's own, which loads faster and uses
+   * less CPU. Default: `grpc-js`.
+   */
+  readonly grpcEngine?: 'grpc-js' | 'builtin' | undefined;
   /** `https://host:port`. */
   readonly server: string;
   readonly tls?: ApiClientTls | undefined;
@@ -141,7 +146,8 @@ function patientClient(transport: Transport, { fieldManager = 'flotilla' }: ApiC
   return clientOver(patientTransport(transport, patience), { fieldManager, fence: undefined });
 }
 
-function transportOf({ transport, server, tls, token, fieldManager, timeoutMs = 30_000 }: ApiClientOptions): Transport {
+function transportOf(options: ApiClientOptions): Transport {
+  const { transport, grpcEngine: engine = 'grpc-js', server, tls, token, fieldManager, timeoutMs = 30_000 } = options;
   const url = URL.canParse(server) ? new URL(server) : undefined;
   if (!url || (url.protocol !== 'https:' && url.protocol !== 'http:') || url.pathname !== '/') {
     throw new OperatingError('INVALID_SERVER', `the API server's address must be https://host:port, not "${server}"`);
@@ -155,7 +161,7 @@ function transportOf({ transport, server, tls, token, fieldManager, timeoutMs = 
   switch (transport) {
     case 'grpc': {
       const target = url.port === '' ? `${url.hostname}:${secure ? 443 : 80}` : url.host;
-      const grpc = grpcTransport({ target, tls: checkedTls && channelTls(checkedTls), token, timeoutMs });
+      const grpc = grpcTransport({ target, engine, tls: checkedTls && channelTls(checkedTls), token, timeoutMs });
       return aggregatedTransport(grpc, openRest);
     }
     case 'rest':

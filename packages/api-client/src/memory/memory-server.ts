@@ -21,7 +21,15 @@ import { type Clock, OperatingError, type Randomness, systemClock, systemRandomn
 import { type ApiClient, clientOver } from '../client/client.ts';
 import { apiUnreachable } from '../transport/errors.ts';
 import { asItIs } from '../transport/json.ts';
-import type { Fence, Patch, ResourceRef, Selectors, Transport, WatchEvent, WriteOptions } from '../transport/transport.ts';
+import type {
+  Fence,
+  Patch,
+  ResourceRef,
+  Selectors,
+  Transport,
+  WatchEvent,
+  WriteOptions,
+} from '../transport/transport.ts';
 import { type MemoryElections, createMemoryElections } from './elections.ts';
 import { type History, type HistoryEvent, createHistory, versioned } from './history.ts';
 import { collectionOf, memoryRegistry } from './memory-registry.ts';

@@ -3,6 +3,7 @@ import type { KubeObject } from '@flotilla/api';
 import {
   type CallOptions as RpcOptions,
   type ChannelTls,
+  type GrpcEngine,
   StatusCode,
   connectService,
   flotilla,
@@ -20,6 +21,7 @@ import type { CallOptions, Fence, ResourceRef, Transport, WatchEvent, WriteOptio
 export interface GrpcTransportOptions {
   /** `host:port`. */
   readonly target: string;
+  readonly engine: GrpcEngine;
   readonly tls?: ChannelTls | undefined;
   readonly token?: string | undefined;
   /** How long a unary call may take, milliseconds. */
@@ -31,8 +33,8 @@ const statusTrailer = 'flotilla-status-bin';
 
 type WireEvent = flotilla.v1.IWatchEvent;
 
-export function grpcTransport({ target, tls, token, timeoutMs }: GrpcTransportOptions): Transport {
-  const channel = openChannel({ target, ...(tls && { tls }) });
+export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTransportOptions): Transport {
+  const channel = openChannel({ target, engine, ...(tls && { tls }) });
   const resources = connectService(channel, resourcesService);
   const scope = createCallScope();
   const metadata = token === undefined ? {} : { metadata: { authorization: `Bearer ${token}` } };

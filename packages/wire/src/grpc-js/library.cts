@@ -1,6 +1,6 @@
 /**
- * `@grpc/grpc-js`, loaded when it is first asked for. With Node's `http2`, which only it needs, it is a sixth of what a member
- * would have to load before it serves, and hardly any serves with it.
+ * Loads `@grpc/grpc-js` on first use. Together with Node's `http2` it is slow to load, and most processes never need
+ * it.
  */
 type Library = typeof import('@grpc/grpc-js', { with: { 'resolution-mode': 'require' } });
 

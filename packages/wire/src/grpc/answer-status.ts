@@ -10,7 +10,7 @@ export function statusOfTrailers(fields: readonly HeaderField[], httpStatus: str
   const text = valueOf(fields, 'grpc-status');
   if (text === undefined) return withoutStatus(httpStatus);
   if (text === '0') return undefined;
-  return new RpcError(statusCodeOf(text), percentDecode(valueOf(fields, 'grpc-message') ?? ''), {
+  return new RpcError(statusCodeOf(Number(text)), percentDecode(valueOf(fields, 'grpc-message') ?? ''), {
     trailers: trailersOf(fields),
   });
 }
@@ -52,8 +52,8 @@ const statusesOfResets: Readonly<Record<number, StatusCode>> = {
 
 const knownStatuses: ReadonlySet<number> = new Set(Object.values(StatusCode));
 
-function statusCodeOf(text: string): StatusCode {
-  const code = Number(text);
+/** UNKNOWN for a code that gRPC does not define. */
+export function statusCodeOf(code: number): StatusCode {
   return knownStatuses.has(code) ? (code as StatusCode) : StatusCode.UNKNOWN;
 }
 

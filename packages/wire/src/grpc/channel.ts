@@ -5,23 +5,19 @@
  * Invariants: a call waits here only before it has begun, and ends its wait by exactly one of `begin` and `refuse`,
  * unless it is withdrawn. After a failed connection attempt, calls fail at once until the next attempt is due.
  */
-import type { Socket } from 'node:net';
 import { type Backoff, type Timer, createBackoff, startTimer, systemRandomness } from '@flotilla/base';
-import { ClientConnection } from '../http2/client-connection.ts';
-import { defaultLimits } from '../http2/limits.ts';
+import type { ConnectionUser } from '../http2/client-connection.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import { textOfLoss } from './answer.ts';
+import type { CallConnection } from './call-connection.ts';
 import { Deadlines } from './deadlines.ts';
-
-/** The connection and the server's first SETTINGS must arrive within this time. */
-export const greetingTimeoutMs = 20_000;
 
 /** A call that has not begun. */
 export interface WaitingCall {
   /** Whether it waits for a connection where there is none. */
   readonly waitForReady: boolean;
   /** Called when the connection has room for the call. */
-  begin(connection: ClientConnection): void;
+  begin(connection: CallConnection): void;
   /** Called when the call cannot begin. */
   refuse(error: RpcError): void;
 }
@@ -29,17 +25,15 @@ export interface WaitingCall {
 export interface CallChannelOptions {
   readonly scheme: 'http' | 'https';
   readonly authority: string;
-  /** Begins to connect. */
-  readonly connect: () => Socket;
+  /** Starts a connection attempt. `user` is never called synchronously. */
+  readonly open: (user: ConnectionUser) => CallConnection;
   readonly maxReceiveBytes: number;
   readonly maxReconnectBackoffMs: number;
-  readonly keepaliveMs: number;
-  readonly keepaliveTimeoutMs: number;
 }
 
 type State =
   | { readonly kind: 'idle' | 'closed' }
-  | { readonly kind: 'connecting' | 'ready'; readonly connection: ClientConnection; readonly socket: Socket }
+  | { readonly kind: 'connecting' | 'ready'; readonly connection: CallConnection }
   /** `untilMs` on the clock of `performance.now()`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly untilMs: number };
 
@@ -53,8 +47,6 @@ export class CallChannel {
   #retry: Timer | undefined;
   /** Whether a later turn is scheduled to refuse the waiting calls. */
   #isRefusing = false;
-  /** Whether the connection keeps the process alive: while calls are under way. */
-  #isHeld = true;
 
   constructor(options: CallChannelOptions) {
     this.options = options;
@@ -69,7 +61,7 @@ export class CallChannel {
   submit(call: WaitingCall): void {
     const state = this.#state;
     if (state.kind === 'ready' && this.#waiting.size === 0 && state.connection.hasRoom) {
-      return this.#begin(call, state);
+      return call.begin(state.connection);
     }
     if (state.kind === 'closed') return call.refuse(neverSent('the channel is closed'));
     this.#waiting.add(call);
@@ -91,7 +83,7 @@ export class CallChannel {
 
   /** Ends the connection as if it were lost: the calls on it fail, and the next call opens another. */
   disconnect(reason: string): void {
-    if ('socket' in this.#state) this.#state.socket.destroy(new Error(reason));
+    if ('connection' in this.#state) this.#state.connection.destroy(new Error(reason));
   }
 
   /** Accepts no more calls. Running calls may finish. */
@@ -128,51 +120,34 @@ export class CallChannel {
   }
 
   #open(): void {
-    const { connect, keepaliveMs, keepaliveTimeoutMs } = this.options;
-    const limits = { ...defaultLimits, keepaliveMs, keepaliveTimeoutMs, greetingTimeoutMs };
-    const socket = connect();
-    const connection: ClientConnection = new ClientConnection({
-      socket,
-      limits,
-      user: {
-        onGreeted: () => this.#greeted(connection, socket),
-        onRoom: () => this.#useRoom(connection),
-        onLeaving: (reason) => this.#left(connection, reason),
-      },
+    const connection: CallConnection = this.options.open({
+      onGreeted: () => this.#greeted(connection),
+      onRoom: () => this.#useRoom(connection),
+      onLeaving: (reason) => this.#left(connection, reason),
     });
-    this.#isHeld = true;
-    this.#state = { kind: 'connecting', connection, socket };
+    this.#state = { kind: 'connecting', connection };
   }
 
-  #greeted(connection: ClientConnection, socket: Socket): void {
+  #greeted(connection: CallConnection): void {
     if (!this.#isCurrent(connection)) return;
-    this.#state = { kind: 'ready', connection, socket };
+    this.#state = { kind: 'ready', connection };
     this.#backoff.reset();
     this.#settle();
     this.#useRoom(connection);
   }
 
-  #useRoom(connection: ClientConnection): void {
+  #useRoom(connection: CallConnection): void {
     const state = this.#state;
     if (state.kind !== 'ready' || state.connection !== connection) return;
     for (const call of this.#waiting) {
       if (!connection.hasRoom) break;
       this.#waiting.delete(call);
-      this.#begin(call, state);
+      call.begin(connection);
     }
-    if (!connection.isIdle || !this.#isHeld) return;
-    this.#isHeld = false;
-    state.socket.unref();
-  }
-
-  #begin(call: WaitingCall, { connection, socket }: Extract<State, { readonly socket: Socket }>): void {
-    if (!this.#isHeld) socket.ref();
-    this.#isHeld = true;
-    call.begin(connection);
   }
 
   /** Called when the connection takes no more calls. If it had worked, the next call opens a new one at once. */
-  #left(connection: ClientConnection, reason: Error): void {
+  #left(connection: CallConnection, reason: Error): void {
     if (!this.#isCurrent(connection)) return;
     if (this.#state.kind === 'ready') {
       this.#state = { kind: 'idle' };
@@ -184,7 +159,7 @@ export class CallChannel {
     if (this.#waiting.size > 0) this.#connect();
   }
 
-  #isCurrent(connection: ClientConnection): boolean {
+  #isCurrent(connection: CallConnection): boolean {
     return 'connection' in this.#state && this.#state.connection === connection;
   }
 

@@ -11,8 +11,8 @@ import { defaultLimits } from '../http2/limits.ts';
 import type { BidiMethod } from '../rpc/service.ts';
 import { isTlsSocket } from '../sockets/tls-socket.ts';
 import { type AnswerTaker, cancelledByCaller, openCall } from './answer.ts';
+import { greetingTimeoutMs } from './call-connection.ts';
 import { callHead } from './call-head.ts';
-import { greetingTimeoutMs } from './channel.ts';
 
 export interface StreamOptions<ReqIn, Res> {
   readonly host: string;

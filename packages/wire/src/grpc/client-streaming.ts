@@ -3,16 +3,16 @@
  * what waits is bounded by the window of the stream.
  */
 import { messageOf } from '@flotilla/base';
-import type { ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import { ErrorCode } from '../http2/protocol.ts';
 import { RpcError } from '../rpc/status.ts';
-import { type AnswerTaker, openCall } from './answer.ts';
+import type { AnswerTaker } from './answer.ts';
+import type { CallConnection, CallStream, EncodedHead } from './call-connection.ts';
 import { CallEnd, type CallLimits } from './call-limits.ts';
 import type { CallChannel, WaitingCall } from './channel.ts';
 import { MessageQueue, maxWaitingBytes } from './message-queue.ts';
 
 export interface StreamingRequest extends CallLimits {
-  readonly head: Uint8Array;
+  readonly head: EncodedHead;
   /** The only message, or several in order; when they fail, the call is over. */
   readonly messages: Uint8Array | AsyncIterable<unknown>;
   readonly encode: (message: unknown) => Uint8Array;
@@ -37,7 +37,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
   readonly #channel: CallChannel;
   readonly #request: StreamingRequest;
   readonly #end: CallEnd;
-  #stream: OpenRequest | undefined;
+  #stream: CallStream | undefined;
   /** Bytes that were read but not yet credited to the server's window. */
   #owedBytes = 0;
   #isOver = false;
@@ -57,9 +57,9 @@ class StreamingCall implements WaitingCall, AnswerTaker {
     return this.#request.waitForReady;
   }
 
-  begin(connection: ClientConnection): void {
+  begin(connection: CallConnection): void {
     const { head, messages } = this.#request;
-    const stream = openCall(connection, head, this);
+    const stream = connection.startCall(head, this);
     this.#stream = stream;
     if (messages instanceof Uint8Array) return stream.sendLastMessage(messages);
     // The consumer of a call whose requests fail sees the call cancelled.
@@ -100,7 +100,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
   }
 
   /** Writes requests as the server takes them, until the call is over. */
-  async #send(stream: OpenRequest, messages: AsyncIterable<unknown>): Promise<void> {
+  async #send(stream: CallStream, messages: AsyncIterable<unknown>): Promise<void> {
     const iterator = messages[Symbol.asyncIterator]();
     this.#stopRequests = () => void iterator.return?.();
     for (;;) {

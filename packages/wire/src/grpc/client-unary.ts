@@ -1,13 +1,13 @@
 /** A call with one request and one response, at its client. */
-import type { ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import { ErrorCode } from '../http2/protocol.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
-import { type AnswerTaker, openCall } from './answer.ts';
+import type { AnswerTaker } from './answer.ts';
+import type { CallConnection, CallStream, EncodedHead } from './call-connection.ts';
 import { CallEnd, type CallLimits } from './call-limits.ts';
 import type { CallChannel, WaitingCall } from './channel.ts';
 
 export interface UnaryRequest extends CallLimits {
-  readonly head: Uint8Array;
+  readonly head: EncodedHead;
   readonly message: Uint8Array;
   readonly decode: (response: Uint8Array) => unknown;
   readonly waitForReady: boolean;
@@ -31,7 +31,7 @@ class UnaryCall implements WaitingCall, AnswerTaker {
   readonly #request: UnaryRequest;
   readonly #caller: Caller;
   readonly #end: CallEnd;
-  #stream: OpenRequest | undefined;
+  #stream: CallStream | undefined;
   #response: unknown;
   #isOver = false;
 
@@ -49,9 +49,9 @@ class UnaryCall implements WaitingCall, AnswerTaker {
     return this.#request.waitForReady;
   }
 
-  begin(connection: ClientConnection): void {
+  begin(connection: CallConnection): void {
     const { head, message } = this.#request;
-    this.#stream = openCall(connection, head, this);
+    this.#stream = connection.startCall(head, this);
     this.#stream.sendLastMessage(message);
   }
 

@@ -1,6 +1,6 @@
 /** A request that is no gRPC call, on its stream. */
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
-import type { HttpHandler } from './exchange.ts';
+import type { HttpHandler } from '../rpc/http-exchange.ts';
 import { type HttpHead, Http2Request } from './request.ts';
 import { Http2Response } from './response.ts';
 

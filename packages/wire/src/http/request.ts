@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { RequestHead } from '../http2/request-head.ts';
 import type { Http2Stream } from '../http2/stream.ts';
-import type { HttpRequest } from './exchange.ts';
+import type { HttpRequest } from '../rpc/http-exchange.ts';
 
 /** The part of a request that is the same for all with the same head. */
 export interface HttpHead {

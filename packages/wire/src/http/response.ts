@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import { ErrorCode } from '../http2/protocol.ts';
 import type { Http2Stream } from '../http2/stream.ts';
-import type { HttpResponse } from './exchange.ts';
+import type { HttpResponse } from '../rpc/http-exchange.ts';
 
 type Done = (error?: Error | null) => void;
 

@@ -8,7 +8,18 @@
 import type { Duplex } from 'node:stream';
 import type { Flusher } from './flusher.ts';
 import { emptyTable } from './header-writer.ts';
-import { ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, defaultWindowBytes, frameHeaderBytes, maxWindowBytes, messagePrefixBytes, writePrefix } from './protocol.ts';
+import {
+  ConnectionError,
+  ErrorCode,
+  Flag,
+  FrameType,
+  defaultMaxFrameBytes,
+  defaultWindowBytes,
+  frameHeaderBytes,
+  maxWindowBytes,
+  messagePrefixBytes,
+  writePrefix,
+} from './protocol.ts';
 import { Output, type SlabPool } from './output.ts';
 import type { Http2Stream } from './stream.ts';
 

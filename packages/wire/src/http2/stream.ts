@@ -6,7 +6,16 @@
  * DATA.
  */
 import type { Duplex } from 'node:stream';
-import { type ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, maxWindowBytes, messagePrefixBytes, writePrefix } from './protocol.ts';
+import {
+  type ConnectionError,
+  ErrorCode,
+  Flag,
+  FrameType,
+  defaultMaxFrameBytes,
+  maxWindowBytes,
+  messagePrefixBytes,
+  writePrefix,
+} from './protocol.ts';
 import type { EncodedRun } from '../rpc/service.ts';
 import { nextPart, runSize, writePart } from './message-run.ts';
 import type { Sender } from './sender.ts';

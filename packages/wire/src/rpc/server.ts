@@ -1,6 +1,6 @@
 /** A gRPC server under service tables, whichever implements it. */
 import type { Duplex } from 'node:stream';
-import type { HttpHandler } from '../http/exchange.ts';
+import type { HttpHandler } from './http-exchange.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
 import type { StatusCode } from './status.ts';
 

@@ -29,29 +29,33 @@ export interface ChannelContext {
   readonly verifies?: boolean;
 }
 
-type Place = { readonly host: string; readonly port: number } | { readonly path: string };
+export type SocketAddress = { readonly host: string; readonly port: number } | { readonly path: string };
 
 /**
  * Returns a function that opens connections to a target.
  * @param target `host:port`, or `unix:PATH`
  */
 export function connectorTo(target: string, tls: ChannelTls | ChannelContext | undefined): () => Socket {
-  const place = placeOf(target);
-  if (!tls) return () => connectPlain({ ...place, noDelay: true });
+  const address = socketAddressOf(target);
+  if (!tls) return () => connectPlain({ ...address, noDelay: true });
+  const options = { ...address, ...tlsOptionsOf(address, tls) };
+  return () => {
+    const socket = connectTls(options);
+    return socket.once('secureConnect', () => socket.setNoDelay(true));
+  };
+}
+
+/** The options of `tls.connect` for a channel to `address`, without the address itself. */
+export function tlsOptionsOf(address: SocketAddress, tls: ChannelTls | ChannelContext): ConnectionOptions {
   const { context, check, serverName, verifies } = 'context' in tls ? ofContext(tls) : ofMaterial(tls);
-  const host = serverName ?? ('host' in place ? place.host : 'localhost');
-  const options: ConnectionOptions = {
-    ...place,
+  const host = serverName ?? ('host' in address ? address.host : 'localhost');
+  return {
     secureContext: context,
     ALPNProtocols: ['h2'],
     // A TLS server name (SNI) must not be an IP address (RFC 6066, section 3).
     ...(isIP(host) === 0 && { servername: host }),
     checkServerIdentity: (_, certificate) => check(host, certificate),
     rejectUnauthorized: verifies,
-  };
-  return () => {
-    const socket = connectTls(options);
-    return socket.once('secureConnect', () => socket.setNoDelay(true));
   };
 }
 
@@ -75,7 +79,7 @@ function bytes(pem: string | Uint8Array | undefined): Buffer | undefined {
   return pem === undefined ? undefined : Buffer.from(pem);
 }
 
-function placeOf(target: string): Place {
+export function socketAddressOf(target: string): SocketAddress {
   if (target.startsWith('unix:')) return { path: target.slice('unix:'.length).replace(/^\/\/(?=\/)/, '') };
   const at = target.lastIndexOf(':');
   const host = target.slice(0, at);

@@ -2,6 +2,7 @@
 import { type AddressInfo, type Server, createServer } from 'node:net';
 import {
   type Channel,
+  type GrpcEngine,
   type Handlers,
   type RpcServer,
   type RpcServerKind,
@@ -46,7 +47,7 @@ export async function serve(
   test: Teardown,
   kind: RpcServerKind,
   handlers: ServiceHandlers,
-  options: RpcServerOptions = {},
+  { engine = 'builtin', ...options }: RpcServerOptions & { readonly engine?: GrpcEngine } = {},
 ): Promise<Fixture> {
   const bugs: Bug[] = [];
   const server = createRpcServer(kind, { onBug: (path, error) => void bugs.push({ path, error }), ...options });
@@ -55,7 +56,7 @@ export async function serve(
   const listener = createServer({ noDelay: true }, (socket) => server.accept(socket));
   await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
   const { port } = listener.address() as AddressInfo;
-  const channel = openChannel({ target: `127.0.0.1:${port}` });
+  const channel = openChannel({ target: `127.0.0.1:${port}`, engine });
   test.teardown(async () => {
     channel.close();
     listener.close();

@@ -1,0 +1,277 @@
+/**
+ * A client connection on `@grpc/grpc-js`. Each connection is one grpc-js channel, which is closed as soon as it is no
+ * longer ready. Reconnecting is left to our channel (`grpc/channel.ts`), which therefore knows when a call was never
+ * sent. grpc-js's retries, service configs and proxy variables are not used. This file relies on grpc-js's
+ * `experimental` API and on some of its error texts, so the version is pinned; `test/channel.test.ts` checks both.
+ *
+ * One difference from the built-in engine: when a stream ends with an error, grpc-js discards the messages that it has
+ * not handed over yet. The caller sees a prefix of the stream, as after a lost connection.
+ */
+import type { Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
+import { type Timer, startTimer } from '@flotilla/base';
+import type * as grpcjs from '@grpc/grpc-js';
+import { statusCodeOf } from '../grpc/answer-status.ts';
+import type { AnswerTaker } from '../grpc/answer.ts';
+import {
+  type CallConnection,
+  type CallStream,
+  type EncodedHead,
+  type KeepaliveOptions,
+  greetingTimeoutMs,
+} from '../grpc/call-connection.ts';
+import { timeoutText } from '../grpc/deadlines.ts';
+import type { ConnectionUser } from '../http2/client-connection.ts';
+import { messagePrefixBytes } from '../http2/protocol.ts';
+import { RpcError, StatusCode } from '../rpc/status.ts';
+import type { SocketAddress } from '../sockets/channel-socket.ts';
+import { library } from './library.cts';
+
+export interface GrpcJsConnectionOptions extends KeepaliveOptions {
+  readonly address: SocketAddress;
+  readonly authority: string;
+  /** Undefined: plaintext. */
+  readonly tls: ConnectionOptions | undefined;
+  readonly maxReceiveBytes: number;
+}
+
+/** HTTP/2's default of 64 KiB would cost a large list many round trips. */
+const flowControlWindowBytes = 1024 * 1024;
+
+export class GrpcJsConnection implements CallConnection {
+  /** Node's `http2` queues the calls that exceed the server's limit. */
+  readonly hasRoom = true;
+  readonly #grpc = library();
+  readonly #channel: grpcjs.Channel;
+  readonly #user: ConnectionUser;
+  /** Also keeps the process alive while connecting. */
+  readonly #connectTimer: Timer;
+  readonly #dial = new AbortController();
+  #socket: Socket | undefined;
+  #calls = 0;
+  #state: 'open' | 'draining' | 'closed' = 'open';
+
+  constructor(options: GrpcJsConnectionOptions, user: ConnectionUser) {
+    const { address, authority, tls, maxReceiveBytes, keepaliveMs, keepaliveTimeoutMs } = options;
+    const grpc = this.#grpc;
+    grpc.experimental.registerResolver(resolverScheme, FixedResolver);
+    this.#user = user;
+    this.#channel = new grpc.Channel(`${resolverScheme}:${authority}`, this.#credentials(tls), {
+      // grpc-js hands the address to `net.connect`. The signal is the only way to abort a pending TCP handshake.
+      [addressOption]: { ...address, signal: this.#dial.signal },
+      'grpc.enable_http_proxy': 0,
+      'grpc.enable_retries': 0,
+      'grpc.enable_channelz': 0,
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.keepalive_time_ms': keepaliveMs,
+      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.max_receive_message_length': maxReceiveBytes === Infinity ? -1 : maxReceiveBytes,
+      'grpc-node.flow_control_window': flowControlWindowBytes,
+    });
+    // grpc-js has no connect timeout of its own.
+    this.#connectTimer = startTimer(greetingTimeoutMs, () => this.destroy(new Error('timed out while connecting')));
+    this.#watch(this.#channel.getConnectivityState(true));
+  }
+
+  startCall({ path, timeoutMs, metadata = {} }: EncodedHead, taker: AnswerTaker): CallStream {
+    const headers = new this.#grpc.Metadata();
+    for (const [key, value] of Object.entries(metadata)) {
+      headers.set(key, key.endsWith('-bin') ? Buffer.from(value, 'base64') : value);
+    }
+    // Our channel enforces the deadline, so grpc-js needs no timer for it.
+    if (timeoutMs !== undefined) headers.set('grpc-timeout', timeoutText(timeoutMs));
+    const call = this.#createCall(path);
+    this.#calls++;
+    call.start(headers, {
+      onReceiveMetadata: () => undefined,
+      onReceiveMessage: (message: Buffer) => deliver(message, taker),
+      onReceiveStatus: (status) => {
+        this.#calls--;
+        taker.ended(errorOf(status));
+        if (this.#state === 'draining') this.closeWhenIdle();
+      },
+    });
+    call.startRead();
+    return new GrpcJsStream(call, taker);
+  }
+
+  closeWhenIdle(): void {
+    if (this.#state === 'open') this.#state = 'draining';
+    if (this.#calls === 0) this.#close();
+  }
+
+  destroy(reason: Error): void {
+    this.#close();
+    this.#user.onLeaving(reason);
+  }
+
+  #close(): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'closed';
+    this.#connectTimer.cancel();
+    this.#channel.close();
+    // grpc-js would leave a connection attempt running, and wait forever for a dead peer to close its side.
+    if (this.#socket) return void this.#socket.destroy();
+    // grpc-js may be about to call `net.connect`, which connects in spite of a signal that is already aborted.
+    setImmediate(() => this.#dial.abort());
+  }
+
+  #createCall(path: string): grpcjs.experimental.CallStream {
+    return this.#channel.createCall(path, Infinity, undefined, null, 0);
+  }
+
+  /** Follows the channel from IDLE or CONNECTING to READY, and drains the connection on any other transition. */
+  #watch(previous: grpcjs.connectivityState): void {
+    const { CONNECTING, READY, TRANSIENT_FAILURE } = this.#grpc.connectivityState;
+    this.#channel.watchConnectivityState(previous, Infinity, () => {
+      if (this.#state !== 'open') return;
+      const state = this.#channel.getConnectivityState(false);
+      if (state === TRANSIENT_FAILURE) return this.#reportFailure();
+      if (previous === READY || (state !== CONNECTING && state !== READY)) {
+        this.closeWhenIdle();
+        return this.#user.onLeaving(closedError());
+      }
+      this.#watch(state);
+      if (state !== READY) return;
+      this.#connectTimer.cancel();
+      this.#user.onGreeted();
+    });
+  }
+
+  /** grpc-js reveals why it could not connect only in the status of a call, which in this state fails locally. */
+  #reportFailure(): void {
+    this.#createCall('/').start(new this.#grpc.Metadata(), {
+      onReceiveMetadata: () => undefined,
+      onReceiveMessage: () => undefined,
+      onReceiveStatus: ({ details }) => this.destroy(new Error(details.replace(connectFailurePadding, ''))),
+    });
+  }
+
+  /** grpc-js's own TLS credentials send an IP address as the server name (SNI), which Node deprecates. */
+  #credentials(tls: ConnectionOptions | undefined): grpcjs.ChannelCredentials {
+    const { CallCredentials, ChannelCredentials } = this.#grpc;
+    const connector: grpcjs.experimental.SecureConnector = {
+      connect: (tcp) =>
+        new Promise((resolve, reject) => {
+          // On a rejection grpc-js destroys the socket.
+          if (this.#state === 'closed') return reject(closedError());
+          const secure = tls !== undefined;
+          const socket = secure ? connectTls({ ...tls, socket: tcp }) : tcp;
+          this.#socket = socket;
+          socket.on('error', reject);
+          if (secure) socket.once('secureConnect', () => resolve({ socket, secure }));
+          else resolve({ socket, secure });
+        }),
+      // After a failed attempt grpc-js dials once more when its backoff ends, even if the channel was closed meanwhile.
+      waitForReady: () => (this.#state === 'closed' ? Promise.reject(closedError()) : Promise.resolve()),
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => undefined,
+    };
+    return new (class extends ChannelCredentials {
+      _isSecure = (): boolean => tls !== undefined;
+      _equals = (other: grpcjs.ChannelCredentials): boolean => other === this;
+      _createSecureConnector = (): grpcjs.experimental.SecureConnector => connector;
+    })();
+  }
+}
+
+/** grpc-js reads and writes one message at a time, so its flow control is by messages instead of bytes. */
+class GrpcJsStream implements CallStream {
+  writable = true;
+  readonly #call: grpcjs.experimental.CallStream;
+  readonly #taker: AnswerTaker;
+
+  constructor(call: grpcjs.experimental.CallStream, taker: AnswerTaker) {
+    this.#call = call;
+    this.#taker = taker;
+  }
+
+  sendMessage(message: Uint8Array): void {
+    this.writable = false;
+    const callback = (): void => {
+      this.writable = true;
+      this.#taker.onWritable();
+    };
+    this.#call.sendMessageWithContext({ callback }, Buffer.from(message.buffer, message.byteOffset, message.length));
+  }
+
+  sendLastMessage(message: Uint8Array): void {
+    this.sendMessage(message);
+    this.endRequest();
+  }
+
+  endRequest(): void {
+    this.#call.halfClose();
+  }
+
+  consumed(): void {
+    this.#call.startRead();
+  }
+
+  reset(): void {
+    this.#call.cancelWithStatus(StatusCode.CANCELLED, 'call was cancelled');
+  }
+}
+
+function closedError(): Error {
+  return new Error('the connection was closed');
+}
+
+function deliver(message: Buffer, taker: AnswerTaker): void {
+  const bytes = messagePrefixBytes + message.length;
+  try {
+    taker.take(message, bytes);
+  } catch (error) {
+    return taker.ended(error);
+  }
+  taker.taken(bytes);
+}
+
+/** The text that grpc-js puts around the cause of a failed connection attempt. */
+const connectFailurePadding = /^No connection established\. Last error: (Error: )?|\.? Resolution note: $/g;
+
+/** grpc-js tells these cases apart only by its wording, and reports a broken connection as INTERNAL. */
+const neverSentText = /^(Stream refused by server$|Failed to start HTTP\/2 stream)/;
+const brokenConnectionText = /^Received RST_STREAM with code 2 triggered by internal client error/;
+
+function errorOf({ code, details, metadata }: grpcjs.StatusObject): RpcError | undefined {
+  const status = statusCodeOf(code);
+  if (status === StatusCode.OK) return undefined;
+  metadata.remove('content-type');
+  const wasNeverSent = neverSentText.test(details);
+  const isLost = wasNeverSent || brokenConnectionText.test(details);
+  return new RpcError(isLost ? StatusCode.UNAVAILABLE : status, details, { trailers: metadata.getMap(), wasNeverSent });
+}
+
+const resolverScheme = 'flotilla';
+const addressOption = 'flotilla.address';
+
+/** Yields the one address in the channel's options. Node looks up a hostname when it connects. */
+class FixedResolver implements grpcjs.experimental.Resolver {
+  readonly #listener: grpcjs.experimental.ResolverListener;
+  /** Undefined once it has been delivered, or the channel is closed. */
+  #pending: grpcjs.experimental.SubchannelAddress | undefined;
+
+  constructor(_: unknown, listener: grpcjs.experimental.ResolverListener, options: grpcjs.ChannelOptions) {
+    this.#listener = listener;
+    this.#pending = options[addressOption] as grpcjs.experimental.SubchannelAddress;
+  }
+
+  static getDefaultAuthority({ path }: grpcjs.experimental.GrpcUri): string {
+    return path;
+  }
+
+  updateResolution(): void {
+    process.nextTick(() => {
+      if (!this.#pending) return;
+      const endpoints = [{ addresses: [this.#pending] }];
+      this.#pending = undefined;
+      this.#listener({ ok: true, value: endpoints }, {}, null, '');
+    });
+  }
+
+  /** A late result would make the closed channel connect. */
+  destroy(): void {
+    this.#pending = undefined;
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * The seam between a channel and its gRPC engine: one connection that carries calls. Reconnecting, deadlines,
+ * cancellation and stream backpressure live above it, so they are the same on every engine. The built-in engine's
+ * implementation is here; the other is in `grpc-js/connection.ts`.
+ */
+import type { Socket } from 'node:net';
+import { ClientConnection, type ConnectionUser } from '../http2/client-connection.ts';
+import { defaultLimits } from '../http2/limits.ts';
+import type { ErrorCode } from '../http2/protocol.ts';
+import { type AnswerTaker, openCall } from './answer.ts';
+import type { CallHead } from './call-head.ts';
+
+/** The connection must be established, and the server's first SETTINGS received, within this time. */
+export const greetingTimeoutMs = 20_000;
+
+export interface KeepaliveOptions {
+  readonly keepaliveMs: number;
+  readonly keepaliveTimeoutMs: number;
+}
+
+/** The request headers of a call, both as fields and as a validated HPACK block. */
+export interface EncodedHead extends CallHead {
+  readonly block: Uint8Array;
+}
+
+/** The client's side of a call's stream. */
+export interface CallStream {
+  /** False while the caller must wait for `onWritable` before it sends more. */
+  readonly writable: boolean;
+  sendMessage(message: Uint8Array): void;
+  sendLastMessage(message: Uint8Array): void;
+  endRequest(): void;
+  /** Returns flow-control credit for response bytes that were consumed. */
+  consumed(bytes: number): void;
+  reset(code: typeof ErrorCode.CANCEL): void;
+}
+
+/** It keeps the process alive while it connects or carries a call. */
+export interface CallConnection {
+  /** Whether the server's limit on concurrent streams allows another call. */
+  readonly hasRoom: boolean;
+  startCall(head: EncodedHead, taker: AnswerTaker): CallStream;
+  /** Closes the connection once its calls have finished. */
+  closeWhenIdle(): void;
+  /** Drops the connection. Its calls fail with UNAVAILABLE. */
+  destroy(reason: Error): void;
+}
+
+export class BuiltinConnection implements CallConnection {
+  readonly #socket: Socket;
+  readonly #http2: ClientConnection;
+  #isReferenced = true;
+
+  constructor(socket: Socket, keepalive: KeepaliveOptions, user: ConnectionUser) {
+    this.#socket = socket;
+    this.#http2 = new ClientConnection({
+      socket,
+      limits: { ...defaultLimits, ...keepalive, greetingTimeoutMs },
+      user: {
+        onGreeted: () => {
+          user.onGreeted();
+          this.#unrefIfIdle();
+        },
+        onRoom: () => {
+          user.onRoom();
+          this.#unrefIfIdle();
+        },
+        onLeaving: (reason) => user.onLeaving(reason),
+      },
+    });
+  }
+
+  get hasRoom(): boolean {
+    return this.#http2.hasRoom;
+  }
+
+  startCall({ block }: EncodedHead, taker: AnswerTaker): CallStream {
+    if (!this.#isReferenced) this.#socket.ref();
+    this.#isReferenced = true;
+    return openCall(this.#http2, block, taker);
+  }
+
+  closeWhenIdle(): void {
+    this.#http2.closeWhenIdle();
+  }
+
+  destroy(reason: Error): void {
+    this.#socket.destroy(reason);
+  }
+
+  #unrefIfIdle(): void {
+    if (!this.#isReferenced || !this.#http2.isIdle) return;
+    this.#isReferenced = false;
+    this.#socket.unref();
+  }
+}
