@@ -22,8 +22,9 @@ export const controllersComponent: Component = {
     const clientFlags = {
       kubeconfig: flags.kubeconfig,
       transport: flags.transport,
+      grpcEngine: 'grpc-js',
       fieldManager: 'kube-controller-manager',
-    };
+    } as const;
     const rootCa = await readFlag(flags, 'root-ca-file');
     const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
     const certificateAuthority = await readAuthority(flags);

@@ -46,6 +46,7 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
     ...credential,
     ...(kept && credential.tls && { tls: { ...credential.tls, cert: kept.certificate, key: kept.key } }),
     transport,
+    grpcEngine: 'builtin',
     fieldManager: 'kubelet',
   });
   const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);

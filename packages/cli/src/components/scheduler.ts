@@ -18,8 +18,9 @@ export const schedulerComponent: Component = {
     const clientFlags = {
       kubeconfig: flags.kubeconfig ?? configuration?.kubeconfig,
       transport: flags['api-transport'],
+      grpcEngine: 'grpc-js',
       fieldManager: 'kube-scheduler',
-    };
+    } as const;
     const address = flags['health-address'];
     const served = address === undefined ? undefined : await metricsOf(address);
     const log = logger(logLevelOf(flags['log-level']));

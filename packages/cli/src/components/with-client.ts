@@ -1,23 +1,28 @@
 /** A component that is a client of an API server: opens its client, and closes it after the component. */
 import { hostname } from 'node:os';
-import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { Started } from './component.ts';
 
 export interface ClientFlags {
   readonly kubeconfig: string | undefined;
   readonly transport: string;
+  /** Default: `builtin`. */
+  readonly grpcEngine?: ApiClientOptions['grpcEngine'];
   readonly fieldManager: string;
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` without a kubeconfig, and what `start` throws */
 export async function startWithClient(
-  { kubeconfig, transport, fieldManager }: ClientFlags,
+  { kubeconfig, transport, grpcEngine = 'builtin', fieldManager }: ClientFlags,
   start: (client: ApiClient) => Promise<Started>,
 ): Promise<Started> {
   if (kubeconfig === undefined) throw withoutKubeconfig();
   const server = await loadKubeconfig(kubeconfig);
-  return startOver(createApiClient({ ...server, transport: transportNamed(transport), fieldManager }), start);
+  return startOver(
+    createApiClient({ ...server, transport: transportNamed(transport), grpcEngine, fieldManager }),
+    start,
+  );
 }
 
 export function withoutKubeconfig(): OperatingError {

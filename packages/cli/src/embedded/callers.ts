@@ -37,5 +37,12 @@ export interface CallersServer {
 
 export function clientOf(caller: Caller, { server, authority, tokens }: CallersServer): ApiClient {
   const [fieldManager] = callers[caller];
-  return createApiClient({ transport: 'grpc', server, tls: { ca: authority }, token: tokens.of[caller], fieldManager });
+  return createApiClient({
+    transport: 'grpc',
+    grpcEngine: 'builtin',
+    server,
+    tls: { ca: authority },
+    token: tokens.of[caller],
+    fieldManager,
+  });
 }

@@ -18,7 +18,7 @@ export async function openObserver(from: {
   const { endpoints, storeCredential, kubeconfig } = from;
   const server = await loadKubeconfig(kubeconfig);
   const etcd = createEtcdClient({ endpoints, ...(storeCredential && { tls: materialOf(storeCredential) }) });
-  const api = createApiClient({ ...server, transport: 'grpc', fieldManager: 'flotilla' });
+  const api = createApiClient({ ...server, transport: 'grpc', grpcEngine: 'builtin', fieldManager: 'flotilla' });
   return {
     endpoints,
     etcd,

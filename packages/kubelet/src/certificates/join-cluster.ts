@@ -29,7 +29,7 @@ export async function joinCluster(options: JoinOptions): Promise<KubeconfigOptio
   if (known) return known;
   const { server, tls, token } = await loadKubeconfig(bootstrapKubeconfig);
   if (!tls) throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${bootstrapKubeconfig}: it names no authority`);
-  const client = createApiClient({ server, tls, token, transport, fieldManager: 'kubelet' });
+  const client = createApiClient({ server, tls, token, transport, grpcEngine: 'builtin', fieldManager: 'kubelet' });
   const asking = { client, certificate, logger, clock: systemClock, randomness: systemRandomness };
   try {
     // Only the end of the process ends this wait.

@@ -1,0 +1,63 @@
+/** Which gRPC engine the clients of the shipped bundle use by default. Only grpc-js sends a user agent. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type IncomingHttpHeaders, createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { flotillaCommand } from '../e2e/support/cluster.ts';
+
+/** Runs Node against a server that never responds. Resolves with the engine of the first call. */
+async function engineOf(test: Test, argvWith: (kubeconfig: string) => readonly string[]): Promise<string> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+  const named = [{ name: 'x', context: { cluster: 'x', user: 'x' }, cluster, user: {} }];
+  const config = { 'current-context': 'x', contexts: named, clusters: named, users: named };
+  const directory = await mkdtemp(join(tmpdir(), 'flotilla-engines-'));
+  const kubeconfig = join(directory, 'kubeconfig');
+  await writeFile(kubeconfig, JSON.stringify(config));
+  const child = spawn(process.execPath, argvWith(kubeconfig), { cwd: import.meta.dirname, stdio: 'ignore' });
+  const exited = once(child, 'exit');
+  test.teardown(async () => {
+    child.kill('SIGKILL');
+    await exited;
+    server.close();
+    await rm(directory, { recursive: true });
+  });
+  const headers = await new Promise<IncomingHttpHeaders>((resolve, reject) => {
+    child.once('exit', (code) => reject(new Error(`the client exited with ${code} before its first call`)));
+    server.on('stream', (stream, received) => {
+      // Killing the client resets its streams.
+      stream.on('error', reject);
+      resolve(received);
+    });
+  });
+  test.equal(headers['content-type'], 'application/grpc');
+  return headers['user-agent']?.startsWith('grpc-node-js/') ? 'grpc-js' : 'builtin';
+}
+
+for (const [component, engine] of Object.entries({
+  scheduler: 'grpc-js',
+  controllers: 'grpc-js',
+  ingress: 'builtin',
+})) {
+  t.test(`flotilla ${component} uses ${engine}`, async (t) => {
+    t.equal(await engineOf(t, (kubeconfig) => [flotillaCommand, component, `--kubeconfig=${kubeconfig}`]), engine);
+  });
+}
+
+for (const [options, engine] of [
+  [{}, 'grpc-js'],
+  [{ grpcEngine: 'builtin' }, 'builtin'],
+] as const) {
+  t.test(`flotilla/client with ${JSON.stringify(options)} uses ${engine}`, async (t) => {
+    const script = `
+      import { createApiClient, loadKubeconfig, pods } from 'flotilla/client';
+      const access = await loadKubeconfig(process.argv[1]);
+      await createApiClient({ ...access, transport: 'grpc', ...${JSON.stringify(options)} }).resource(pods).list();`;
+    t.equal(await engineOf(t, (kubeconfig) => ['--input-type=module', '--eval', script, kubeconfig]), engine);
+  });
+}
