@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-report profile scaling turns sim mutants chaos proto clean
+.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -109,6 +109,9 @@ bench-api: build $(NODE24) ## measure the API server beside Kubernetes' own code
 # The workloads of Kubernetes' scheduler_perf, through the API server and the store. ROWS="SchedulingBasic …" chooses some; SCALE=0.02 tries them out.
 bench-scheduler: build $(NODE24) ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
 	$(NODE24) bench/dist/scheduler/main.js $(ROWS)
+
+bench-grpc: build ## measure the client on our gRPC engine beside @grpc/grpc-js
+	node bench/dist/main.js grpc-engines
 
 # Draws the store's results as one SVG.
 bench-report: build ## draw the figures that make bench kept

@@ -18,5 +18,6 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   rollout: () => import('./rollout.ts'),
   dns: () => import('./dns.ts'),
   embedded: () => import('./embedded.ts'),
+  'grpc-engines': () => import('./api/grpc-engines.ts'),
   envtest: () => import('./envtest.ts'),
 };

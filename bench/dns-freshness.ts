@@ -31,7 +31,11 @@ function sliceOf(name: string, addresses: readonly string[]): EndpointSlice {
 export function freshnessMs(changes: number): Promise<readonly number[]> {
   return withScope(async (scope) => {
     const cluster = await startCluster(scope, { runtime: 'sandbox', kubelets: 1, schedulers: 1, controllers: 1 });
-    const client = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'grpc' });
+    const client = createApiClient({
+      ...(await loadKubeconfig(cluster.kubeconfig)),
+      transport: 'grpc',
+      grpcEngine: 'builtin',
+    });
     scope.teardown(() => client.close());
     const [allServices, allSlices] = [client.resource(services), client.resource(endpointSlices)];
     const common = { apiVersion: 'v1', kind: 'Service' };

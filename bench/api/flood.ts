@@ -65,7 +65,12 @@ async function nodeLease(servers: OwnServers): Promise<Renewer> {
 /** A scheduler that leads, and keeps its lease alive over one stream. */
 async function election(servers: OwnServers): Promise<Renewer> {
   const { tls } = await servers.callerAs({ commonName: 'system:kube-scheduler' });
-  const client = createApiClient({ transport: 'grpc', server: `https://${servers.endpoints[0]}`, tls });
+  const client = createApiClient({
+    transport: 'grpc',
+    grpcEngine: 'builtin',
+    server: `https://${servers.endpoints[0]}`,
+    tls,
+  });
   const { elections } = client.transport;
   assert(elections !== undefined, 'gRPC has elections');
   const { lease } = await elections.grant(60, {});

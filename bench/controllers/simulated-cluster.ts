@@ -29,7 +29,11 @@ export async function startSimulatedCluster(
     processes: 'separate',
     controllers: managers,
   });
-  const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'grpc' });
+  const api = createApiClient({
+    ...(await loadKubeconfig(cluster.kubeconfig)),
+    transport: 'grpc',
+    grpcEngine: 'builtin',
+  });
   scope.teardown(() => api.close());
   const flags = [
     `--kubeconfig=${cluster.kubeconfig}`,

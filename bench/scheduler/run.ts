@@ -94,7 +94,11 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   });
   pauseSupervisor(scope, cluster);
   const clientOf = async (kubeconfig: string): Promise<ApiClient> =>
-    createApiClient({ ...(await loadKubeconfig(directKubeconfig(cluster, kubeconfig))), transport: 'grpc' });
+    createApiClient({
+      ...(await loadKubeconfig(directKubeconfig(cluster, kubeconfig))),
+      transport: 'grpc',
+      grpcEngine: 'builtin',
+    });
   const [client, asScheduler] = await Promise.all([clientOf('kubeconfig'), clientOf('kubeconfigs/scheduler')]);
   const clients = { client, store: createEtcdClient(cluster.store) };
   const over = new AbortController();
