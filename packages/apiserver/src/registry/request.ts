@@ -8,7 +8,7 @@ import {
   deleteOptionsModel,
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
-import type { Requester } from '../request/user.ts';
+import { type Requester, authenticated } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
 export interface RequestContext extends Requester {
@@ -28,6 +28,19 @@ export interface WriteContext extends RequestContext {
   readonly warn: (text: string) => void;
   /** Adds an annotation to the request's audit event; absent when the request is not audited. */
   readonly annotate?: ((key: string, text: string) => void) | undefined;
+}
+
+/** The context of the writes that the server makes on its own. */
+export function systemContext(signal: AbortSignal): WriteContext {
+  return {
+    user: authenticated('system:apiserver', ['system:masters']),
+    impersonator: undefined,
+    signal,
+    fence: undefined,
+    dryRun: false,
+    fieldValidation: 'Strict',
+    warn: () => undefined,
+  };
 }
 
 /** The options of a create, update or patch, without those that the client left out. */

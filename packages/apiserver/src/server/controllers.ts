@@ -1,0 +1,67 @@
+/** What the API server writes on its own: the objects that must exist before it is ready, and its background controllers. */
+import { setMaxListeners } from 'node:events';
+import { createBackoff, messageOf, sleep, unlessAborted } from '@flotilla/base';
+import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';
+import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
+import { advertiseServer } from '../bootstrap/kubernetes-service.ts';
+import { keepBootstrapRoles } from '../bootstrap/reconcile-roles.ts';
+import { createSystemObjects } from '../bootstrap/system-objects.ts';
+import { followFlowConfiguration } from '../flow-control/configuration.ts';
+import { type WriteContext, systemContext } from '../registry/request.ts';
+import { failureOf } from '../request/failure.ts';
+import { runCompactor } from '../store/compactor.ts';
+import type { Core } from './core.ts';
+import type { ApiServerOptions } from './options.ts';
+
+/** Resolves when the system objects exist and all CRDs and APIServices are served. Retries while the store is unavailable. */
+export async function bootstrap(core: Core, abort: AbortSignal | undefined): Promise<void> {
+  const { tasks, clock, logger } = core;
+  const signal = AbortSignal.any([tasks.signal, ...(abort ? [abort] : [])]);
+  // Many concurrent writes listen to it.
+  setMaxListeners(0, signal);
+  const backoff = createBackoff({ initialMs: 100, maxMs: 2_000 }, core.randomness);
+  for (;;) {
+    try {
+      signal.throwIfAborted();
+      // A cache that waits for the store ignores the caller's signal.
+      await unlessAborted(ensureSystemObjects(core, systemContext(signal)), signal);
+      break;
+    } catch (error) {
+      if (signal.aborted || failureOf(error).isBug) throw error;
+      logger.warn('the store does not answer yet', { error: messageOf(error) });
+    }
+    await sleep(clock, backoff.nextMs(), signal);
+  }
+  core.access.rolesAreReady();
+  await Promise.race([Promise.all([core.customResources.complete, core.aggregation.complete]), tasks.stopped]);
+}
+
+async function ensureSystemObjects(core: Core, context: WriteContext): Promise<void> {
+  const { registry, services, access, client, clock, randomness } = core;
+  await createSystemObjects(registry, context);
+  await Promise.all([
+    services.prepare(registry, context),
+    keepBootstrapRoles({ registry, objects: access.objects, client, clock, randomness }, context),
+  ]);
+}
+
+/** They run until the core is closed. */
+export function startControllers(core: Core, options: ApiServerOptions): void {
+  const { kinds, registry, client, storeWatch, caches, reader, services, flow, tasks, clock, randomness, logger } =
+    core;
+  const { advertised, compactionIntervalMs: intervalMs = 300_000 } = options;
+  const { legacyUses } = core.access;
+  const [range] = core.serviceRanges;
+  const context = systemContext(tasks.signal);
+  const common = { registry, storeWatch, reader, context, clock, logger };
+
+  tasks.run('service IP repair', () => services.keep(registry, context));
+  tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));
+  tasks.run('APIService auto-registration', () => keepOwnApiServices({ ...common, kinds, client, randomness }));
+  tasks.run('cluster authentication trust', () => keepAuthenticationSettings({ ...common, settings: options }));
+  if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
+  if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
+  if (advertised && range) {
+    tasks.run('kubernetes Service', () => advertiseServer({ ...common, client, range, own: advertised }));
+  }
+}

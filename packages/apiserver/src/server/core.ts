@@ -1,0 +1,248 @@
+/** The parts of the API server that do not depend on a protocol: storage, access control, the registry and its extensions. */
+import { setMaxListeners } from 'node:events';
+import { type LiveKinds, type Resource, builtinKinds, liveKinds } from '@flotilla/api';
+import {
+  type Clock,
+  type Logger,
+  type Randomness,
+  type TaskGroup,
+  createTaskGroup,
+  dialTcp,
+  silentLogger,
+  systemClock,
+  systemRandomness,
+} from '@flotilla/base';
+import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { admissionChain } from '../admission/admission.ts';
+import { clusterReaders } from '../admission/cluster-reader.ts';
+import type { AdmissionPlugin, ClusterReader } from '../admission/plugin.ts';
+import { chosenPlugins } from '../admission/plugins/order.ts';
+import { type AggregatedApis, createAggregatedApis } from '../aggregation/aggregated-apis.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
+import { type Freshness, createFreshRevision, createFreshness } from '../cache/freshness.ts';
+import { type KindCaches, createKindCaches } from '../cache/kind-caches.ts';
+import { createStoreWatch } from '../cache/store-watch.ts';
+import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
+import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
+import type { ClusterDial } from '../egress/dial.ts';
+import { postJson } from '../egress/post-json.ts';
+import { sealingClient } from '../encryption/encrypting-client.ts';
+import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
+import { type Behaviour, plainBehaviour } from '../registry/behaviour.ts';
+import { sharedLeases } from '../registry/event-leases.ts';
+import { type Registry, createRegistry } from '../registry/registry.ts';
+import { systemContext } from '../registry/request.ts';
+import { type AddressRange, addressRanges } from '../registry/services/address-range.ts';
+import { type ServiceAllotment, serviceAllotment } from '../registry/services/allocator.ts';
+import { StandingWatches } from '../registry/standing-watches.ts';
+import type { Attributes } from '../request/attributes.ts';
+import { type Access, createAccess } from './access.ts';
+import type { ApiServerOptions } from './options.ts';
+
+/** The options that several parts share, with their defaults applied. */
+interface Settings {
+  readonly kinds: LiveKinds;
+  readonly serviceRanges: readonly AddressRange[];
+  readonly requestTimeoutMs: number;
+  readonly dial: ClusterDial;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly logger: Logger;
+}
+
+interface Storage {
+  /** Bypasses encryption. */
+  readonly rawClient: EtcdClient;
+  readonly client: EtcdClient;
+  readonly storeWatch: ReturnType<typeof createStoreWatch>;
+  readonly caches: KindCaches;
+  readonly freshness: Freshness;
+}
+
+interface Resources {
+  readonly registry: Registry;
+  readonly services: ServiceAllotment;
+  readonly standing: StandingWatches;
+}
+
+interface Extensions {
+  readonly reader: ClusterReader;
+  readonly aggregation: AggregatedApis;
+  readonly customResources: CustomResources;
+}
+
+/** Only the files of this folder see all of it. They hand each part the few members that it needs. */
+export interface Core extends Settings, Storage, Resources, Extensions {
+  /** `host:port` of this server, once it listens. */
+  readonly address: () => string;
+  readonly access: Access;
+  readonly flow: FlowControl;
+  /** Owns every background task. */
+  readonly tasks: TaskGroup;
+  close(): Promise<void>;
+}
+
+/** @throws OperatingError for an invalid option. */
+export function startCore(options: ApiServerOptions, address: () => string): Core {
+  const settings = settingsOf(options);
+  // First, so that a wrong plugin name fails the start before anything is opened.
+  const plugins = admissionPlugins(options, settings, () => access.authorizer);
+  const storage = openStorage(options, settings);
+  const access: Access = createAccess(options, { ...settings, ...storage, address });
+  const resources = createResources(options, { ...settings, ...storage }, plugins);
+  const flow = createFlowControl({
+    seats: (options.maxRequestsInFlight ?? 400) + (options.maxMutatingRequestsInFlight ?? 200),
+    maxWaitMs: settings.requestTimeoutMs / 4,
+    clock: settings.clock,
+  });
+
+  const tasks = createTaskGroup();
+  // Every task and every internal watch listens to it.
+  setMaxListeners(0, tasks.signal);
+  tasks.run('store watch', (signal) => storage.storeWatch.run(signal));
+  const parts = { ...settings, ...storage, ...resources, address, access, flow, tasks };
+  return {
+    ...parts,
+    ...startExtensions(options, parts),
+    async close() {
+      await tasks.close();
+      storage.client.close();
+    },
+  };
+}
+
+function settingsOf(options: ApiServerOptions): Settings {
+  return {
+    kinds: options.kinds ?? liveKinds(builtinKinds),
+    serviceRanges: options.serviceClusterIpRange === undefined ? [] : addressRanges(options.serviceClusterIpRange),
+    requestTimeoutMs: options.requestTimeoutMs ?? 60_000,
+    dial: options.dialCluster ?? dialTcp,
+    clock: options.clock ?? systemClock,
+    randomness: options.randomness ?? systemRandomness,
+    logger: options.logger ?? silentLogger,
+  };
+}
+
+function admissionPlugins(
+  options: ApiServerOptions,
+  { kinds, dial, clock, randomness }: Settings,
+  authorizer: () => Authorizer,
+): readonly AdmissionPlugin[] {
+  return chosenPlugins(
+    {
+      rights: {
+        async allows(user, { verb, path, subresource = '', ...action }) {
+          const attributes: Attributes =
+            path === undefined ? { type: 'resource', verb, subresource, ...action } : { type: 'path', verb, path };
+          return (await authorizer().allows(user, attributes)).verdict === 'allowed';
+        },
+        rulesFor: (user, namespace) => authorizer().rulesFor(user, namespace),
+      },
+      givesTokens: options.serviceAccounts !== undefined,
+      kinds: () => kinds.current,
+      settings: options.pluginSettings ?? {},
+      tolerations: options.tolerations ?? { notReadySeconds: 300, unreachableSeconds: 300 },
+      dial,
+      clock,
+      randomness,
+    },
+    options.admissionPlugins ?? { enabled: [], disabled: [] },
+  );
+}
+
+/** How long a cache keeps an event. It equals the default compaction interval, so the store keeps the event at least as long. */
+const windowMaxAgeMs = 300_000;
+/** Maximum total size of the objects queued for one watcher. */
+const watcherMaxBytes = 16 * 1024 * 1024;
+
+function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logger }: Settings): Storage {
+  const { etcdServers: endpoints, etcdTls: tls, encryption } = options;
+  const rawClient = createEtcdClient({
+    endpoints,
+    ...(tls && { tls }),
+    isHeavyWriter: true,
+    clock,
+    randomness,
+    logger,
+  });
+  const client = encryption
+    ? sealingClient(
+        rawClient,
+        () => encryption,
+        () => kinds.current,
+      )
+    : rawClient;
+  const storeWatch = createStoreWatch(client, logger);
+  const caches = createKindCaches(kinds, {
+    client,
+    storeWatch,
+    logger,
+    clock,
+    window: {
+      capacity: options.windowCapacity ?? 8_192,
+      maxBytes: options.windowMaxBytes ?? 16 * 1024 * 1024,
+      maxAgeMs: windowMaxAgeMs,
+    },
+    queue: { capacity: options.watcherCapacity ?? 4_096, maxBytes: watcherMaxBytes },
+  });
+  return { rawClient, client, storeWatch, caches, freshness: createFreshness(createFreshRevision(client)) };
+}
+
+function createResources(
+  { serviceNodePortRange: nodePortRange = '30000-32767' }: ApiServerOptions,
+  { kinds, serviceRanges, client, storeWatch, caches, freshness, clock, randomness, logger }: Settings & Storage,
+  plugins: readonly AdmissionPlugin[],
+): Resources {
+  const services = serviceAllotment({
+    client,
+    storeWatch,
+    ownRanges: serviceRanges,
+    nodePortRange,
+    clock,
+    randomness,
+    logger,
+  });
+  const leases = sharedLeases(client, clock);
+  const behaviourOf = ({ group, plural, strategy: { ttlSeconds } }: Resource): Behaviour => {
+    const base = group === '' && plural === 'services' ? services.behaviour : plainBehaviour;
+    return ttlSeconds === undefined ? base : { ...base, lease: () => leases.take(ttlSeconds) };
+  };
+  const standing = new StandingWatches();
+  const admission = admissionChain(plugins);
+  const registry = createRegistry({
+    kinds,
+    client,
+    caches,
+    freshness,
+    standing,
+    admission,
+    behaviourOf,
+    clock,
+    randomness,
+  });
+  return { registry, services, standing };
+}
+
+const conversionTimeoutSeconds = 30;
+
+/** Aggregated APIs and custom resources. */
+function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Extensions | 'close'>): Extensions {
+  const { kinds, registry, storeWatch, caches, freshness, dial, tasks, clock, randomness, logger } = parts;
+  const reader = clusterReaders(({ kind }) => caches.of(kind.resource), freshness).open(tasks.signal);
+  const context = systemContext(tasks.signal);
+  const certificate = options.proxyCertificate ?? { cert: undefined, key: undefined };
+  const network = { dial, reader, certificate, frontProxy: options.frontProxy };
+  const aggregation = createAggregatedApis({ registry, storeWatch, network, tasks, clock, randomness, logger });
+  tasks.run('APIService controller', () => aggregation.run(context));
+  const limits = { timeoutSeconds: conversionTimeoutSeconds, answerMaxBytes: conversionAnswerMaxBytes };
+  const customResources = serveCustomResources({
+    registry,
+    kinds,
+    clock,
+    logger,
+    tasks,
+    context,
+    askWebhook: (client, body) => postJson({ client, body, ...limits }, { dial, reader }),
+  });
+  return { reader, aggregation, customResources };
+}

@@ -1,0 +1,222 @@
+/** The secure port and what it serves: REST and gRPC, behind one filter chain and in front of one dispatcher. */
+import { setMaxListeners } from 'node:events';
+import { isLoopbackAddress } from '@flotilla/base';
+import { Registry as MetricsRegistry } from '@flotilla/base/metrics';
+import {
+  type HttpHandler,
+  type RpcServer,
+  createRpcServer,
+  flotillaElectionService,
+  flotillaLeaseService,
+  resourcesService,
+} from '@flotilla/wire';
+import { createAuditor } from '../audit/auditor.ts';
+import { openAuditLog } from '../audit/log-file.ts';
+import { storeMembers } from '../dashboard/store-members.ts';
+import { liveDocuments } from '../discovery/documents.ts';
+import { type HealthCheck, createHealth } from '../discovery/health.ts';
+import { servedGroups } from '../discovery/served-groups.ts';
+import { proxiedAddress } from '../egress/proxied-address.ts';
+import type { Filters } from '../filters/chain.ts';
+import { createRequestMetrics } from '../filters/metrics.ts';
+import { electionHandlers } from '../grpc/election-service.ts';
+import { FilteredCalls } from '../grpc/filtered-calls.ts';
+import { leaseHandlers } from '../grpc/lease-service.ts';
+import { resourcesHandlers } from '../grpc/resources.ts';
+import { aggregatedPath } from '../rest/aggregated-routes.ts';
+import { knownHosts } from '../rest/known-hosts.ts';
+import { createListener } from '../rest/listener.ts';
+import { createResources } from '../rest/resources.ts';
+import { createRouter } from '../rest/router.ts';
+import { openFront } from '../rest/secure-port.ts';
+import { accountTokenHandler } from '../subresources/account-token.ts';
+import { bindingHandlers } from '../subresources/bindings.ts';
+import { componentStatusesHandler } from '../subresources/component-statuses.ts';
+import { type Dispatch, createDispatch } from '../subresources/dispatch.ts';
+import { evictionHandler } from '../subresources/eviction.ts';
+import { createKubeletAccess } from '../subresources/kubelet-access.ts';
+import { podConnectionHandlers } from '../subresources/pod-connections.ts';
+import { podLogHandler } from '../subresources/pod-log.ts';
+import { createProxies } from '../subresources/proxies.ts';
+import { resourceMetricsHandlers } from '../subresources/resource-metrics.ts';
+import { reviewHandlers } from '../subresources/reviews.ts';
+import type { Core } from './core.ts';
+import type { ApiServerOptions } from './options.ts';
+
+export interface Serving {
+  /** `host:port`. */
+  readonly address: string;
+  readonly metrics: MetricsRegistry;
+  close(): Promise<void>;
+}
+
+/** What REST and gRPC share. */
+interface Pipeline {
+  readonly filters: Filters;
+  readonly dispatch: Dispatch;
+}
+
+/** How long open streams get to end when the server stops. */
+const shutdownGraceMs = 1_000;
+
+/** @throws OperatingError `LISTEN_FAILED`. */
+export async function startServing(core: Core, options: ApiServerOptions): Promise<Serving> {
+  const { access, aggregation, caches, logger } = core;
+  const stopping = new AbortController();
+  // Every request listens to it.
+  setMaxListeners(0, stopping.signal);
+  const metrics = new MetricsRegistry();
+  const filters = createFilters(core, options, metrics);
+  const subresources = openSubresources(core, options);
+  const pipeline = { filters, dispatch: subresources.dispatch };
+  const rest = restHandler(core, options, { ...pipeline, metrics, signal: stopping.signal });
+  const release = async (): Promise<void> => {
+    await filters.auditor?.close();
+    subresources.close();
+  };
+  const port = await openFront({
+    bindAddress: options.bindAddress ?? '127.0.0.1',
+    port: options.securePort,
+    cert: options.tlsCert,
+    key: options.tlsKey,
+    clientCas: [options.clientCa, options.frontProxy?.ca].filter((ca) => ca !== undefined),
+    onConnection: (socket) => access.frontProxies?.meet(socket),
+    listener: rest,
+    http2: grpcServer(core, pipeline, rest),
+    isElsewhere: (path) => aggregatedPath(aggregation, path) !== undefined,
+    logger,
+  }).catch(async (error: unknown) => {
+    await release();
+    throw error;
+  });
+  return {
+    address: port.address,
+    metrics,
+    async close() {
+      stopping.abort();
+      // Ends all watches, so that their connections can drain.
+      caches.close();
+      await port.close(shutdownGraceMs);
+      await release();
+    },
+  };
+}
+
+function createFilters(
+  { access, flow, clock, logger }: Core,
+  { audit }: ApiServerOptions,
+  metrics: MetricsRegistry,
+): Filters {
+  return {
+    authenticator: access.authenticator,
+    auditor: audit && createAuditor(audit.policy, openAuditLog(audit.log, { clock, logger }), clock),
+    flow,
+    authorizer: access.authorizer,
+    metrics: createRequestMetrics(metrics, flow),
+    clock,
+  };
+}
+
+function openSubresources(core: Core, options: ApiServerOptions): { readonly dispatch: Dispatch; close(): void } {
+  const { registry, dial, clock, randomness, logger } = core;
+  const { authenticator, authorizer, accounts } = core.access;
+  const tls = options.kubeletTls ?? { cert: undefined, key: undefined, ca: undefined };
+  const kubelets = createKubeletAccess(registry, { tls, dial });
+  const onLoopback = isLoopbackAddress(options.serviceClusterIpRange?.split('/')[0] ?? '0.0.0.0');
+  const proxies = createProxies(registry, { kubelets, dial, proxiedAddress: proxiedAddress({ onLoopback }) });
+  const { audiences } = authenticator;
+  const dispatch = createDispatch(registry, {
+    ...bindingHandlers(registry),
+    'componentstatuses/': componentStatusesHandler({ registry, clock, store: storeCheck(core) }),
+    'pods/eviction': evictionHandler(registry, clock),
+    'pods/log': podLogHandler(registry, kubelets),
+    ...podConnectionHandlers(registry, kubelets),
+    ...resourceMetricsHandlers({ registry, kubelets, clock, logger }),
+    ...proxies.handlers,
+    ...(accounts && {
+      'serviceaccounts/token': accountTokenHandler({ registry, ...accounts, audiences, clock, randomness }),
+    }),
+    ...reviewHandlers({ authenticator, authorizer }),
+  });
+  return {
+    dispatch,
+    close() {
+      kubelets.close();
+      proxies.close();
+    },
+  };
+}
+
+function restHandler(
+  core: Core,
+  { tlsCert, dashboardDirectory }: ApiServerOptions,
+  {
+    filters,
+    dispatch,
+    metrics,
+    signal,
+  }: Pipeline & { readonly metrics: MetricsRegistry; readonly signal: AbortSignal },
+): HttpHandler {
+  const { kinds, registry, access, aggregation: aggregated, address, requestTimeoutMs, clock, logger } = core;
+  const route = createRouter({
+    kinds,
+    count: (kind) => registry.count(kind),
+    missing: core.customResources.missing,
+    resources: createResources({ registry, dispatch, clock }),
+    aggregated,
+    documents: liveDocuments({ kinds, aggregated, address }),
+    health: createHealth({ etcd: storeCheck(core) }),
+    tokenDocuments: access.tokenDocuments,
+    metrics,
+    dashboardDirectory,
+    members: (aborted) => storeMembers(core.rawClient, aborted),
+  });
+  const hosts = knownHosts(tlsCert);
+  return createListener({
+    hosts,
+    frontProxies: access.frontProxies,
+    filters,
+    route,
+    requestTimeoutMs,
+    clock,
+    logger,
+    signal,
+  });
+}
+
+const grpcMessageMaxBytes = 4 * 1024 * 1024;
+/** The same timeout as for HTTP/1.1 connections that are idle or stalled. */
+const grpcStaleMs = 60_000;
+
+/** @param rest serves the HTTP/2 requests that are not gRPC calls. */
+function grpcServer(core: Core, { filters, dispatch }: Pipeline, rest: HttpHandler): RpcServer {
+  const { kinds, registry, client, storeWatch, standing, aggregation, requestTimeoutMs, logger } = core;
+  const calls = new FilteredCalls(filters, (error) => logger.error('a call failed unexpectedly', { err: error }));
+  const server = createRpcServer('flotilla', {
+    maxReceiveBytes: grpcMessageMaxBytes,
+    staleMs: grpcStaleMs,
+    admit: calls.admit,
+    onRequest: rest,
+    onBug: (path, error) => logger.error('a call failed unexpectedly', { path, err: error }),
+  });
+  server.add(
+    resourcesService,
+    resourcesHandlers({
+      calls,
+      registry,
+      dispatch,
+      missing: core.customResources.missing,
+      namedGroups: () => servedGroups(kinds.current.kinds, aggregation.view),
+      requestTimeoutMs,
+    }),
+  );
+  server.add(flotillaLeaseService, leaseHandlers(client, calls));
+  server.add(flotillaElectionService, electionHandlers({ client, storeWatch, standing, calls }));
+  return server;
+}
+
+function storeCheck({ client }: Core): HealthCheck {
+  return async (signal) => {
+    await client.kv.range({ key: '/registry/health', countOnly: true }, { signal });
+  };
+}
