@@ -2,6 +2,7 @@
  * An error in one field: an outcome of validation, never thrown. The texts are Kubernetes' own (apimachinery
  * `validation/field`): clients and tests match on them.
  */
+import { isRecord } from '@flotilla/base';
 
 /** The `reason` of a cause in a Status of reason Invalid. */
 export type FieldErrorType =
@@ -35,7 +36,7 @@ function shown(value: unknown): string {
 }
 
 function isStringMap(value: unknown): value is Readonly<Record<string, string>> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
+  if (!isRecord(value)) return false;
   return Object.values(value).every((item) => typeof item === 'string');
 }
 

@@ -188,7 +188,6 @@ export {
 export { customKinds, isServed, versionsOf } from './custom/kind/custom-kinds.ts';
 export type { ConversionOf } from './custom/kind/custom-kinds.ts';
 export { plainConversion, readStoredObject, withoutUnknown } from './custom/kind/conversion.ts';
-export { isObject } from './custom/json.ts';
 export { labelProblems } from './validation/metadata.ts';
 export { definitionSource } from './custom/kind/definition-source.ts';
 export type { DefinitionSource } from './custom/kind/definition-source.ts';

@@ -2,11 +2,8 @@
  * The rules that the writes of all kinds share: which metadata a client may set, and how generations count. `deepEqual` compares
  * JSON; a field that is `undefined` equals an absent one.
  */
+import { isRecord } from '@flotilla/base';
 import type { KubeObject, NamedMeta } from './object.ts';
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 export function deepEqual(a: unknown, b: unknown): boolean {
   if (a === b) return true;

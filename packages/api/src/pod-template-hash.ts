@@ -2,6 +2,7 @@
  * The label value that tells apart the replica sets of a deployment. Equal templates give equal hashes, whatever the order of
  * their keys. It is not the hash that Kubernetes computes (that one is over Go's memory layout); nothing depends on its value.
  */
+import { isRecord } from '@flotilla/base';
 import type { PodTemplateSpec } from './object.ts';
 import { safeEncoded } from './random-name.ts';
 
@@ -17,7 +18,7 @@ function fnv1a(text: string): number {
 /** JSON with sorted keys; what is undefined is left out. */
 function stableJson(value: unknown): string {
   return JSON.stringify(value, (_key, inner: unknown) => {
-    if (typeof inner !== 'object' || inner === null || Array.isArray(inner)) return inner;
+    if (!isRecord(inner)) return inner;
     return Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)));
   });
 }

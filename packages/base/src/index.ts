@@ -26,7 +26,7 @@ export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
 export { importModule } from './import-module.ts';
-export { isRecord } from './is-record.ts';
+export { type JsonObject, isRecord } from './is-record.ts';
 export {
   type Dial,
   type DialOptions,

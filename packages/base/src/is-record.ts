@@ -1,4 +1,7 @@
-/** True for a JSON object: not null, not an array. The first step in narrowing parsed JSON or YAML. */
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+/** A JSON or YAML object whose fields have not been validated yet. */
+export type JsonObject = Readonly<Record<string, unknown>>;
+
+/** True for an object that is neither null nor an array. */
+export function isRecord(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -34,7 +34,3 @@ export function readJson<T>(path: string, accept: (value: unknown) => value is T
     throw error;
   }
 }
-
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}

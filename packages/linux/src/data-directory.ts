@@ -4,8 +4,8 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from './atomic-file.ts';
+import { OperatingError, isRecord } from '@flotilla/base';
+import { readJson, writeJson } from './atomic-file.ts';
 
 export interface DirectoryOwner {
   readonly clusterId: string;

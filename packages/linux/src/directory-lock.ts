@@ -3,8 +3,8 @@
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from './atomic-file.ts';
+import { OperatingError, isRecord } from '@flotilla/base';
+import { readJson, writeJson } from './atomic-file.ts';
 import { identify, isRunning, type ProcessIdentity } from './process-table.ts';
 
 export interface DirectoryLock {

@@ -2,7 +2,7 @@
 export { claimDirectory, type DirectoryOwner } from './data-directory.ts';
 export { lockDirectory } from './directory-lock.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
-export { isRecord, readJson, writeAtomically, writeJson } from './atomic-file.ts';
+export { readJson, writeAtomically, writeJson } from './atomic-file.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
 export { isBelow, lockedOptions, machineMounts, mountOf } from './machine-mounts.ts';
 export { adjustOomScore } from './oom-adjustment.ts';

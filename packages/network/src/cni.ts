@@ -4,9 +4,9 @@
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { type Logger, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, endAfter, ipFamilyOf, isRecord, messageOf } from '@flotilla/base';
 import type { PodSandboxMetadata } from '@flotilla/cri';
-import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { readJson, writeJson } from '@flotilla/linux';
 import { runTool } from './run-tool.ts';
 
 export interface CniSettings {

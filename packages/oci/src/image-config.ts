@@ -1,8 +1,7 @@
 /** An image's config has defaults for the containers of the image. This file reads them, and completes a container's config by them. */
 import { createHash } from 'node:crypto';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, isRecord } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
-import { isRecord } from '@flotilla/linux';
 import { type Accounts, resolveUser } from './image-user.ts';
 import { parseDocument, unusable } from './manifest.ts';
 

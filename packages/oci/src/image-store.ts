@@ -12,8 +12,8 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { codeOf } from '@flotilla/base';
-import { isRecord, isRunning, type ProcessIdentity, readJson, removeTree, writeJson } from '@flotilla/linux';
+import { codeOf, isRecord } from '@flotilla/base';
+import { type ProcessIdentity, isRunning, readJson, removeTree, writeJson } from '@flotilla/linux';
 import { draftPath, isLivingDraft } from './drafts.ts';
 import { chainIds, parseImageConfig, type ImageConfig } from './image-config.ts';
 import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } from './manifest.ts';

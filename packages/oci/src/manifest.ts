@@ -3,8 +3,7 @@
  * config and layers. OCI and Docker have the same shapes under different media types. The documents come from others, and are checked here.
  */
 import { createHash } from 'node:crypto';
-import { OperatingError } from '@flotilla/base';
-import { isRecord } from '@flotilla/linux';
+import { OperatingError, isRecord } from '@flotilla/base';
 
 export interface Descriptor {
   readonly mediaType: string;

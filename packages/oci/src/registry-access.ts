@@ -3,9 +3,8 @@
  * that refuses a request says which of the two it wants (`WWW-Authenticate`).
  */
 import { Buffer } from 'node:buffer';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, isRecord } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
-import { isRecord } from '@flotilla/linux';
 
 export interface Challenge {
   /** In lower case, e.g. `bearer`. */

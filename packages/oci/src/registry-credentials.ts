@@ -5,8 +5,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { isRecord } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
-import { isRecord } from '@flotilla/linux';
 import { dockerHub, type ImageName } from './image-name.ts';
 
 /** `registry.example.com/team` → its credential. */

@@ -12,9 +12,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, messageOf } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
-import { isRecord } from '@flotilla/linux';
 import { parse } from 'yaml';
 import { dockerHub } from './image-name.ts';
 

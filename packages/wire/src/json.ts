@@ -2,6 +2,7 @@
  * The JSON form of etcd's messages, as its gateway speaks it: field names as in the .proto files (their camel-case form is
  * read too), 64-bit integers as strings, bytes in base64, enums by name, zero values left out. Unknown fields are ignored.
  */
+import { isRecord } from '@flotilla/base';
 import { type Field, type Message, methodTypes } from './descriptor.ts';
 import { fromId, fromUnsignedId } from './integers.ts';
 
@@ -69,7 +70,7 @@ function nameOfNumber(values: ReadonlyMap<string, number>, wanted: number): stri
 }
 
 function fromJson(type: Message, value: unknown, place: string): object {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+  if (!isRecord(value)) {
     throw new JsonMismatch(`proto: syntax error: unexpected token ${short(value)}, expected an object${at(place)}`);
   }
   const message: Record<string, unknown> = {};

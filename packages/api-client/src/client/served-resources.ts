@@ -1,7 +1,8 @@
 /** The resources that a server serves, as its discovery lists them: built-in kinds, custom resources and those of aggregated servers. */
 import type { GroupDiscoveryList, KubeObject } from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
 import type { ApiClient, ResourceType } from './client.ts';
-import { badResponse, isRecord } from '../transport/json.ts';
+import { badResponse } from '../transport/json.ts';
 import type { CallOptions } from '../transport/transport.ts';
 
 export interface ServedResource extends ResourceType<KubeObject> {

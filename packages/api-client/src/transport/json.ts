@@ -1,12 +1,8 @@
 /** Parses the API server's responses. Anything that is not an object is refused here, in one place. */
 import { ApiError, type KubeObject, type Status, statusCodes } from '@flotilla/api';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, isRecord } from '@flotilla/base';
 
 const decoder = new TextDecoder();
-
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** @throws OperatingError code `API_BAD_RESPONSE` */
 export function parseJson(bytes: Uint8Array | string): unknown {

@@ -4,8 +4,9 @@
  * headers of our own.
  */
 import type { DeleteOptions, KubeObject } from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
-import { apiErrorOf, asItIs, asObject, badResponse, isRecord, parseJson } from './json.ts';
+import { apiErrorOf, asItIs, asObject, badResponse, parseJson } from './json.ts';
 import {
   type RestConnectionOptions,
   type RestRequest,

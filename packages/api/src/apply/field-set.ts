@@ -9,6 +9,8 @@
  *     f:NAME    a field of an object            k:{"name":"web"}   an item of a list of objects, by its keys
  *     v:"x"     a value in a list that is a set  i:3                an item by its index
  */
+import { isRecord } from '@flotilla/base';
+
 export interface FieldSet {
   /** Whether the place itself belongs to the set, not only places inside it. */
   readonly member: boolean;
@@ -102,7 +104,7 @@ export function fieldsV1Of({ member, children }: FieldSet): FieldsV1 {
 
 /** @returns undefined for JSON of any other form. */
 export function setOfFieldsV1(value: unknown): FieldSet | undefined {
-  return isObject(value) ? placesIn(value, { isRoot: true }) : undefined;
+  return isRecord(value) ? placesIn(value, { isRoot: true }) : undefined;
 }
 
 function placesIn(
@@ -113,15 +115,11 @@ function placesIn(
   const children: [string, FieldSet][] = [];
   for (const [element, inner] of entries) {
     if (element === '.') continue;
-    const child = /^[fvki]:/u.test(element) && isObject(inner) ? placesIn(inner, { isRoot: false }) : undefined;
+    const child = /^[fvki]:/u.test(element) && isRecord(inner) ? placesIn(inner, { isRoot: false }) : undefined;
     if (!child) return undefined;
     children.push([element, child]);
   }
   return setOf(!isRoot && (entries.length === 0 || Object.hasOwn(value, '.')), children);
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** For people: `.spec.containers[name="web"].image`. */

@@ -3,13 +3,14 @@
  * applies server-side, the fields that are still as that annotation says are its own, even if another manager is
  * recorded for them. The annotation is kept up to date for clients that still read it.
  */
+import { isRecord } from '@flotilla/base';
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import { inOrder } from '../in-order.ts';
 import { compare } from './compare.ts';
 import { type FieldSet, difference, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';
-import { isRecord, rootOf } from './shape.ts';
+import { rootOf } from './shape.ts';
 
 const annotation = 'kubectl.kubernetes.io/last-applied-configuration';
 /** The only manager that takes over the fields of client-side apply. */

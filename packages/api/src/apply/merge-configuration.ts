@@ -1,6 +1,7 @@
 /** Merges an applied configuration into an object, and removes the fields that it no longer names. */
+import { isRecord } from '@flotilla/base';
 import type { FieldSet } from './field-set.ts';
-import { type Place, isRecord, partsOf, shapeOf } from './shape.ts';
+import { type Place, partsOf, shapeOf } from './shape.ts';
 import { innerPlace } from './set-of-value.ts';
 
 /** The object with what the configuration says; lists and maps with owners of their own are merged, all else is replaced. */

@@ -1,6 +1,7 @@
 /** The fields that a value names. An applied configuration takes ownership of them. */
+import { isRecord } from '@flotilla/base';
 import { type FieldSet, memberAlone, setOf } from './field-set.ts';
-import { type Place, type Shape, isRecord, partsOf, placeOf, shapeOf } from './shape.ts';
+import { type Place, type Shape, partsOf, placeOf, shapeOf } from './shape.ts';
 
 /**
  * Leaves, items of lists and entries of maps belong to the set; a non-empty object or map does not, because it exists

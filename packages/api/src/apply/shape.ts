@@ -2,6 +2,7 @@
  * Splits a value into the parts that can have their own owners: the fields of an object, the entries of a map, the
  * items of a list. Leaves and atomic values have no parts.
  */
+import { isRecord } from '@flotilla/base';
 import type { Field, Merging, Schema } from '../schema/schema.ts';
 
 export type JsonRecord = Readonly<Record<string, unknown>>;
@@ -61,10 +62,6 @@ function listShape(item: Place, { listType, mapKeys, patchStrategy, patchMergeKe
   if (listType === 'set') return { type: 'set' };
   if (listType !== undefined || patchStrategy?.includes('merge') !== true) return leaf;
   return patchMergeKey === undefined ? { type: 'set' } : { type: 'items', keys: [patchMergeKey], item };
-}
-
-export function isRecord(value: unknown): value is JsonRecord {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** One part of a value: the element that leads to it in a field set, its place, and what is there. */

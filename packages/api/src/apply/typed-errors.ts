@@ -2,10 +2,11 @@
  * The errors of a value that keep server-side apply from giving its fields to owners: fields that the schema does not know, values of
  * another type, and list items that can't be told apart (sigs.k8s.io/structured-merge-diff `typed`).
  */
+import { isRecord } from '@flotilla/base';
 import { anything } from '../schema/anything.ts';
 import type { Schema } from '../schema/schema.ts';
 import { pathText } from './field-set.ts';
-import { type Place, type Shape, isRecord, keyElement, shapeOf } from './shape.ts';
+import { type Place, type Shape, keyElement, shapeOf } from './shape.ts';
 
 interface TypedError {
   /** The path of the error, such as `.spec.ports[port=1]`. */

@@ -1,8 +1,9 @@
 /** Merges a configuration into an object without recording owners, as admission policies do. */
+import { isRecord } from '@flotilla/base';
 import type { KubeObject } from '../object.ts';
 import { merged } from './merge-configuration.ts';
 import { innerPlace } from './set-of-value.ts';
-import { isRecord, type Place, placeOf, rootOf, shapeOf } from './shape.ts';
+import { type Place, placeOf, rootOf, shapeOf } from './shape.ts';
 
 /** Paths of what can only be replaced as a whole: a configuration that names a part of it would drop the rest. */
 function wholesIn(place: Place, value: unknown, path: string): readonly string[] {

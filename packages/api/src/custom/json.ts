@@ -1,9 +1,5 @@
 /** JSON values of custom resources, of which nothing is known but what their schema says. */
-export type JsonObject = Readonly<Record<string, unknown>>;
-
-export function isObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
+import type { JsonObject } from '@flotilla/base';
 
 /** The value at a key that the object itself has: `constructor` is no field of every object. */
 export function ownValue(object: JsonObject, key: string): unknown {

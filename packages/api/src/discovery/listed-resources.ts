@@ -1,5 +1,6 @@
 /** Reads the `APIResourceList` of another server: each resource with its subresources, as aggregated discovery has them. */
-import { isObject, ownValue, scalarText } from '../custom/json.ts';
+import { isRecord } from '@flotilla/base';
+import { ownValue, scalarText } from '../custom/json.ts';
 import type { GroupVersionKind } from '../kind.ts';
 import type { ResourceDiscovery, SubresourceDiscovery } from './aggregated.ts';
 
@@ -20,9 +21,9 @@ interface Version {
 
 /** @throws Error for a document of another kind. */
 export function discoveredResources(list: unknown, version: Version): readonly ResourceDiscovery[] {
-  if (!isObject(list) || list['kind'] !== 'APIResourceList') throw new Error('the answer is no APIResourceList');
+  if (!isRecord(list) || list['kind'] !== 'APIResourceList') throw new Error('the answer is no APIResourceList');
   const resources = ownValue(list, 'resources');
-  const entries = (Array.isArray(resources) ? resources : []).filter(isObject).map((entry): Listed => {
+  const entries = (Array.isArray(resources) ? resources : []).filter(isRecord).map((entry): Listed => {
     const text = (field: string, missing = ''): string => scalarText(ownValue(entry, field)) || missing;
     const texts = (field: string): readonly string[] => {
       const value = ownValue(entry, field);

@@ -8,10 +8,10 @@
  * The cost of a change is bounded by its size, with two exceptions, which have limits of their own: copies can double
  * the document each time, and an item that is put into a long list moves all behind it.
  */
+import { isRecord } from '@flotilla/base';
 import { deepEqual } from '../object-rules.ts';
 import { jsonMaxDepth } from '../parse-json.ts';
 import { unprocessable } from '../status.ts';
-import { isJsonObject } from './json-value.ts';
 
 /** The most bytes that all copies of a patch may add together, as in Kubernetes. */
 export const copiedMaxBytes = 3 * 1024 * 1024;
@@ -32,7 +32,7 @@ function indexAmong(count: number, key: string): number {
 
 function valueAt({ parent, key }: Place): unknown {
   if (Array.isArray(parent)) return parent[indexAmong(parent.length, key)];
-  return isJsonObject(parent) && Object.hasOwn(parent, key) ? parent[key] : undefined;
+  return isRecord(parent) && Object.hasOwn(parent, key) ? parent[key] : undefined;
 }
 
 /** Also for the key `__proto__`, which a plain assignment would take for something else. */
@@ -111,7 +111,7 @@ export class JsonDocument {
 
   equals(path: string, value: unknown): boolean {
     const place = this.#placeOf(path);
-    return deepEqual(isJsonObject(place.parent) ? (valueAt(place) ?? null) : valueAt(place), value);
+    return deepEqual(isRecord(place.parent) ? (valueAt(place) ?? null) : valueAt(place), value);
   }
 
   #placeOf(pointer: string): Place {
@@ -129,7 +129,7 @@ export class JsonDocument {
       this.#splice(parent, index, 0, value);
       return true;
     }
-    if (!isJsonObject(parent)) return false;
+    if (!isRecord(parent)) return false;
     setKey(parent, key, value);
     return true;
   }

@@ -2,9 +2,9 @@
  * JSON patch (RFC 6902): checks the operations, bounds their number, applies them in order, and builds the error
  * messages.
  */
+import { isRecord } from '@flotilla/base';
 import { ApiError, badRequest, requestEntityTooLarge, unprocessable } from '../status.ts';
 import { JsonDocument } from './json-document.ts';
-import { isJsonObject } from './json-value.ts';
 
 /** Kubernetes' own limit. */
 export const jsonPatchMaxOperations = 10_000;
@@ -22,7 +22,7 @@ function isPointer(value: unknown): value is string {
 }
 
 function isOperation(value: unknown): value is Operation {
-  if (!isJsonObject(value) || typeof value['op'] !== 'string' || !isPointer(value['path'])) return false;
+  if (!isRecord(value) || typeof value['op'] !== 'string' || !isPointer(value['path'])) return false;
   const { op } = value;
   if (needsValue.has(op)) return 'value' in value;
   return op === 'remove' || (needsFrom.has(op) && isPointer(value['from']));

@@ -1,10 +1,10 @@
 /** JSON merge patch (RFC 7386): objects merge key by key, null removes, everything else replaces. */
-import { isJsonObject } from './json-value.ts';
+import { isRecord } from '@flotilla/base';
 
 /** The patched value; `target` stays as it is. */
 export function applyMergePatch(target: unknown, patch: unknown): unknown {
-  if (!isJsonObject(patch)) return patch;
-  const merged = new Map(isJsonObject(target) ? Object.entries(target) : []);
+  if (!isRecord(patch)) return patch;
+  const merged = new Map(isRecord(target) ? Object.entries(target) : []);
   for (const [key, value] of Object.entries(patch)) {
     if (value === null) merged.delete(key);
     else merged.set(key, applyMergePatch(merged.get(key), value));

@@ -1,6 +1,6 @@
 /** A PATCH request: content type and body in, the new object out, with the Status that a client gets when it can't be. */
 import type { KubeObject } from '../object.ts';
-import { messageOf } from '@flotilla/base';
+import { isRecord, messageOf } from '@flotilla/base';
 import { decodeObject, strictDecodingText, type BodyType, type FieldValidation } from '../decode-body.ts';
 import { invalid } from '../field-error.ts';
 import { parseJson } from '../parse-json.ts';
@@ -8,7 +8,6 @@ import type { Decoded } from '../schema/decode.ts';
 import { duplicateKeys } from '../schema/duplicate-keys.ts';
 import { ApiError, badRequest, invalidObject, unsupportedMediaType } from '../status.ts';
 import { applyJsonPatch } from './json-patch.ts';
-import { isJsonObject } from './json-value.ts';
 import { applyMergePatch } from './merge-patch.ts';
 import { applyStrategicMergePatch } from './strategic-merge-patch.ts';
 
@@ -53,7 +52,7 @@ function patched<T extends KubeObject>(
   patch: unknown,
 ): unknown {
   if (patchType === 'application/json-patch+json') return applyJsonPatch(current, patch);
-  if (!isJsonObject(patch)) throw badRequest('error decoding patch: json: cannot unmarshal the patch into an object');
+  if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal the patch into an object');
   if (patchType === 'application/merge-patch+json') return applyMergePatch(current, patch);
   return applyStrategicMergePatch(type.model, current, patch);
 }

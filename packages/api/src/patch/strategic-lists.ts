@@ -1,6 +1,6 @@
 /** How strategic merge patch merges lists: of objects, told apart by a key, and of scalars, as sets. */
+import { type JsonObject, isRecord } from '@flotilla/base';
 import { badRequest } from '../status.ts';
-import { isJsonObject, type JsonObject } from './json-value.ts';
 
 /** Items of one list in a patch that may have the same key. Two are usual: a port number for TCP and for UDP. */
 const repeatsMax = 100;
@@ -16,18 +16,18 @@ interface ObjectListPatch {
 
 /** Whether an object has a `$patch` directive. In a list, the directive applies to the item with the same key. */
 export function isMarked(value: unknown): boolean {
-  return isJsonObject(value) && value['$patch'] !== undefined;
+  return isRecord(value) && value['$patch'] !== undefined;
 }
 
 function keyOf(item: unknown, mergeKey: string): unknown {
-  if (!isJsonObject(item) || item[mergeKey] === undefined) {
+  if (!isRecord(item) || item[mergeKey] === undefined) {
     throw badRequest(`map: ${JSON.stringify(item)} does not contain declared merge key: ${mergeKey}`);
   }
   return item[mergeKey];
 }
 
 function says(item: unknown, directive: string): boolean {
-  return isJsonObject(item) && item['$patch'] === directive;
+  return isRecord(item) && item['$patch'] === directive;
 }
 
 /**
@@ -57,7 +57,7 @@ export function mergeObjectLists(target: readonly unknown[], patch: ObjectListPa
   const changes = items.filter((item) => !isMarked(item)) as JsonObject[];
   if (items.some((item) => says(item, 'replace'))) return changes.map(patch.fresh);
   checkRepeats(items, mergeKey);
-  const mergeKeyOf = (item: unknown): unknown => (isJsonObject(item) ? item[mergeKey] : undefined);
+  const mergeKeyOf = (item: unknown): unknown => (isRecord(item) ? item[mergeKey] : undefined);
   const merged = [...target];
   const places = placesByKey(target, mergeKeyOf);
   for (const item of items.filter(isMarked)) {
@@ -84,7 +84,7 @@ function placesByKey(list: readonly unknown[], keyOfItem: (item: unknown) => unk
     const key = keyOfItem(item);
     const known = places.get(key);
     if (known) known.push(index);
-    else if (isJsonObject(item)) places.set(key, [index]);
+    else if (isRecord(item)) places.set(key, [index]);
   }
   return places;
 }

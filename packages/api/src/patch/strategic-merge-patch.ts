@@ -10,9 +10,9 @@
  *     containers: [{name: a, image: 2}, {name: b, $patch: delete}, {name: c}]   gives
  *     containers: [{name: a, image: 2}, {name: c}]
  */
+import { type JsonObject, isRecord } from '@flotilla/base';
 import { badRequest } from '../status.ts';
 import type { Field, Model, Schema } from '../schema/schema.ts';
-import { isJsonObject, type JsonObject } from './json-value.ts';
 import { isMarked, mergeObjectLists, mergeScalarLists } from './strategic-lists.ts';
 
 const patchDirective = '$patch';
@@ -41,7 +41,7 @@ function listDirective(patch: JsonObject, key: string): readonly unknown[] | und
 /** A value that the target lacks is taken as it is, except for nulls and merge directives. */
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutDirectives);
-  if (!isJsonObject(value)) return value;
+  if (!isRecord(value)) return value;
   return Object.fromEntries(
     Object.entries(value)
       .filter(([key, inner]) => inner !== null && !isDirective(key))
@@ -52,7 +52,7 @@ function withoutDirectives(value: unknown): unknown {
 /** Objects that are to replace, or to delete, what is not there are left out, at any depth. */
 function withoutMarked(value: unknown): unknown {
   if (Array.isArray(value)) return value.filter((item) => !isMarked(item)).map(withoutMarked);
-  if (!isJsonObject(value)) return value;
+  if (!isRecord(value)) return value;
   const kept = Object.entries(value).filter(([, inner]) => !isMarked(inner));
   return Object.fromEntries(kept.map(([key, inner]) => [key, withoutMarked(inner)]));
 }
@@ -126,7 +126,7 @@ function mergeKey(
     return mergeList(old, patch, { key, field: Object.hasOwn(fields, key) ? fields[key] : undefined });
   }
   if (value === undefined) return old;
-  if (isJsonObject(old) && isJsonObject(value)) return mergeObject(schemaOfKey(schema, key), old, value);
+  if (isRecord(old) && isRecord(value)) return mergeObject(schemaOfKey(schema, key), old, value);
   return isMarked(value) ? undefined : withoutDirectives(withoutMarked(value));
 }
 
@@ -146,5 +146,5 @@ function mergeObject(schema: Schema | undefined, target: JsonObject, patch: Json
 
 /** The patched JSON; `target` stays as it is. Throws BadRequest on directives that make no sense. */
 export function applyStrategicMergePatch(model: Model, target: unknown, patch: JsonObject): JsonObject {
-  return mergeObject(model, isJsonObject(target) ? target : {}, patch);
+  return mergeObject(model, isRecord(target) ? target : {}, patch);
 }

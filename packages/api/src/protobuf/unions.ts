@@ -2,7 +2,7 @@
  * Keywords of a definition's schema that take a schema or something else. JSON has the one or the other, and protobuf has a message with a
  * field for each.
  */
-import { isObject } from '../custom/json.ts';
+import { isRecord } from '@flotilla/base';
 import type { FieldFacts } from '../schema/facts.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -36,7 +36,7 @@ const schemaOrFlag: Union = {
   type: 'JSONSchemaPropsOrBool',
   fields: [{ name: 'allows', number: 1, type: 'boolean', isPointer: false }, schemaField(2)],
   jsonOf: ({ schema, allows = false }) => schema ?? allows,
-  fieldsOf: (value) => (isObject(value) ? { allows: true, schema: value } : { allows: value }),
+  fieldsOf: (value) => (isRecord(value) ? { allows: true, schema: value } : { allows: value }),
 };
 
 /** The keys are keywords. */

@@ -7,7 +7,7 @@
  * Every write passes here, so the walk visits what is given, not all that could be, and builds a path only for an error
  * message.
  */
-import type { OperatingError } from '@flotilla/base';
+import { type OperatingError, isRecord } from '@flotilla/base';
 import { shownPath, strictProblemsMax } from './duplicate-keys.ts';
 import { goTypes, jsonTypeOf, scalarDecoders, scalarZeros, undecodable } from './scalar.ts';
 import type { Field, Model, Schema } from './schema.ts';
@@ -59,10 +59,6 @@ function wrongType(schema: Schema, value: unknown, { steps, models }: Walk): Ope
   return undecodable(
     `json: cannot unmarshal ${jsonTypeOf(value, schema.type)} into ${where} of type ${goType(schema)}`,
   );
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {

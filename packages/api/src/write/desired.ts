@@ -1,10 +1,10 @@
 /** Computes the object that a request wants: the body itself, or the result of a patch or an applied configuration. */
+import { isRecord } from '@flotilla/base';
 import { applyConfiguration } from '../apply/managed-fields.ts';
 import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import { decodeBody, decodeObject } from '../decode-body.ts';
 import { forbidden, missing } from '../field-error.ts';
-import { isObject } from '../custom/json.ts';
 import type { KubeObject } from '../object.ts';
 import { parseJson } from '../parse-json.ts';
 import { patchObject } from '../patch/patch-object.ts';
@@ -57,7 +57,7 @@ function desiredByApply(
   if (managedFields.length > 0) throw badRequest('metadata.managedFields must be nil');
   const problem = typedProblem(rootOf(type), fields, { allowDuplicates: false });
   if (problem !== undefined) {
-    if (!isObject(fields) || fields['apiVersion'] === undefined) {
+    if (!isRecord(fields) || fields['apiVersion'] === undefined) {
       throw badRequest(
         `Incorrect version specified in apply patch. Specified patch version: , expected: ${type.apiVersion}`,
       );

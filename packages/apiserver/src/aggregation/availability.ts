@@ -5,10 +5,9 @@ import {
   type ResourceDiscovery,
   discoveredResources,
   endpointSlices,
-  isObject,
   services,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { isRecord, messageOf } from '@flotilla/base';
 import type { AggregationNetwork, ServerAccess } from './server-access.ts';
 
 type Verdict = Pick<APIServiceCondition, 'status' | 'reason' | 'message'>;
@@ -81,8 +80,8 @@ async function answered(spec: APIService['spec'], access: ServerAccess): Promise
 /** Not every server has such documents. */
 async function openApiUrlOf(root: string, access: ServerAccess): Promise<string | undefined> {
   const index = await access.ask('/openapi/v3').catch(() => undefined);
-  const paths = isObject(index) ? index['paths'] : undefined;
-  const entry = isObject(paths) ? paths[root.slice(1)] : undefined;
-  const url = isObject(entry) ? entry['serverRelativeURL'] : undefined;
+  const paths = isRecord(index) ? index['paths'] : undefined;
+  const entry = isRecord(paths) ? paths[root.slice(1)] : undefined;
+  const url = isRecord(entry) ? entry['serverRelativeURL'] : undefined;
   return typeof url === 'string' ? url : undefined;
 }

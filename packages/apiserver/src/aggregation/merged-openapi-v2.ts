@@ -1,5 +1,6 @@
 /** OpenAPI v2 is one document about everything: what aggregated servers publish about their group versions is joined to our own. */
-import { type OpenApiV2Document, deepEqual, isObject } from '@flotilla/api';
+import { type OpenApiV2Document, deepEqual } from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
 
 /** The document of another server, and the paths below which it answers. */
 export interface PublishedElsewhere {
@@ -17,7 +18,7 @@ export function mergedOpenApiV2(own: OpenApiV2Document, others: readonly Publish
   const paths = { ...own.paths };
   const definitions: Definitions = { ...own.definitions };
   for (const { document, roots } of others) {
-    if (!isObject(document)) continue;
+    if (!isRecord(document)) continue;
     const all = Object.entries(partOf(document, 'paths'));
     const kept = all.filter(([path]) => roots.some((root) => path === `${root}/` || path.startsWith(`${root}/`)));
     const named = renamed(partOf(document, 'definitions'), reachable(kept, document), definitions);
@@ -29,7 +30,7 @@ export function mergedOpenApiV2(own: OpenApiV2Document, others: readonly Publish
 
 function partOf(document: Json, name: string): Json {
   const part = document[name];
-  return isObject(part) ? part : {};
+  return isRecord(part) ? part : {};
 }
 
 function referencesIn(value: unknown): readonly string[] {
@@ -75,7 +76,7 @@ function pathItem(item: Json): OpenApiV2Document['paths'][string] {
   const empty = { tags: [], description: '', operationId: '', produces: [], consumes: [], schemes: [], parameters: [] };
   const methods = Object.entries(item).map(([method, operation]) => [
     method,
-    isObject(operation) ? { ...empty, responses: {}, ...operation } : operation,
+    isRecord(operation) ? { ...empty, responses: {}, ...operation } : operation,
   ]);
   return { parameters: [], ...Object.fromEntries(methods) } as OpenApiV2Document['paths'][string];
 }

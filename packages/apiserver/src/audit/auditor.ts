@@ -3,8 +3,8 @@
  * gets an `AuditedRequest`, and reports to it the content and the end of the request.
  */
 import { randomUUID } from 'node:crypto';
-import { type Status, isObject, microTimestamp, parseJson } from '@flotilla/api';
-import type { Clock } from '@flotilla/base';
+import { type Status, microTimestamp, parseJson } from '@flotilla/api';
+import { type Clock, isRecord } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import type { AuditLog } from './log-file.ts';
@@ -153,25 +153,25 @@ function parsed(body: string): unknown {
 
 /** The name of an object that is to be created stands in the body alone. */
 function nameOf(object: unknown): string {
-  const name = isObject(object) && isObject(object['metadata']) ? object['metadata']['name'] : undefined;
+  const name = isRecord(object) && isRecord(object['metadata']) ? object['metadata']['name'] : undefined;
   return typeof name === 'string' ? name.slice(0, nameMaxLength) : '';
 }
 
 /** The object without `managedFields`, and a list without those of its items. The body of a request may have any shape. */
 function withoutManagedFields(value: unknown): unknown {
-  if (!isObject(value)) return value;
+  if (!isRecord(value)) return value;
   const { items } = value;
   return {
     ...withoutOwnManagedFields(value),
     ...(Array.isArray(items) && {
-      items: items.map((item: unknown) => (isObject(item) ? withoutOwnManagedFields(item) : item)),
+      items: items.map((item: unknown) => (isRecord(item) ? withoutOwnManagedFields(item) : item)),
     }),
   };
 }
 
 function withoutOwnManagedFields(object: Readonly<Record<string, unknown>>): object {
   const { metadata } = object;
-  if (!isObject(metadata)) return object;
+  if (!isRecord(metadata)) return object;
   const { managedFields: _, ...kept } = metadata;
   return { ...object, metadata: kept };
 }

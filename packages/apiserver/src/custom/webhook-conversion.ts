@@ -3,13 +3,12 @@
  * and may change anything but what identifies an object: in the metadata, it may change only labels and annotations.
  */
 import { randomUUID } from 'node:crypto';
-import { messageOf } from '@flotilla/base';
+import { isRecord, messageOf } from '@flotilla/base';
 import {
   type Conversion,
   type CustomResourceConversion,
   type Kind,
   type KubeObject,
-  isObject,
   labelProblems,
   readStoredObject,
   statusWithoutReason,
@@ -106,17 +105,17 @@ function convertedObjects(
   answer: unknown,
   { uid, version }: { readonly uid: string; readonly version: string },
 ): readonly unknown[] {
-  const { apiVersion, kind, response } = isObject(answer) ? answer : {};
+  const { apiVersion, kind, response } = isRecord(answer) ? answer : {};
   const type = `apiextensions.k8s.io/${version}, Kind=ConversionReview`;
   if (version === 'v1' && `${String(apiVersion)}, Kind=${String(kind)}` !== type) {
     throw new Error(`expected webhook response of ${type}, got ${String(apiVersion)}, Kind=${String(kind)}`);
   }
-  if (!isObject(response)) throw new Error('no response provided');
+  if (!isRecord(response)) throw new Error('no response provided');
   const { result, convertedObjects: objects = [] } = response;
   if (version === 'v1' && response['uid'] !== uid) {
     throw new Error(`expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(response['uid'] ?? '')}`);
   }
-  const { status = '', message = '' } = isObject(result) ? result : {};
+  const { status = '', message = '' } = isRecord(result) ? result : {};
   if (status !== 'Success') {
     const text = typeof message === 'string' ? message : '';
     throw new Error(text === '' ? `response.result.status was '${String(status)}', not 'Success'` : text);
@@ -129,13 +128,13 @@ function checked(
   answer: unknown,
   { original, kind }: { readonly original: KubeObject; readonly kind: Kind },
 ): KubeObject | string {
-  if (!isObject(answer)) return 'it is no object';
+  if (!isRecord(answer)) return 'it is no object';
   const { apiVersion, kind: given, metadata } = answer;
   if (apiVersion !== kind.apiVersion) {
     return `invalid groupVersion (expected ${kind.apiVersion}, received ${String(apiVersion)})`;
   }
   if (given !== original.kind) return `invalid kind (expected ${original.kind}, received ${String(given)})`;
-  if (!isObject(metadata)) return 'missing metadata in converted object';
+  if (!isRecord(metadata)) return 'missing metadata in converted object';
   for (const [field, word] of [
     ['name', 'name'],
     ['namespace', 'namespace'],
@@ -149,7 +148,7 @@ function checked(
   for (const field of ['labels', 'annotations'] as const) {
     const map = metadata[field];
     if (map === undefined || map === null) continue;
-    if (!isObject(map)) return `invalid metadata.${field} in converted object`;
+    if (!isRecord(map)) return `invalid metadata.${field} in converted object`;
     const odd = Object.keys(map).find((key) => typeof map[key] !== 'string');
     if (odd !== undefined) return `metadata.${field}[${odd}] must be a string in converted object`;
     const problem = labelProblems(field, map as Readonly<Record<string, string>>);

@@ -2,6 +2,7 @@
  * A few combinators that turn a parsed document into a typed value. A schema never throws: it reports each problem with its path
  * and goes on, so that one run names them all. An unknown field is a problem too: a misspelt one must not be silently ignored.
  */
+import { isRecord } from '../is-record.ts';
 
 /** A place in the document, as keys and list positions. */
 export type Path = readonly (string | number)[];
@@ -93,6 +94,5 @@ export function record<T extends object>(fields: { readonly [K in keyof T]: Sche
 }
 
 function asMapping(value: unknown): Readonly<Record<string, unknown>> | undefined {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
-  return value as Readonly<Record<string, unknown>>;
+  return isRecord(value) ? value : undefined;
 }

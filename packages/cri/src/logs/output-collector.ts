@@ -27,8 +27,8 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { assert, codeOf, type Clock, type Logger, type Timer } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { type Clock, type Logger, type Timer, assert, codeOf, isRecord } from '@flotilla/base';
+import { readJson, writeJson } from '@flotilla/linux';
 import { watchDirectory, type DirectoryWatch } from './watch-directory.ts';
 import { closedLogFiles, closedLogPath } from './log-files.ts';
 import { entryOverheadBytes, formatEntries, logTime, type LogStream } from './cri-log.ts';

@@ -1,6 +1,6 @@
 /** Finds the fields by which a pod asks for something that its node's runtime lacks. */
 import type { Container, Pod, SecurityContext, VolumeMount } from '@flotilla/api';
-import { isRecord } from '@flotilla/linux';
+import { isRecord } from '@flotilla/base';
 
 type Path = readonly [struct: string, object: object | undefined, path: string];
 

@@ -5,15 +5,15 @@
 import { timestamp, deepEqual, nodes, type Node, type NodeCondition, type NodeStatus } from '@flotilla/api';
 import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
 import {
-  createBackoff,
-  messageOf,
-  sleep,
-  systemRandomness,
   type Clock,
   type Logger,
   type TaskGroup,
+  createBackoff,
+  isRecord,
+  messageOf,
+  sleep,
+  systemRandomness,
 } from '@flotilla/base';
-import { isRecord } from '@flotilla/linux';
 import type { PressureCondition } from '../eviction/signals.ts';
 
 export interface NodeAgentOptions {

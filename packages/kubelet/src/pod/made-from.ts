@@ -3,7 +3,7 @@
  * next kubelet.
  */
 import type { Container, ResourceRequirements } from '@flotilla/api';
-import { isRecord } from '@flotilla/linux';
+import { isRecord } from '@flotilla/base';
 
 const annotation = 'flotilla.container.made-from';
 

@@ -4,8 +4,7 @@
  */
 import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenProjection } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { OperatingError, messageOf, type Clock, type Logger, type Randomness } from '@flotilla/base';
-import { isRecord } from '@flotilla/linux';
+import { type Clock, type Logger, type Randomness, OperatingError, isRecord, messageOf } from '@flotilla/base';
 import { identityOf } from '../pod/pod-identity.ts';
 
 export interface PodTokens {

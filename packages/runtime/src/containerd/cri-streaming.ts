@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { finished } from 'node:stream/promises';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, isRecord } from '@flotilla/base';
 import {
   type ConnectedProgram,
   type RuntimeService,
@@ -12,7 +12,6 @@ import {
   type SpdySession,
   type StreamingService,
 } from '@flotilla/cri';
-import { isRecord } from '@flotilla/linux';
 import { failed, type CriClient } from './cri-client.ts';
 import { terminalAnnotation } from './to-wire.ts';
 

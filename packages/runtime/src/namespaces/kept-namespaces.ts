@@ -5,13 +5,12 @@
  */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, isRecord, sleep } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import {
-  identifyChild,
-  isRecord,
-  isRunning,
   type ProcessIdentity,
+  identifyChild,
+  isRunning,
   readJson,
   signalGroup,
   toolEnvironment,

@@ -3,8 +3,8 @@
  * the last one handed out (the cursor is on disk), so that a proxy with an old view reaches no pod instead of the wrong
  * pod.
  */
-import { OperatingError, assert, ipv4Text, parseIpv4Range } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { OperatingError, assert, ipv4Text, isRecord, parseIpv4Range } from '@flotilla/base';
+import { readJson, writeJson } from '@flotilla/linux';
 
 export interface AddressRange {
   /** First address, as a number; network and broadcast addresses are left out of ranges larger than a /31. */

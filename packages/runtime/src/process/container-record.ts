@@ -5,8 +5,9 @@
  */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { isRecord } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
-import { isRecord, type ProcessIdentity, readJson, writeJson } from '@flotilla/linux';
+import { type ProcessIdentity, readJson, writeJson } from '@flotilla/linux';
 
 export interface ContainerExit {
   readonly exitCode: number;

@@ -8,13 +8,14 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  OperatingError,
-  createAsyncQueue,
-  endAfter,
-  messageOf,
   type AsyncQueue,
   type Clock,
   type Logger,
+  OperatingError,
+  createAsyncQueue,
+  endAfter,
+  isRecord,
+  messageOf,
 } from '@flotilla/base';
 import {
   type CallOptions,
@@ -36,11 +37,10 @@ import {
   type RuntimeService,
 } from '@flotilla/cri';
 import {
+  type MarkedProcess,
   findMarked,
-  isRecord,
   isRunning,
   killMarked,
-  type MarkedProcess,
   readJson,
   removeTree,
   writeJson,

@@ -1,6 +1,6 @@
 /** A client that reads and writes keys, one call after the other, at one member until a call there fails. */
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
-import { messageOf } from '@flotilla/base';
+import { isRecord, messageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
 import type { Machine } from '../machines/machine.ts';
 import type { MemberRun } from '../machines/member-run.ts';
@@ -323,8 +323,6 @@ function isRejectedByLearner(result: CallResult<unknown>): boolean {
 
 function sortedText(rows: readonly unknown[]): string {
   return JSON.stringify(rows, (_key, value: unknown) =>
-    typeof value === 'object' && value !== null && !Array.isArray(value)
-      ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
-      : value,
+    isRecord(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value,
   );
 }

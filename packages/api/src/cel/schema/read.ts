@@ -1,5 +1,5 @@
 /** Reads JSON as the values that its schema declares. */
-import { isJsonObject } from '../../patch/json-value.ts';
+import { isRecord } from '@flotilla/base';
 import { jsonList, jsonMap, jsonObject, type Read } from '../values/json.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
 import { type Duration, failure, type Failure, type JsonList, type Value } from '../values/value.ts';
@@ -55,11 +55,11 @@ function readerOfObject(schema: SchemaWords): Read {
   const values = entryWords(schema);
   if (values && !schema.properties) {
     const read = readerOf(values);
-    return (json) => (isJsonObject(json) ? jsonMap(json, read) : unlike('a map'));
+    return (json) => (isRecord(json) ? jsonMap(json, read) : unlike('a map'));
   }
   const { properties = {} } = isObjectOfItsOwn(schema) ? withObjectFields(schema) : schema;
   const fields = new Map(Object.entries(properties).map(([name, field]) => [name, readerOf(field)] as const));
-  return (json) => (isJsonObject(json) ? jsonObject(json, fields) : unlike('a map'));
+  return (json) => (isRecord(json) ? jsonObject(json, fields) : unlike('a map'));
 }
 
 function readerOfNumber(json: unknown): Value {

@@ -1,6 +1,6 @@
 /** Equality and order of values. */
 import { isDeepStrictEqual } from 'node:util';
-import { isJsonObject } from '../../patch/json-value.ts';
+import { isRecord } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
 import { compareNumbers, numeric, type Sign, signOf } from './number.ts';
 import {
@@ -19,7 +19,7 @@ import {
 /** The identity of a list's item: its value in a set, the values of its key fields in a list with keys. */
 export function identityOf(item: unknown, identity: JsonList['identity']): string {
   if (typeof identity === 'string') return JSON.stringify(item);
-  return JSON.stringify(identity.map((name) => (isJsonObject(item) ? item[name] : null) ?? null));
+  return JSON.stringify(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
 }
 
 const itemsOf = (list: List): readonly unknown[] => list.json?.items ?? [];

@@ -1,5 +1,5 @@
 /** Lists and maps that read an object's JSON on demand. Without a declared type, whole numbers are `int`. */
-import { isJsonObject, type JsonObject } from '../../patch/json-value.ts';
+import { type JsonObject, isRecord } from '@flotilla/base';
 import { escapeName, unescapeName } from './field-name.ts';
 import { type JsonList, type List, type Value, type ValueMap } from './value.ts';
 
@@ -57,6 +57,6 @@ export function jsonObject(json: JsonObject, fields: ReadonlyMap<string, Read>):
 export function readAny(json: unknown): Value {
   if (typeof json === 'number') return Number.isSafeInteger(json) ? BigInt(json) : json;
   if (Array.isArray(json)) return jsonList(json, readAny);
-  if (isJsonObject(json)) return jsonMap(json, readAny);
+  if (isRecord(json)) return jsonMap(json, readAny);
   return typeof json === 'string' || typeof json === 'boolean' || typeof json === 'bigint' ? json : null;
 }

@@ -1,9 +1,9 @@
 /** How objects of a custom resource are read: only what their schema knows stays, and its defaults are filled in. */
+import { type JsonObject, isRecord } from '@flotilla/base';
 import type { Codec } from '../../codec.ts';
 import type { KubeObject, NamedMeta } from '../../object.ts';
 import { jsonTypeOf, undecodable } from '../../schema/scalar.ts';
 import { strictProblemsMax, shownPath } from '../../schema/duplicate-keys.ts';
-import { type JsonObject, isObject } from '../json.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { defaulted } from '../value/defaulted.ts';
 import { type Decoding, decodedMetadata, withDecodedMetadata } from '../value/embedded.ts';
@@ -62,7 +62,7 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
     // Nulls stay, because an applied configuration is checked as it was sent.
     complete: (object) => defaulted(object, schema) as KubeObject,
     decode(value) {
-      if (!isObject(value)) {
+      if (!isRecord(value)) {
         const given = jsonTypeOf(value, '');
         throw undecodable(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
       }

@@ -3,7 +3,7 @@
  *
  *     .spec.replicas     .status.conditions[?(@.type=="Ready")].status     .metadata.labels.app\.kubernetes\.io/name
  */
-import { isObject } from '../json.ts';
+import { isRecord } from '@flotilla/base';
 
 class Mismatch extends Error {}
 
@@ -29,11 +29,11 @@ export type JsonPath = (root: unknown) => readonly unknown[] | undefined;
 
 function innerValues(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
-  return isObject(value) ? Object.values(value) : [];
+  return isRecord(value) ? Object.values(value) : [];
 }
 
 function fieldStep(name: string): Step {
-  return (values) => values.flatMap((value) => (isObject(value) && Object.hasOwn(value, name) ? [value[name]] : []));
+  return (values) => values.flatMap((value) => (isRecord(value) && Object.hasOwn(value, name) ? [value[name]] : []));
 }
 
 function withInner(value: unknown): readonly unknown[] {

@@ -1,10 +1,11 @@
 /** `scale` of a custom resource: its definition says which field holds the replicas. */
+import { type JsonObject, isRecord } from '@flotilla/base';
 import { appliedReplicas, scaleSubresource } from '../../kinds/autoscaling/scale-part.ts';
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { CustomResourceSubresourceScale, KubeObject, Scale } from '../../object.ts';
 import type { Part, Subresource } from '../../resource.ts';
 import { badRequest, internalError } from '../../status.ts';
-import { type JsonObject, isObject, ownValue, scalarText } from '../json.ts';
+import { ownValue, scalarText } from '../json.ts';
 
 /** `.spec.replicas` in two steps. */
 function stepsOf(path: string): readonly string[] {
@@ -12,12 +13,12 @@ function stepsOf(path: string): readonly string[] {
 }
 
 function valueAt(object: KubeObject, path: string): unknown {
-  return stepsOf(path).reduce<unknown>((value, step) => (isObject(value) ? ownValue(value, step) : undefined), object);
+  return stepsOf(path).reduce<unknown>((value, step) => (isRecord(value) ? ownValue(value, step) : undefined), object);
 }
 
 function withValue(object: JsonObject, [step = '', ...steps]: readonly string[], value: unknown): JsonObject {
   const inner = ownValue(object, step);
-  return { ...object, [step]: steps.length === 0 ? value : withValue(isObject(inner) ? inner : {}, steps, value) };
+  return { ...object, [step]: steps.length === 0 ? value : withValue(isRecord(inner) ? inner : {}, steps, value) };
 }
 
 const maxReplicas = 2 ** 31 - 1;

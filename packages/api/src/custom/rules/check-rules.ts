@@ -2,6 +2,7 @@
  * Checks an object against the rules of its schema, within one cost budget for all rules. If a write leaves a value
  * unchanged, a rule that the value already broke is not reported, unless the rule compares old and new value.
  */
+import { isRecord } from '@flotilla/base';
 import { objectTouchesMax } from '../../cel/cost/meter.ts';
 import { isProgram, type Program } from '../../cel/program.ts';
 import { readerOf } from '../../cel/schema/read.ts';
@@ -10,7 +11,7 @@ import type { Read } from '../../cel/values/json.ts';
 import { is, none, optionalOf, type Value } from '../../cel/values/value.ts';
 import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
 import type { KubeObject, apiextensionsV1 as v1 } from '../../object.ts';
-import { childPath, isObject, wholeValue } from '../json.ts';
+import { childPath, wholeValue } from '../json.ts';
 import { entrySchema, fieldSchema, isEmbedded, type JsonSchema } from '../schema/json-schema.ts';
 import { type EarlierValue, earlierField, earlierItem, isUnchanged } from '../value/earlier-value.ts';
 import { type CompiledRule, compiledRules, fieldOf } from './compiled-rules.ts';
@@ -81,7 +82,7 @@ class Examination {
       for (const [index, item] of value.entries()) {
         this.examine(items, item, inner(earlier && earlierItem(earlier, index), `${path}[${index}]`));
       }
-    } else if (isObject(value)) {
+    } else if (isRecord(value)) {
       for (const [key, part] of Object.entries(value)) {
         const field = fieldSchema(schema, key);
         const own = field ?? entrySchema(schema);

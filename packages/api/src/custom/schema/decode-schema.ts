@@ -2,12 +2,12 @@
  * Reads the schemas of a definition. Some keywords take a schema or something else. The generated model can't express that, so it accepts
  * any JSON for them. Their values are decoded here, like in Kubernetes' own decoder: unknown keywords are dropped without a report.
  */
+import { isRecord } from '@flotilla/base';
 import { type Codec, compiledCodec } from '../../codec.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { undecodable } from '../../schema/scalar.ts';
-import { isObject } from '../json.ts';
 import type { JsonSchema } from './json-schema.ts';
 
 const schemaModel = modelOf('apiextensions/v1', 'JSONSchemaProps');
@@ -19,22 +19,22 @@ function schemaFrom(value: unknown): JsonSchema {
 
 function schemaOrFlag(value: unknown): JsonSchema | boolean {
   if (typeof value === 'boolean') return value;
-  if (isObject(value)) return schemaFrom(value);
+  if (isRecord(value)) return schemaFrom(value);
   throw undecodable('boolean or JSON schema expected');
 }
 
 function oneOrMore(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(schemaFrom);
-  return isObject(value) ? schemaFrom(value) : undefined;
+  return isRecord(value) ? schemaFrom(value) : undefined;
 }
 
 function schemaOrTexts(value: unknown): unknown {
-  return isObject(value) ? schemaFrom(value) : value;
+  return isRecord(value) ? schemaFrom(value) : value;
 }
 
 function inMap(read: (value: unknown) => unknown): (value: unknown) => unknown {
   return (value) => {
-    if (!isObject(value)) return value;
+    if (!isRecord(value)) return value;
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, read(inner)]));
   };
 }

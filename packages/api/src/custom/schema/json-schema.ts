@@ -2,6 +2,7 @@
  * The schema of a custom resource, as its definition has it, in the words of OpenAPI v3. The generated model has no types for keywords that
  * take a schema or something else; this file declares them.
  */
+import { isRecord } from '@flotilla/base';
 import type { JSONSchemaProps } from '../../object.ts';
 
 type OwnWords =
@@ -42,7 +43,7 @@ export interface InnerSchema {
 }
 
 function isSchema(value: unknown): value is JsonSchema {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return isRecord(value);
 }
 
 /** The schemas of a keyword, whether it takes one schema, a list or a map. */

@@ -2,10 +2,11 @@
  * Checks a value against its schema, with the messages of Kubernetes (kube-openapi `validation`) in the same order. If no alternative of a
  * schema fits, the problems of one are reported, as in Kubernetes: of the alternative in which the most checks found no problem.
  */
+import { isRecord } from '@flotilla/base';
 import { type FieldError, invalid, missing, notSupported, tooLong, tooMany, wrongType } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { matchSteps, matchesPattern } from '../../pattern.ts';
-import { childPath, isObject, wholeValue } from '../json.ts';
+import { childPath, wholeValue } from '../json.ts';
 import { type JsonSchema, typesOf } from '../schema/json-schema.ts';
 import { type EarlierValue, earlierField, earlierItem, isUnchanged } from './earlier-value.ts';
 import { formatOf, hasFormat } from './formats.ts';
@@ -98,7 +99,7 @@ function check(schema: JsonSchema, value: unknown, place: Place): Outcome {
     ...(typeof value === 'number' ? [checkNumber(schema, value, place)] : []),
     ...(Array.isArray(value) ? [checkList(schema, value, place)] : []),
     checkEnum(schema, value, place),
-    ...(isObject(value) ? [checkObject(schema, value, place)] : []),
+    ...(isRecord(value) ? [checkObject(schema, value, place)] : []),
   ];
   const { errors, checks } = sumOf(outcomes);
   return { errors, checks: checks + outcomes.length + 1 };

@@ -1,6 +1,6 @@
 /** Defaults: what a schema puts where a field is absent, or null where no null may be. */
+import { isRecord } from '@flotilla/base';
 import { requestEntityTooLarge } from '../../status.ts';
-import { isObject } from '../json.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
 import { withDecodedMetadata } from './embedded.ts';
 
@@ -32,7 +32,7 @@ export function defaulted(
 ): unknown {
   if (!schema || !hasDefaults(schema)) return value;
   if (Array.isArray(value)) return value.map((item) => defaulted(filled(item, schema.items, room), schema.items, room));
-  if (!isObject(value)) return value;
+  if (!isRecord(value)) return value;
   const absent = Object.entries(schema.properties ?? {}).filter(
     ([key, { default: given }]) => given !== undefined && !Object.hasOwn(value, key),
   );

@@ -2,9 +2,9 @@
  * The earlier value of a field or item, before a write. Problems of an unchanged part are not reported: a schema that became stricter must
  * not block every change of existing objects (Kubernetes' *ratcheting*).
  */
+import { isRecord } from '@flotilla/base';
 import { inOrder } from '../../in-order.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { isObject } from '../json.ts';
 import { type JsonSchema, entrySchema, fieldSchema } from '../schema/json-schema.ts';
 import { keysOf } from './list-rules.ts';
 
@@ -16,7 +16,7 @@ export interface EarlierValue {
 
 /** The earlier value of a field; undefined where it is not known. */
 export function earlierField({ before, now, schema }: EarlierValue, key: string): EarlierValue | undefined {
-  if (!isObject(before) || !isObject(now)) return undefined;
+  if (!isRecord(before) || !isRecord(now)) return undefined;
   if (!Object.hasOwn(before, key) || !Object.hasOwn(now, key)) return undefined;
   const own = fieldSchema(schema, key) ?? entrySchema(schema);
   return own && { before: before[key], now: now[key], schema: own };
@@ -56,7 +56,7 @@ function hasSameParts(earlier: EarlierValue): boolean {
     if (schema['x-kubernetes-list-type'] !== 'map') return deepEqual(before, now);
     return now.every((_, index) => isSame(earlierItem(earlier, index)));
   }
-  if (!isObject(before) || !isObject(now)) return deepEqual(before, now);
+  if (!isRecord(before) || !isRecord(now)) return deepEqual(before, now);
   const keys = Object.keys(now);
   return keys.length === Object.keys(before).length && keys.every((key) => isSame(earlierField(earlier, key)));
 }

@@ -2,7 +2,7 @@
  * Objects inside of objects (`x-kubernetes-embedded-resource`): their type and metadata are held to the same rules as those of any object, though no schema
  * names them.
  */
-import { messageOf } from '@flotilla/base';
+import { type JsonObject, isRecord, messageOf } from '@flotilla/base';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { ObjectMeta } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
@@ -10,7 +10,7 @@ import { modelOf } from '../../schema/model-of.ts';
 import { undecodable } from '../../schema/scalar.ts';
 import { validateMetadata } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, pathSegmentProblems } from '../../validation/names.ts';
-import { type JsonObject, childPath, isObject } from '../json.ts';
+import { childPath } from '../json.ts';
 import {
   type JsonSchema,
   entrySchema,
@@ -48,7 +48,7 @@ function partsOf({
   if (Array.isArray(value)) {
     return value.map((item: unknown, index) => ({ value: item, schema: schema.items, path: `${path}[${index}]` }));
   }
-  if (!isObject(value)) return [];
+  if (!isRecord(value)) return [];
   return Object.entries(value).map(([key, field]) => {
     const own = fieldSchema(schema, key);
     return own
@@ -78,9 +78,9 @@ export function decodedMetadata(
 function withoutMalformed(object: JsonObject): JsonObject {
   const { metadata } = object;
   const isWrong = (key: string, field: unknown): boolean =>
-    key === 'metadata' ? !isObject(field) : metaFields.has(key) && typeof field !== 'string';
+    key === 'metadata' ? !isRecord(field) : metaFields.has(key) && typeof field !== 'string';
   const kept = Object.fromEntries(Object.entries(object).filter(([key, field]) => !isWrong(key, field)));
-  if (!isObject(metadata)) return kept;
+  if (!isRecord(metadata)) return kept;
   return { ...kept, metadata: Object.fromEntries(Object.entries(metadata).filter(isDecodable)) };
 }
 
@@ -108,7 +108,7 @@ export function withDecodedMetadata(value: unknown, schema: JsonSchema | undefin
     withDecodedMetadata(part.value, part.schema, { ...decoding, path: part.path }),
   );
   if (Array.isArray(value)) return parts;
-  if (!isObject(value)) return value;
+  if (!isRecord(value)) return value;
   const fields = Object.fromEntries(Object.keys(value).map((key, index) => [key, parts[index]]));
   if (!isEmbedded(schema)) return fields;
   const whole = dropsMalformed ? withoutMalformed(fields) : fields;
@@ -128,7 +128,7 @@ export function withDecodedMetadata(value: unknown, schema: JsonSchema | undefin
 /** All problems of the embedded objects of a value. */
 export function embeddedErrors(value: unknown, schema: JsonSchema | undefined, path = ''): readonly FieldError[] {
   if (!schema || !hasEmbedded(schema)) return [];
-  const own = isEmbedded(schema) && isObject(value) ? ownErrors(value, path) : [];
+  const own = isEmbedded(schema) && isRecord(value) ? ownErrors(value, path) : [];
   return [
     ...own,
     ...partsOf({ value, schema, path }).flatMap((part) => embeddedErrors(part.value, part.schema, part.path)),

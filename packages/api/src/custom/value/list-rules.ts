@@ -1,7 +1,8 @@
 /** A list of type `set` must not hold an item twice, and one of type `map` must not hold the same keys twice. */
+import { isRecord } from '@flotilla/base';
 import { type FieldError, duplicate, invalid } from '../../field-error.ts';
 import { inOrder } from '../../in-order.ts';
-import { childPath, isObject } from '../json.ts';
+import { childPath } from '../json.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
 
 const known = new WeakMap<JsonSchema, boolean>();
@@ -21,7 +22,7 @@ export function listErrors(value: unknown, schema: JsonSchema | undefined, path 
       ...value.flatMap((item, index) => listErrors(item, schema.items, `${path}[${index}]`)),
     ];
   }
-  if (!isObject(value)) return [];
+  if (!isRecord(value)) return [];
   return Object.entries(value).flatMap(([key, field]) => {
     const own = fieldSchema(schema, key);
     return own
@@ -35,7 +36,7 @@ function repeatedItems(items: readonly unknown[], schema: JsonSchema, path: stri
     case 'set':
       return repetitions(items, path);
     case 'map': {
-      const wrong = items.findIndex((item) => item !== null && !isObject(item));
+      const wrong = items.findIndex((item) => item !== null && !isRecord(item));
       if (wrong >= 0) {
         return [invalid(`${path}[${wrong}]`, items[wrong], 'must be an object for an array of list-type map')];
       }
@@ -51,7 +52,7 @@ function repeatedItems(items: readonly unknown[], schema: JsonSchema, path: stri
 
 /** The fields by which an item of a list is told apart, as far as it has them. */
 export function keysOf(item: unknown, schema: JsonSchema): Readonly<Record<string, unknown>> {
-  if (!isObject(item)) return {};
+  if (!isRecord(item)) return {};
   const keys = schema['x-kubernetes-list-map-keys'] ?? [];
   return Object.fromEntries(keys.flatMap((key) => (Object.hasOwn(item, key) ? [[key, item[key]]] : [])));
 }

@@ -4,7 +4,7 @@
  *
  *     {properties: {a: {type: object, properties: {b: …}}}}        {a: {b: 1, c: 2}, d: 3}   ->   {a: {b: 1}}
  */
-import { type JsonObject, isObject } from '../json.ts';
+import { type JsonObject, isRecord } from '@flotilla/base';
 import {
   type JsonSchema,
   entrySchema,
@@ -33,7 +33,7 @@ export function pruned(value: unknown, schema: JsonSchema | undefined, place: Pl
     const items = schema && keepsUnknownFields(schema) ? keeping(schema.items) : schema?.items;
     return value.map((item, index) => pruned(item, items, inner(place, index)));
   }
-  if (!isObject(value)) return value;
+  if (!isRecord(value)) return value;
   const kept: [string, unknown][] = [];
   for (const [key, field] of Object.entries(value)) {
     const at = inner(place, key);
@@ -64,7 +64,7 @@ function fieldRule(schema: JsonSchema, key: string): 'keep' | { readonly schema:
 /** The value without nulls where the schema allows none and has no default to put there. */
 export function withoutNulls(value: unknown, schema: JsonSchema | undefined): unknown {
   if (Array.isArray(value)) return value.map((item) => withoutNulls(item, schema?.items));
-  if (!isObject(value)) return value;
+  if (!isRecord(value)) return value;
   return Object.fromEntries(
     Object.entries(value).flatMap(([key, field]): [string, unknown][] => {
       const own = schema && (fieldSchema(schema, key) ?? entrySchema(schema));

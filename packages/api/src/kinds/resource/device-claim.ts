@@ -1,4 +1,5 @@
 /** Which devices a claim asks for. Expressions in CEL are not compiled here. */
+import { isRecord } from '@flotilla/base';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { each, notEmpty, repeated } from '../../validation/checks.ts';
@@ -115,11 +116,10 @@ export function settingErrors({ opaque }: v1.DeviceConfiguration, path: string):
   if (!opaque) return [missing(`${path}.opaque`)];
   const { driver, parameters } = opaque;
   const at = `${path}.opaque.parameters`;
-  const isObject = typeof parameters === 'object' && parameters !== null && !Array.isArray(parameters);
   return [
     ...driverErrors(`${path}.opaque.driver`, driver),
     ...(parameters === undefined || parameters === null ? [missing(at)] : []),
-    ...(isObject || parameters === undefined || parameters === null
+    ...(isRecord(parameters) || parameters === undefined || parameters === null
       ? []
       : [invalid(at, '<value omitted>', 'must be a valid JSON object')]),
     ...(Buffer.byteLength(JSON.stringify(parameters ?? null)) > parametersMaxBytes

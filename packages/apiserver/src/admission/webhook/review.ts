@@ -8,7 +8,7 @@ import {
   internalError,
   statusCodes,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { isRecord, messageOf } from '@flotilla/base';
 import { postJson, type WebhookNetwork } from '../../egress/post-json.ts';
 import { admissionRequest } from '../matching/request.ts';
 import type { AdmissionAttributes } from '../plugin.ts';
@@ -26,8 +26,6 @@ export interface Answer {
 
 type Json = Readonly<Record<string, unknown>>;
 
-const isObject = (value: unknown): value is Json =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const isText = (value: unknown): value is string => typeof value === 'string';
 const textOf = (value: unknown): string => (isText(value) ? value : '');
 
@@ -47,15 +45,15 @@ function checkLabelled(review: Json, response: Json, uid: string): void {
 }
 
 function readAnswer(review: unknown, { version, uid }: { readonly version: string; readonly uid: string }): Answer {
-  const body = isObject(review) ? review : {};
+  const body = isRecord(review) ? review : {};
   const { response } = body;
-  if (!isObject(response)) throw new Error('webhook response was absent');
+  if (!isRecord(response)) throw new Error('webhook response was absent');
   if (version === 'v1') checkLabelled(body, response, uid);
   const { warnings, auditAnnotations, status } = response;
-  const annotations = isObject(auditAnnotations) ? auditAnnotations : {};
+  const annotations = isRecord(auditAnnotations) ? auditAnnotations : {};
   return {
     isAllowed: response['allowed'] === true,
-    status: isObject(status) ? (status as Partial<Status>) : {},
+    status: isRecord(status) ? (status as Partial<Status>) : {},
     patch: Buffer.from(textOf(response['patch']), 'base64').toString(),
     warnings: Array.isArray(warnings) ? warnings.filter(isText) : [],
     annotations: Object.fromEntries(

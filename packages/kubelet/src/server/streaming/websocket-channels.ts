@@ -3,8 +3,8 @@
  * client; before, a client's input ends with the connection.
  */
 import { PassThrough, Writable } from 'node:stream';
+import { isRecord } from '@flotilla/base';
 import type { TerminalSize } from '@flotilla/cri';
-import { isRecord } from '@flotilla/linux';
 import type { WebSocket } from 'ws';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 

@@ -7,7 +7,8 @@
  */
 import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { isRecord } from '@flotilla/base';
+import { readJson, writeJson } from '@flotilla/linux';
 import { type PreparedImage, whiteoutsName } from '@flotilla/oci';
 import type { ContainerPlace } from '../../process/isolation.ts';
 import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot, type RootPlace } from './container-root.ts';

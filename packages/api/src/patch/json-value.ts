@@ -1,7 +1,0 @@
-/** JSON as the patches see it: no types, only shapes. */
-
-export type JsonObject = Readonly<Record<string, unknown>>;
-
-export function isJsonObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
