@@ -131,7 +131,6 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
 const knownProblems: Readonly<Record<string, number>> = {
   api: 10,
   cli: 7,
-  kubelet: 8,
 };
 
 function layoutProblems(name: string): readonly string[] {

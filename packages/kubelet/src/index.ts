@@ -1,4 +1,4 @@
-/** The node agent: pod workers, status, node lease. */
+/** The kubelet: runs the pods that are bound to a node, and reports their status. */
 export { joinCluster } from './certificates/join-cluster.ts';
 export { clientCertificate, keptCertificate, servingCertificate } from './certificates/node-certificate.ts';
 export { keepRenewed } from './certificates/renewal.ts';
@@ -7,8 +7,7 @@ export { Pressure } from './eviction/pressure.ts';
 export { evictionOrder } from './eviction/order.ts';
 export { evictionSettings, type EvictionSettings } from './eviction/thresholds.ts';
 export { allocatableOf, parseReserved } from './node/allocatable.ts';
-export { defaultImageGcLimits, planRemoval } from './node/image-gc.ts';
-export { imageGcLimits } from './node/image-gc-options.ts';
+export { defaultImageGcLimits, imageGcLimits, planRemoval } from './node/image-gc.ts';
 export { type ShutdownPeriod, shutdownPeriods } from './node/shutdown.ts';
 export { kubeletOptions } from './options.ts';
 export type { KubeletTls } from './server/kubelet-server.ts';
@@ -16,14 +15,14 @@ export type { KubeletTls } from './server/kubelet-server.ts';
 // The pure parts, for tests and for other node agents.
 export { type NodeDns, dnsConfigOf } from './container/config/dns-config.ts';
 export { portClashes } from './admission/port-clash.ts';
-export { expand } from './pod/expand.ts';
-export { oomScoreOf } from './container/config/oom-score.ts';
+export { expand } from './pod/pod-spec.ts';
+export { oomScoreOf } from './container/config/linux-resources.ts';
 export { type PhaseInput, type PodPhase, phaseOf } from './status/phase.ts';
-export { type ContainerHealth, type PlanInput, type PodPlan, planPod } from './worker/plan.ts';
+export { type PlanInput, type PodPlan, planPod } from './worker/plan.ts';
 export type { ContainerView, PodView, SandboxView } from './pod/pod-view.ts';
 export { createRestartBackoff, type RestartBackoff } from './worker/restart-backoff.ts';
 export { check } from './probe/check.ts';
-export { createProber } from './probe/prober.ts';
+export { type ContainerHealth, createProber } from './probe/prober.ts';
 export { writeFilesAtOnce } from './volume/atomic-files.ts';
 export type { VolumeFiles } from './volume/projection.ts';
 export { CpuRates, type CpuRate, type CpuReading } from './stats/cpu-rate.ts';

@@ -6,45 +6,49 @@ const routeModes = ['auto', 'direct', 'vxlan', 'none'];
 const runtimeNames = ['process', 'sandbox', 'containerd'];
 
 export const kubeletOptions = {
-  'hostname-override': { kind: 'string', help: 'Name of the node; the host name unless given', placeholder: 'NAME' },
-  kubeconfig: { kind: 'string', help: 'File with the API server and the credential', placeholder: 'FILE' },
+  'hostname-override': { kind: 'string', help: 'Name of the node. Default: the hostname', placeholder: 'NAME' },
+  kubeconfig: {
+    kind: 'string',
+    help: "Kubeconfig with the API server's address and the kubelet's credentials",
+    placeholder: 'FILE',
+  },
   'bootstrap-kubeconfig': {
     kind: 'string',
     help:
-      'File with the API server and a credential for the first step, such as a bootstrap token: with it a new node asks for a certificate ' +
-      'and writes --kubeconfig. It renews that certificate then',
+      'Kubeconfig for TLS bootstrapping, e.g. with a bootstrap token. A new node uses it to request a client ' +
+      'certificate, writes --kubeconfig, and rotates the certificate from then on',
     placeholder: 'FILE',
   },
   'rotate-certificates': {
     kind: 'boolean',
     default: false,
-    help: 'Ask the API server for a client certificate of its own, and for the next before it ends',
+    help: 'Request a client certificate from the API server, and rotate it before it expires',
   },
   'rotate-server-certificates': {
     kind: 'boolean',
     default: false,
-    help: 'Ask the API server for the certificate of the HTTPS server; somebody must approve these requests',
+    help: 'Request and rotate the serving certificate; its CertificateSigningRequests need approval',
   },
   'cert-dir': {
     kind: 'string',
-    help: 'Directory of the certificates that the kubelet asked for; pki in --root-dir unless given',
+    help: 'Directory of the requested certificates. Default: pki in --root-dir',
     placeholder: 'DIRECTORY',
   },
   'root-dir': {
     kind: 'string',
     default: '/var/lib/flotilla/kubelet',
-    help: 'Directory of everything the kubelet keeps',
+    help: "Directory of the kubelet's state: volumes, logs and runtime files",
   },
   address: { kind: 'string', default: '127.0.0.1', help: 'Address the HTTPS server listens on' },
-  port: { kind: 'integer', default: 10250, min: 0, max: 65_535, help: 'Port of the HTTPS server; 0 for any' },
+  port: { kind: 'integer', default: 10250, min: 0, max: 65_535, help: 'Port of the HTTPS server; 0 picks a free one' },
   'node-ip': {
     kind: 'string',
     default: '127.0.0.1',
-    help: 'Address of the node, and of pods in its network; one of each IP family with a comma between them',
+    help: 'IP address of the node; for dual-stack, one of each family, separated by a comma',
   },
   'pod-cidr': {
     kind: 'string',
-    help: 'Range of the addresses of pods, such as 127.20.1.0/24; in the sandbox runtime also one of each IP family',
+    help: 'CIDR of pod IPs, such as 127.20.1.0/24; the sandbox runtime also takes one of each IP family',
     placeholder: 'CIDR',
   },
   'pod-routes': {
@@ -52,64 +56,66 @@ export const kubeletOptions = {
     default: 'auto',
     placeholder: 'MODE',
     help:
-      'How a machine of its own reaches the pods of others: direct (routes within its subnet, VXLAN beyond), vxlan (always), none, or ' +
-      'auto (direct for the sandbox runtime as root without CNI plugins, else none)',
+      'How to route to the pods of other machines: direct (routes within the subnet, VXLAN beyond), vxlan ' +
+      '(always), none, or auto (direct for the sandbox runtime as root without CNI plugins, otherwise none)',
     check: (value: string) =>
       routeModes.includes(value) ? undefined : `"${value}" is none of ${routeModes.join(', ')}`,
   },
   'cluster-cidr': {
     kind: 'list',
     default: ['10.244.0.0/16', 'fd00:10:244::/56'],
-    help: 'Ranges of the pods of all nodes, for --pod-routes',
+    help: 'CIDRs of all pods in the cluster, for --pod-routes',
   },
   'cni-conf-dir': {
     kind: 'string',
     default: '/etc/cni/net.d',
     placeholder: 'DIRECTORY',
-    help: 'A CNI configuration that is here at the start connects the pods (sandbox runtime on a machine of its own); empty for none',
+    help: 'Directory of the CNI configuration, read at startup (sandbox runtime on its own machine); empty disables CNI',
   },
   'cni-bin-dir': { kind: 'list', default: ['/opt/cni/bin', '/usr/lib/cni'], help: 'Directories of the CNI plugins' },
-  'tls-cert-file': { kind: 'string', help: 'Certificate of the HTTPS server', placeholder: 'FILE' },
-  'tls-private-key-file': { kind: 'string', help: 'Key of the HTTPS server', placeholder: 'FILE' },
-  'client-ca-file': { kind: 'string', help: 'CA of the certificates that clients must have', placeholder: 'FILE' },
+  'tls-cert-file': { kind: 'string', help: 'Serving certificate', placeholder: 'FILE' },
+  'tls-private-key-file': { kind: 'string', help: 'Private key of the serving certificate', placeholder: 'FILE' },
+  'client-ca-file': { kind: 'string', help: 'CA bundle that verifies client certificates', placeholder: 'FILE' },
   'authorization-mode': {
     kind: 'string',
     default: 'Webhook',
     placeholder: 'MODE',
-    help: 'The way in which known clients are authorised: Webhook (the API server decides) or AlwaysAllow (all of them)',
+    help: 'How to authorize requests: Webhook (delegate to the API server) or AlwaysAllow',
     check: (value: string) =>
       authorizationModes.includes(value) ? undefined : `"${value}" is none of ${authorizationModes.join(', ')}`,
   },
   'anonymous-auth': {
     kind: 'boolean',
     default: false,
-    help: 'Clients without a credential are system:anonymous; else they are refused',
+    help: 'Treat requests without credentials as system:anonymous instead of rejecting them',
   },
   runtime: {
     kind: 'string',
     default: 'process',
     placeholder: 'NAME',
     help:
-      'What runs containers: process (plain processes), sandbox (Linux: pods have a network, files and processes of their own), or containerd ' +
-      '(Linux, root: the one that runs on this machine, with its CNI configuration)',
+      'Container runtime: process (plain processes), sandbox (Linux: network, mount and PID namespaces for each ' +
+      "pod), or containerd (Linux, root: the host's containerd, with its CNI configuration)",
     check: (value: string) =>
       runtimeNames.includes(value) ? undefined : `"${value}" is none of ${runtimeNames.join(', ')}`,
   },
   'runtime-advice': {
     kind: 'string',
-    help: 'The remedy that would give the node a better runtime; `kubectl get nodes -o wide` shows it beside the name of the runtime',
+    help: 'Hint on how to get a better runtime; `kubectl get nodes -o wide` shows it next to the runtime',
     placeholder: 'TEXT',
   },
   'container-runtime-endpoint': {
     kind: 'string',
     default: 'unix:///run/containerd/containerd.sock',
-    help: 'Where containerd listens (containerd runtime)',
+    help: 'Endpoint of containerd (containerd runtime)',
     placeholder: 'ENDPOINT',
   },
   'cluster-state-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: 'State of the cluster that `flotilla up` runs. The sandbox hides it, and the states beside it, from containers',
+    help:
+      'State directory of the cluster that `flotilla up` runs. The sandbox hides it and its siblings from ' +
+      'containers',
   },
   'sandbox-world': {
     kind: 'integer',
@@ -122,20 +128,20 @@ export const kubeletOptions = {
   'cluster-dns': {
     kind: 'list',
     default: [],
-    help: "Addresses of the cluster's DNS; without one pods ask what the node asks",
+    help: "IP addresses of the cluster DNS; if empty, pods use the node's resolver",
   },
-  'cluster-domain': { kind: 'string', default: 'cluster.local', help: "Domain of the cluster's names" },
+  'cluster-domain': { kind: 'string', default: 'cluster.local', help: 'DNS domain of the cluster' },
   'resolv-conf': {
     kind: 'string',
     default: '/etc/resolv.conf',
     placeholder: 'FILE',
-    help: 'The resolver file of the node, for pods that ask the same DNS servers; empty for none',
+    help: 'Resolver configuration that pods inherit from the node; empty for none',
   },
   'image-dir': {
     kind: 'string',
     help:
-      'Directory of images, which nodes of a machine share (sandbox runtime); /var/lib/flotilla/images for root, ' +
-      '~/.local/share/flotilla/images for others unless given',
+      'Image store, shared by the nodes of a machine (sandbox runtime). Default: /var/lib/flotilla/images for ' +
+      'root, otherwise ~/.local/share/flotilla/images',
     placeholder: 'DIRECTORY',
   },
   registries: {
@@ -153,26 +159,26 @@ export const kubeletOptions = {
     default: 85,
     min: 0,
     max: 100,
-    help: 'Percent of the disk in use at which unused images are removed; 100 for never',
+    help: 'Disk usage in percent at which image garbage collection starts; 100 disables it',
   },
   'image-gc-low-threshold': {
     kind: 'integer',
     default: 80,
     min: 0,
     max: 100,
-    help: 'Percent of the disk in use down to which unused images are removed',
+    help: 'Disk usage in percent that image garbage collection tries to reach',
   },
   'minimum-image-ttl-duration': {
     kind: 'string',
     default: '2m0s',
     check: durationProblem,
-    help: 'How long an image stays at least, used or not',
+    help: 'Minimum age of an unused image before it is garbage collected',
   },
   'maximum-image-ttl-duration': {
     kind: 'string',
     default: '0s',
     check: durationProblem,
-    help: 'How long an unused image stays at most; 0s for as long as there is room',
+    help: 'Maximum time that an image may stay unused before it is garbage collected; 0s for no limit',
   },
   'eviction-hard': {
     kind: 'list',
@@ -183,75 +189,81 @@ export const kubeletOptions = {
       'imagefs.available<15%',
       'imagefs.inodesFree<5%',
     ],
-    help: 'Below what the node ends pods at once; pid.available is another signal. Not listed, or 0: never',
+    help:
+      'Thresholds that trigger an immediate eviction; pid.available is also a signal. An omitted signal, or 0, ' +
+      'never triggers',
   },
-  'eviction-soft': { kind: 'list', default: [], help: 'Below what the node ends pods after a while' },
+  'eviction-soft': { kind: 'list', default: [], help: 'Thresholds that trigger an eviction after a grace period' },
   'eviction-soft-grace-period': {
     kind: 'list',
     default: [],
-    help: 'After what time, for each signal of --eviction-soft, such as memory.available=1m30s',
+    help: 'Grace period for each signal of --eviction-soft, such as memory.available=1m30s',
   },
   'eviction-max-pod-grace-period': {
     kind: 'integer',
     default: 0,
     min: 0,
-    help: 'Seconds that a pod gets at most to end because of --eviction-soft',
+    help: 'Maximum termination grace period in seconds for soft evictions',
   },
   'eviction-minimum-reclaim': {
     kind: 'list',
     default: [],
-    help: 'The amounts that evictions free beyond the threshold, such as nodefs.available=500Mi',
+    help: 'Amounts that evictions reclaim beyond the threshold, such as nodefs.available=500Mi',
   },
   'eviction-pressure-transition-period': {
     kind: 'string',
     default: '5m0s',
     check: durationProblem,
-    help: 'How long the node says that it is under pressure after it was',
+    help: 'How long to wait before clearing a pressure condition',
   },
   'kube-reserved': {
     kind: 'list',
     default: [],
-    help: 'The resources that the kubelet and the runtime need themselves, such as cpu=100m,memory=256Mi',
+    help: 'Resources reserved for the kubelet and the runtime, such as cpu=100m,memory=256Mi',
   },
   'system-reserved': {
     kind: 'list',
     default: [],
-    help: 'The resources that the rest of the machine needs, in the same form',
+    help: 'Resources reserved for the rest of the system, in the same form',
   },
   'node-labels': { kind: 'list', default: [], help: 'Labels of the node, key=value' },
   'pod-manifest-path': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: 'Files of pods that run on this node whatever the API server says; none unless given',
+    help: 'Directory of static pod manifests. Default: no static pods',
   },
-  'max-pods': { kind: 'integer', default: 110, min: 1, help: 'Most pods that the node takes' },
-  'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Validity of the heartbeat' },
+  'max-pods': { kind: 'integer', default: 110, min: 1, help: 'Maximum number of pods on the node' },
+  'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Duration of the node lease' },
   'stop-pods-on-exit': {
     kind: 'boolean',
     default: false,
-    help: 'End all pods when the kubelet ends; else the next kubelet adopts them',
+    help: 'Stop all pods when the kubelet exits; otherwise the next kubelet adopts them',
   },
   'end-pods-when-killed': {
     kind: 'boolean',
     default: false,
-    help: 'End all pods when the kubelet is killed (process runtime); else the next kubelet adopts them',
+    help: 'Stop all pods when the kubelet is killed (process runtime); otherwise the next kubelet adopts them',
   },
   'shutdown-grace-period': {
     kind: 'string',
     default: '0s',
     check: durationProblem,
-    help: 'The time that pods get in all to end with the kubelet, with --stop-pods-on-exit; 0s for 1.5 s at once',
+    help: 'Total time for pods to terminate with --stop-pods-on-exit; 0s stops them all at once, within 1.5 s',
   },
   'shutdown-grace-period-critical-pods': {
     kind: 'string',
     default: '0s',
     check: durationProblem,
-    help: "The part of it for the system's own pods, which end last",
+    help: 'Part of --shutdown-grace-period reserved for critical pods, which terminate last',
   },
   'shutdown-grace-period-by-pod-priority': {
     kind: 'list',
     default: [],
-    help: 'In place of both: seconds for the pods from each priority on, such as 0=20,1000=30',
+    help: 'Shutdown grace period in seconds by pod priority, such as 0=20,1000=30; replaces the other two flags',
   },
-  'cluster-id': { kind: 'string', help: 'Refuses a root directory that belongs to another cluster', placeholder: 'ID' },
+  'cluster-id': {
+    kind: 'string',
+    help: 'ID of the cluster; a root directory that belongs to another cluster is rejected',
+    placeholder: 'ID',
+  },
 } as const satisfies OptionTable;

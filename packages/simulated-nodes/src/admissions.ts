@@ -1,17 +1,17 @@
-/** The pods that hold room on each node. As on a kubelet, a pod holds its room from its admission until it has ended or is gone. */
+/** Pod admission for simulated nodes. As on a kubelet, a pod holds its resources until it terminates or is deleted. */
 import { type Node, type Pod, type RoomRefusal, isFinished, roomRefusalOf } from '@flotilla/api';
 
 export class Admissions {
   /** Node → uid → pod. */
   readonly #holders = new Map<string | undefined, Map<string | undefined, Pod>>();
 
-  /** Gives the pod its room, unless the pod has that already. @returns the refusal, if the node has no room */
+  /** Reserves resources for the pod. Idempotent. @returns the rejection if the pod does not fit */
   admit(pod: Pod, { status }: Node): RoomRefusal | undefined {
     const holders = this.#holdersBeside(pod);
     if (holders.has(pod.metadata.uid)) return undefined;
-    const refusal = roomRefusalOf({ pod, others: [...holders.values()], allocatable: status?.allocatable ?? {} });
-    if (!refusal) holders.set(pod.metadata.uid, pod);
-    return refusal;
+    const rejection = roomRefusalOf({ pod, others: [...holders.values()], allocatable: status?.allocatable ?? {} });
+    if (!rejection) holders.set(pod.metadata.uid, pod);
+    return rejection;
   }
 
   /** Takes notice of a pod's state. An earlier process may have started the pod. */

@@ -14,24 +14,24 @@ export const simulatedNodesOptions = {
   kubeconfig: {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'the API server to work for and the credential to show it',
+    help: 'kubeconfig with the API server address and credentials',
   },
   'name-prefix': {
     kind: 'string',
     placeholder: 'TEXT',
     // The command joins a cluster that may have real nodes, and those of `flotilla up` are called `node-N`.
     default: 'simulated-',
-    help: 'the nodes are called by it and a number from 0',
+    help: 'prefix of the node names, which are numbered from 0',
   },
-  zones: { kind: 'list', placeholder: 'NAME,…', help: 'the nodes are in these zones, in turn' },
+  zones: { kind: 'list', placeholder: 'NAME,…', help: 'zones to spread the nodes over, round-robin' },
   'node-lease-duration-seconds': {
     kind: 'integer',
     placeholder: 'SECONDS',
     default: defaults.leaseDurationSeconds,
     min: 4,
-    help: 'each node renews its lease four times in this time',
+    help: 'duration of the node leases, which are renewed at a quarter of it',
   },
   cpu: { kind: 'string', placeholder: 'QUANTITY', default: defaults.cpu, help: 'CPU of each node' },
   memory: { kind: 'string', placeholder: 'QUANTITY', default: defaults.memory, help: 'memory of each node' },
-  'max-pods': { kind: 'integer', placeholder: 'N', default: defaults.pods, min: 0, help: 'how many pods a node takes' },
+  'max-pods': { kind: 'integer', placeholder: 'N', default: defaults.pods, min: 0, help: 'maximum pods per node' },
 } as const satisfies OptionTable;

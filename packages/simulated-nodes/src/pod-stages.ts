@@ -1,5 +1,5 @@
 /**
- * The life of a simulated pod: what its status is next, and when. Pure, and in the words of kwok, so that manifests made for it
+ * The life of a simulated pod: what its status is next, and when. Pure, and in kwok's terms, so that manifests made for it
  * mean the same here:
  *
  * - A bound pod becomes Running and ready at once, or after `pod-ready.stage.kwok.x-k8s.io/delay`.
@@ -60,7 +60,7 @@ function isReady({ status }: Pod): boolean {
   return status?.conditions?.some(({ type, status: state }) => type === 'Ready' && state === 'True') === true;
 }
 
-export interface Surroundings {
+export interface StageContext {
   readonly hostIP: string;
   /** The pod's address, if it has none yet. */
   readonly podIP: string;
@@ -71,7 +71,7 @@ export interface Surroundings {
 export function statusAfter(
   pod: Pod,
   stage: Exclude<Stage, 'delete'>,
-  { hostIP, podIP, nowMs }: Surroundings,
+  { hostIP, podIP, nowMs }: StageContext,
 ): PodStatus {
   const now = timestamp(nowMs);
   const known = pod.status ?? {};

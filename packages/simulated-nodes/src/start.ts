@@ -1,6 +1,6 @@
 /**
  * Many nodes from one process. They register, renew their leases and let pods run, without a container, a port or a program: what
- * is bound to them counts as running, if it has room. One watch of pods and one of nodes serve them all.
+ * is bound to them counts as running, if it fits. One watch of pods and one of nodes serve them all.
  */
 import { type Node, type Pod, type PodStatus, nodes, pods } from '@flotilla/api';
 import {
@@ -102,9 +102,9 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
 
   const statusOn = (machine: Machine, pod: Pod, stage: Exclude<Stage, 'delete'>): PodStatus => {
     const nowMs = clock.wallMs();
-    const refusal =
+    const rejection =
       stage === 'ready' && admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
-    if (refusal) return { ...pod.status, phase: 'Failed', ...refusal };
+    if (rejection) return { ...pod.status, phase: 'Failed', ...rejection };
     const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
     return statusAfter(pod, stage, { hostIP: hostIpOf(machine.ordinal), podIP, nowMs });
   };

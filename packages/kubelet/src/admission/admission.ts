@@ -1,8 +1,9 @@
 /**
- * The node's own check of a pod, as the last one before it runs: the scheduler may have decided on an old view, and a pod may name its
- * node itself. A refused pod fails; its controller makes another.
+ * Pod admission: the last check before a pod runs. The scheduler may have decided on a stale view, and a pod may bypass
+ * it by setting `nodeName`. A rejected pod fails, and its controller replaces it.
  */
 import {
+  isFinished,
   nodes,
   podResources,
   requiredNodeMatcher,
@@ -16,12 +17,61 @@ import {
 } from '@flotilla/api';
 import { isNotFound, type ApiClient } from '@flotilla/api-client';
 import { nodeOperatingSystem } from '@flotilla/linux';
-import type { Capacity } from '../node/machine.ts';
+import type { Capacity } from '../node/allocatable.ts';
+import type { NodeDescription } from '../node/node-description.ts';
+import { identityOf } from '../pod/pod-identity.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
-import type { PodFailure } from '../worker/surroundings.ts';
+import type { PodFailure } from '../pod/pod-events.ts';
 
-export interface NodeSources {
+export interface PodAdmission {
+  /** Returns why the pod is rejected; otherwise it now holds its resources. Rejects with the client's errors. */
+  admit(pod: Pod, signal: AbortSignal): Promise<PodFailure | undefined>;
+  /** Why a running pod's new resources do not fit: `Infeasible` on this node, or `Deferred` for now. */
+  admitResize(pod: Pod): PodFailure | undefined;
+}
+
+export interface PodAdmissionOptions {
+  readonly client: ApiClient;
+  readonly node: NodeDescription;
+  currentNode(): Node | undefined;
+  /** All pods that are bound to the node. */
+  pods(): readonly Pod[];
+  isShuttingDown(): boolean;
+  /** Why node pressure rejects the pod; undefined if it does not. */
+  pressureRejectionOf(pod: Pod): PodFailure | undefined;
+}
+
+export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
+  const { client } = options;
+  const { nodeName, labels, allocatable } = options.node;
+  /** By UID. A pod holds its resources from admission on, even before its status has a start time. */
+  let admitted: ReadonlySet<string> = new Set();
+  const holdsResources = (pod: Pod): boolean =>
+    (wasAdmitted(pod) || admitted.has(identityOf(pod).uid)) && !isFinished(pod);
+  const othersOf = (pod: Pod): readonly Pod[] =>
+    options.pods().filter((one) => identityOf(one).uid !== identityOf(pod).uid && holdsResources(one));
+
+  return {
+    async admit(pod, signal) {
+      const sources = { client, nodeName, labels, known: options.currentNode(), signal };
+      const mismatch = await placementRejectionOf(pod, sources);
+      const available = await allocatableFor(pod, allocatable, sources);
+      if (options.isShuttingDown()) {
+        return { reason: 'NodeShutdown', message: 'Pod was rejected as the node is shutting down.' };
+      }
+      const others = othersOf(pod);
+      const rejection =
+        options.pressureRejectionOf(pod) ?? mismatch ?? fitRejectionOf({ pod, others, allocatable: available });
+      const holders = rejection || isStatic(pod) ? others : [...others, pod];
+      admitted = new Set(holders.map((one) => identityOf(one).uid));
+      return rejection;
+    },
+    admitResize: (pod) => resizeRejectionOf({ pod, others: othersOf(pod), allocatable }),
+  };
+}
+
+interface NodeSources {
   readonly client: ApiClient;
   readonly nodeName: string;
   /** The labels that the kubelet itself gives its node. */
@@ -31,16 +81,16 @@ export interface NodeSources {
   readonly signal: AbortSignal;
 }
 
-/** A pod that runs already is not thrown out because the kubelet was restarted. */
+/** A kubelet restart must not reject pods that are already running. */
 function wasAdmitted({ status }: Pod): boolean {
   return status?.startTime !== undefined;
 }
 
 /**
- * Why the pod does not belong on this node. The scheduler may have seen a new label before the kubelet has, so a refusal rests on a Node
- * that was read just now. A static pod does not wait for the API server. Rejects with the client's errors.
+ * Checks OS, node affinity and taints. The scheduler may have seen a new label before the kubelet has, so a rejection is
+ * confirmed against a fresh read of the Node. A static pod does not wait for the API server.
  */
-export async function placementRefusalOf(pod: Pod, sources: NodeSources): Promise<PodFailure | undefined> {
+async function placementRejectionOf(pod: Pod, sources: NodeSources): Promise<PodFailure | undefined> {
   const { nodeName: name, labels, known } = sources;
   if (wasAdmitted(pod)) return undefined;
   const judge = (node: Node | undefined): PodFailure | undefined =>
@@ -64,13 +114,10 @@ async function readNode({ client, nodeName: name, signal }: NodeSources): Promis
   }
 }
 
-/**
- * The amounts that the pod is held to. Others write extended resources into the Node, so the Node is read for a pod that asks for a
- * resource which the kubelet does not measure. Rejects with the client's errors.
- */
-export async function allocatableFor(pod: Pod, measured: Capacity, sources: NodeSources): Promise<ResourceList> {
-  const asksForMore = Object.keys(podResources(pod.spec, 'requests')).some((resource) => !(resource in measured));
-  if (!asksForMore || wasAdmitted(pod) || isStatic(pod)) return measured;
+/** Others write extended resources to the Node, so it is read if the pod requests one that the kubelet does not measure. */
+async function allocatableFor(pod: Pod, measured: Capacity, sources: NodeSources): Promise<ResourceList> {
+  const requestsExtended = Object.keys(podResources(pod.spec, 'requests')).some((resource) => !(resource in measured));
+  if (!requestsExtended || wasAdmitted(pod) || isStatic(pod)) return measured;
   return { ...(await readNode(sources))?.status?.allocatable, ...measured };
 }
 
@@ -93,13 +140,11 @@ function mismatchOf(pod: Pod, node: Node): PodFailure | undefined {
   };
 }
 
-/** Why the node has no room for the pod. */
-export function refusalOf(question: RoomQuestion): PodFailure | undefined {
+function fitRejectionOf(question: RoomQuestion): PodFailure | undefined {
   return wasAdmitted(question.pod) ? undefined : roomRefusalOf(question);
 }
 
-/** Why a pod that runs can't have other resources: never on this node (`Infeasible`), or not now (`Deferred`). */
-export function resizeRefusalOf(question: RoomQuestion): PodFailure | undefined {
+function resizeRejectionOf(question: RoomQuestion): PodFailure | undefined {
   const [shared] = sharedLimits(question.pod);
   if (shared !== undefined)
     return { reason: 'Infeasible', message: `Containers can't share the pod's limit of ${shared}` };

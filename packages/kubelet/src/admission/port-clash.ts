@@ -2,7 +2,7 @@
  * When pods share the machine's ports, the proxy holds a service's port on one address. A program then cannot listen on
  * that port on all addresses. This file finds such clashes, so that the pod's owner is told before the program starts.
  *
- * Programs for Node are left out: they listen on their pod's address by themselves.
+ * Node.js programs are exempt: the runtime makes them bind to the pod IP.
  */
 import { basename } from 'node:path';
 import { matchesLabels, requirementsOfMap, type Container, type Pod, type Service } from '@flotilla/api';
@@ -10,7 +10,7 @@ import { matchesLabels, requirementsOfMap, type Container, type Pod, type Servic
 export interface PortClashInput {
   readonly pod: Pod;
   readonly container: Container;
-  /** The services of all namespaces. */
+  /** The Services of all namespaces. */
   readonly services: readonly Service[];
 }
 
@@ -21,7 +21,7 @@ export function portClashes({ pod, container, services }: PortClashInput): strin
   for (const { metadata, spec } of services) {
     for (const { port, nodePort = 0 } of spec.ports ?? []) {
       const holder = `the service ${metadata.namespace}/${metadata.name} holds`;
-      if (isOfMachine(spec.clusterIP) && wanted.has(port)) clashes.set(port, `${holder} ${spec.clusterIP}:${port}`);
+      if (isLoopback(spec.clusterIP) && wanted.has(port)) clashes.set(port, `${holder} ${spec.clusterIP}:${port}`);
       if (wanted.has(nodePort)) clashes.set(nodePort, `${holder} the node port ${nodePort}`);
     }
   }
@@ -32,7 +32,7 @@ export function portClashes({ pod, container, services }: PortClashInput): strin
   );
 }
 
-/** Returns the ports that the container declares, and those to which services of the pod lead. */
+/** Returns the ports that the container declares, and the target ports of the pod's Services. */
 function wantedPorts({ pod, container, services }: PortClashInput): ReadonlySet<number> {
   const declared = (one: Container): number[] => (one.ports ?? []).map(({ containerPort }) => containerPort);
   const known = new Set(pod.spec.containers.flatMap(declared));
@@ -48,6 +48,6 @@ function selects({ metadata, spec }: Service, pod: Pod): boolean {
 }
 
 /** Without root, the proxy serves addresses in 127.0.0.0/8 only. */
-function isOfMachine(clusterIP: string | undefined): boolean {
+function isLoopback(clusterIP: string | undefined): boolean {
   return clusterIP?.startsWith('127.') === true;
 }

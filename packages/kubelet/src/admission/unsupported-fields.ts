@@ -1,18 +1,77 @@
-/** Finds the fields by which a pod asks for something that its node's runtime lacks. */
-import type { Container, Pod, SecurityContext, VolumeMount } from '@flotilla/api';
+/**
+ * Checks a pod for fields that the node's runtime does not support. An ignored field causes a warning event. A rejected
+ * field keeps the containers waiting, because the pod would lack something it needs or run without a limit that it asks
+ * for. The pod is not failed: its controller would replace it at once, in an endless loop.
+ */
+import { type Container, type Pod, type SecurityContext, type VolumeMount, podResources } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
+import { sharedLimits } from '../pod/pod-limits.ts';
+import type { Waiting } from '../status/container-statuses.ts';
+
+/** The checks of one pod. Each finding is recorded as an event only once. */
+export interface FieldChecks {
+  /** May find more on a later call, because ephemeral containers are added while the pod runs. */
+  warnAboutIgnored(pod: Pod): void;
+  /** Why the container must not start; undefined if it may. */
+  rejectionOf(pod: Pod, container: Container): Waiting | undefined;
+}
+
+export interface FieldChecksOptions {
+  /** Fields qualified by their struct, e.g. `SecurityContext.privileged`. */
+  readonly ignores: readonly string[];
+  readonly rejects: readonly string[];
+  readonly recordEvent: RecordPodEvent;
+}
+
+export function createFieldChecks({ ignores, rejects, recordEvent }: FieldChecksOptions): FieldChecks {
+  const reportedFields = new Set<string>();
+  const reportedRejections = new Set<string>();
+  return {
+    warnAboutIgnored(pod) {
+      const fields = usedFields(pod, ignores).filter((field) => !reportedFields.has(field));
+      if (fields.length === 0) return;
+      for (const field of fields) reportedFields.add(field);
+      const message = `The container runtime does not fully support these fields: ${fields.join(', ')}`;
+      recordEvent(pod, { type: 'Warning', reason: 'FieldsIgnored', message });
+    },
+    rejectionOf(pod, container) {
+      const fields = rejectedFields(pod, container, rejects);
+      if (fields.length === 0) return undefined;
+      const message = `This node does not support these fields: ${fields.join(', ')}`;
+      const rejection = { reason: 'FieldsRefused', message };
+      if (!reportedRejections.has(message)) recordEvent(pod, { type: 'Warning', ...rejection });
+      reportedRejections.add(message);
+      return rejection;
+    },
+  };
+}
+
+function rejectedFields(pod: Pod, container: Container, rejects: readonly string[]): readonly string[] {
+  // An ephemeral container cannot be removed, so its fields must not block the other containers.
+  const ephemeralContainers = (pod.spec.ephemeralContainers ?? []).map((one) =>
+    one.name === container.name ? one : { name: one.name },
+  );
+  return [
+    ...usedFields({ ...pod, spec: { ...pod.spec, ephemeralContainers } }, rejects),
+    ...Object.keys(podResources(pod.spec, 'limits')).filter((name) => name.startsWith('hugepages-')),
+    ...sharedLimits(pod).map(
+      (name) => `spec.resources.limits.${name} (containers can't share a limit: give each its own part of it)`,
+    ),
+  ];
+}
 
 type Path = readonly [struct: string, object: object | undefined, path: string];
 
-/** Values that ask for nothing beyond what every runtime does. */
-const modest: readonly unknown[] = [undefined, false, 0, '', 'None', 'Default', 'Merge'];
+/** Values that every runtime supports. */
+const defaults: readonly unknown[] = [undefined, false, 0, '', 'None', 'Default', 'Merge'];
 
 function confines(profile: unknown): boolean {
   return isRecord(profile) && profile['type'] !== 'Unconfined';
 }
 
-/** Fields that have their own rule for which values ask for something. */
-const asksBy: Readonly<Record<string, (value: unknown) => boolean>> = {
+/** Fields with their own rule for which values need runtime support. */
+const rules: Readonly<Record<string, (value: unknown) => boolean>> = {
   'PodSpec.hostUsers': (value) => value === false,
   'PodSpec.dnsPolicy': (value) => value === 'None' || value === 'ClusterFirstWithHostNet',
   'PodSecurityContext.appArmorProfile': confines,
@@ -23,22 +82,22 @@ const asksBy: Readonly<Record<string, (value: unknown) => boolean>> = {
   'SecurityContext.allowPrivilegeEscalation': (value) => value === false,
 };
 
-/** @param fields the fields with their structs, e.g. `SecurityContext.privileged`. @returns the paths of those that the pod uses */
-export function askedFields(pod: Pod, fields: readonly string[]): readonly string[] {
+/** Returns the paths at which the pod uses any of `fields`. */
+function usedFields(pod: Pod, fields: readonly string[]): readonly string[] {
   const structs = structsOf(pod);
   return fields.flatMap((field) => {
     const [struct, name = ''] = field.split('.');
     return structs
-      .filter(([of, object]) => of === struct && asks(field, object && Reflect.get(object, name)))
+      .filter(([of, object]) => of === struct && needsSupport(field, object && Reflect.get(object, name)))
       .map(([, , path]) => `${path}.${name}`);
   });
 }
 
-function asks(field: string, value: unknown): boolean {
-  const isAsked = asksBy[field];
-  if (isAsked) return isAsked(value);
+function needsSupport(field: string, value: unknown): boolean {
+  const rule = rules[field];
+  if (rule) return rule(value);
   const isEmpty = typeof value === 'object' && value !== null && Object.keys(value).length === 0;
-  return !isEmpty && !modest.includes(value);
+  return !isEmpty && !defaults.includes(value);
 }
 
 function structsOf(pod: Pod): readonly Path[] {
@@ -70,7 +129,7 @@ function structsOfContainer(pod: Pod, container: Container, path: string): Path[
     ...ports.map((port, index): Path => ['ContainerPort', port, `${path}.ports[${index}]`]),
     ...volumeMounts
       .map((mount, index): Path => ['VolumeMount', mount, `${path}.volumeMounts[${index}]`])
-      .filter((_, index) => !isMadeOfObjects(pod, volumeMounts[index])),
+      .filter((_, index) => !isProjected(pod, volumeMounts[index])),
   ];
 }
 
@@ -84,10 +143,8 @@ function profilesOf(
   ];
 }
 
-/**
- * Whether the volume's files come from API objects. No program writes to them, so it does not matter that one could.
- */
-function isMadeOfObjects({ spec }: Pod, mount: VolumeMount | undefined): boolean {
+/** No program writes to a projected volume, so it does not matter if the runtime cannot make it read-only. */
+function isProjected({ spec }: Pod, mount: VolumeMount | undefined): boolean {
   const volume = spec.volumes?.find(({ name }) => name === mount?.name);
   return (volume?.projected ?? volume?.secret ?? volume?.configMap ?? volume?.downwardAPI) !== undefined;
 }

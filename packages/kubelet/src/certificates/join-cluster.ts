@@ -28,7 +28,7 @@ export async function joinCluster(options: JoinOptions): Promise<KubeconfigOptio
   const known = await goodCredential(kubeconfig, logger);
   if (known) return known;
   const { server, tls, token } = await loadKubeconfig(bootstrapKubeconfig);
-  if (!tls) throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${bootstrapKubeconfig}: it names no authority`);
+  if (!tls) throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${bootstrapKubeconfig}: it has no CA`);
   const client = createApiClient({ server, tls, token, transport, grpcEngine: 'builtin', fieldManager: 'kubelet' });
   const asking = { client, certificate, logger, clock: systemClock, randomness: systemRandomness };
   try {
@@ -56,9 +56,9 @@ async function goodCredential(kubeconfig: string, logger: Logger): Promise<Kubec
     const known = await loadKubeconfig(kubeconfig);
     const { cert } = known.tls ?? {};
     if (cert === undefined || Date.parse(new X509Certificate(cert).validTo) > Date.now()) return known;
-    logger.warn('the certificate of the node is over: it joins anew', { kubeconfig });
+    logger.warn('the client certificate has expired; bootstrapping again', { kubeconfig });
   } catch (error) {
-    logger.warn('the kubeconfig of the node is of no use: it joins anew', { kubeconfig, reason: messageOf(error) });
+    logger.warn('the kubeconfig is unusable; bootstrapping again', { kubeconfig, reason: messageOf(error) });
   }
   return undefined;
 }

@@ -4,7 +4,7 @@ import type { KeyPair, Subject } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
 import { readPair } from './pair-file.ts';
 
-/** A certificate that a kubelet asks a signer for. */
+/** A certificate that a kubelet requests with a CertificateSigningRequest. */
 export interface NodeCertificate {
   readonly signerName: string;
   readonly usages: readonly string[];

@@ -47,11 +47,11 @@ export async function getCertificate(
       const pair = await requestCertificate(client, certificate, signal);
       writePair(certificate.file, pair);
       onRenewed(pair);
-      logger.info('the node has a new certificate', { signer });
+      logger.info('certificate issued', { signer });
       return pair;
     } catch (error) {
       if (signal.aborted) return undefined;
-      logger.warn('no certificate for the node yet', { signer, reason: messageOf(error) });
+      logger.warn('failed to obtain a certificate', { signer, reason: messageOf(error) });
       await sleep(clock, backoff.nextMs(), signal);
     }
   }

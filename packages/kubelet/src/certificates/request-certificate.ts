@@ -29,28 +29,29 @@ export async function requestCertificate(client: ApiClient, wanted: Wanted, sign
 async function issued(client: ApiClient, name: string, signal: AbortSignal): Promise<string> {
   const group = createTaskGroup();
   const informer = createInformer(client, certificateSigningRequests, { fieldSelector: `metadata.name=${name}` });
-  let giveUp = (): void => undefined;
+  let abort = (): void => undefined;
   try {
     return await new Promise((resolve, reject) => {
       const fail = (code: string, message: string): void => reject(new OperatingError(code, message));
-      const look = ({ status }: CertificateSigningRequest): void => {
+      const inspect = ({ status }: CertificateSigningRequest): void => {
         const refused = status?.conditions?.find(({ type }) => type === 'Denied' || type === 'Failed');
         const why = refused && [refused.reason, refused.message].filter(Boolean).join(': ');
         if (status?.certificate) resolve(status.certificate);
         else if (refused) fail('CERTIFICATE_DENIED', `the request ${name} is ${refused.type.toLowerCase()} (${why})`);
       };
-      giveUp = () => fail('ABORTED', `the request ${name} was given up`);
-      signal.addEventListener('abort', giveUp, { once: true });
-      if (signal.aborted) giveUp();
+      abort = () => fail('ABORTED', `the request ${name} was aborted`);
+      signal.addEventListener('abort', abort, { once: true });
+      if (signal.aborted) abort();
       informer.onChange({
-        added: look,
-        updated: (_, request) => look(request),
-        deleted: () => fail('CERTIFICATE_REQUEST_GONE', `the request ${name} was removed before it was decided`),
+        added: inspect,
+        updated: (_, request) => inspect(request),
+        deleted: () =>
+          fail('CERTIFICATE_REQUEST_GONE', `the request ${name} was deleted before it was approved or denied`),
       });
       informer.start(group);
     });
   } finally {
-    signal.removeEventListener('abort', giveUp);
+    signal.removeEventListener('abort', abort);
     await group.close();
   }
 }

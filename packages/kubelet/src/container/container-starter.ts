@@ -1,150 +1,138 @@
-/** Makes and starts the containers of one pod: volumes, variables, the runtime's calls, the postStart hook, the events. */
-import type { Pod } from '@flotilla/api';
+/** Starts the sandbox and the containers of a pod: image pull, CRI calls, postStart hook, and an event for each step. */
+import { runtimeClasses, type Container, type Pod } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
 import { codeOf, messageOf } from '@flotilla/base';
-import type { Image, PodSandboxConfig } from '@flotilla/cri';
-import type { ContainerStops } from './container-stops.ts';
-import { containerConfig, podLogDirectory, sandboxConfig } from './config/container-config.ts';
-import { readConfigObject } from '../pod/config-objects.ts';
+import type { RuntimeService } from '@flotilla/cri';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
+import { graceSecondsOf } from '../pod/pod-spec.ts';
+import { sandboxView, type SandboxView } from '../pod/pod-view.ts';
+import type { RunHook } from '../probe/check.ts';
 import type { Waiting } from '../status/container-statuses.ts';
-import { containerEnvironment } from './config/environment.ts';
-import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
-import { runHook } from '../probe/lifecycle-hook.ts';
-import { checkNonRoot } from './config/non-root.ts';
-import { hostsMount, podNames, type PodNames } from './config/host-names.ts';
-import { graceSecondsOf } from '../worker/pod-termination.ts';
-import type { SandboxView } from '../pod/pod-view.ts';
-import type { ContainerStart } from '../worker/plan.ts';
-import { recordAbout, type PodSurroundings } from '../worker/surroundings.ts';
-import { terminationMount } from '../pod/termination-message.ts';
-import { prepareMountPoints } from '../volume/mounts.ts';
 import type { VolumePaths } from '../volume/pod-volumes.ts';
+import type { ContainerStart, RuntimeConfigs } from './config/runtime-configs.ts';
+import type { ContainerStops } from './container-stops.ts';
+import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
 
-/** `retry`: the pod cannot continue for now; the value says what its containers wait for. */
-export type StartOutcome = 'started' | { readonly retry: Waiting };
+/** Resolves to undefined after a failure, which is recorded as an event. */
+export type StartSandbox = (pod: Pod, attempt: number, signal: AbortSignal) => Promise<SandboxView | undefined>;
 
-export interface StartRequest {
+export interface SandboxStarterOptions {
+  readonly runtime: RuntimeService;
+  readonly client: ApiClient;
+  readonly configs: RuntimeConfigs;
+  readonly recordEvent: RecordPodEvent;
+}
+
+export function sandboxStarter({ runtime, client, configs, recordEvent }: SandboxStarterOptions): StartSandbox {
+  const handlerOf = async ({ spec: { runtimeClassName: name } }: Pod, signal: AbortSignal): Promise<string> =>
+    name === undefined ? '' : (await client.resource(runtimeClasses).get({ name }, { signal })).handler;
+
+  return async (pod, attempt, signal) => {
+    try {
+      const config = configs.forSandbox(pod, attempt);
+      const handler = await handlerOf(pod, signal);
+      const { pod_sandbox_id: id } = await runtime.runPodSandbox({ config, runtime_handler: handler });
+      const { status } = await runtime.podSandboxStatus({ pod_sandbox_id: id });
+      return sandboxView(status);
+    } catch (error) {
+      const message = `Failed to create pod sandbox: ${messageOf(error)}`;
+      recordEvent(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
+      return undefined;
+    }
+  };
+}
+
+/** `retry`: the container cannot start now, and the value is its waiting state. */
+export type StartContainer = (request: StartRequest) => Promise<'started' | { readonly retry: Waiting }>;
+
+interface StartRequest extends ContainerStart {
   readonly pod: Pod;
   readonly sandbox: SandboxView;
-  readonly start: ContainerStart;
   readonly volumes: VolumePaths;
-  readonly stops: ContainerStops;
-  readonly puller: ImagePuller;
   readonly signal: AbortSignal;
 }
 
-/** A hook that never returns must not hold a pod for ever. */
+export interface ContainerStarterOptions {
+  readonly runtime: RuntimeService;
+  readonly configs: RuntimeConfigs;
+  readonly puller: ImagePuller;
+  readonly stops: ContainerStops;
+  readonly runHook: RunHook;
+  readonly recordEvent: RecordPodEvent;
+  /** Returns a warning for each of the container's ports that a Service already holds on the host. */
+  portClashes(pod: Pod, container: Container): readonly string[];
+}
+
+/** A hook that never returns must not block a pod forever. */
 const postStartTimeoutMs = 300_000;
 
-export async function startContainer(surroundings: PodSurroundings, request: StartRequest): Promise<StartOutcome> {
-  const { pod, start } = request;
-  const { container } = start;
-  const sandboxConfig = sandboxConfigOf(surroundings, pod, request.sandbox.attempt);
-  const wanted = { pod, container, sandboxConfig, signal: request.signal };
-  const ofVolumes = await ensureVolumeImages(request.puller, wanted);
-  if ('retry' in ofVolumes) return ofVolumes;
-  const image = await request.puller.ensure(wanted);
-  if ('retry' in image) return image;
-  const made = await makeContainer(surroundings, { ...request, ...image, ...ofVolumes, sandboxConfig });
-  if (typeof made !== 'string') return made;
-  recordAbout(surroundings, pod, {
-    type: 'Normal',
-    reason: 'Created',
-    message: `Created container: ${container.name}`,
-  });
-  for (const message of surroundings.portClashes(pod, container)) {
-    recordAbout(surroundings, pod, { type: 'Warning', reason: 'PortHeldByService', message });
-  }
-  try {
-    await surroundings.runtime.startContainer({ container_id: made });
-  } catch (error) {
-    // The runtime reports the container as exited, so the restart policy decides what happens next.
-    if (codeOf(error) !== 'CONTAINER_START_FAILED') throw error;
-    recordAbout(surroundings, pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });
-    return 'started';
-  }
-  recordAbout(surroundings, pod, { type: 'Normal', reason: 'Started', message: `Started container ${container.name}` });
-  await runPostStart(surroundings, { ...request, containerId: made });
-  return 'started';
-}
+/** Error code → waiting reason of a container that could not be created. */
+const createFailures: Readonly<Record<string, string>> = {
+  CONTAINER_CONFIG: 'CreateContainerConfigError',
+  INVALID_CONTAINER: 'CreateContainerError',
+};
 
-export function sandboxConfigOf(surroundings: PodSurroundings, pod: Pod, attempt: number): PodSandboxConfig {
-  const logDirectory = podLogDirectory(surroundings.logsDirectory, pod);
-  const { hostname } = namesOf(surroundings, pod);
-  return sandboxConfig({ pod, attempt, hostname, logDirectory, dns: surroundings.dns });
-}
+export function containerStarter(options: ContainerStarterOptions): StartContainer {
+  const { runtime, configs, puller, stops, runHook, recordEvent, portClashes } = options;
 
-function namesOf({ dns, node }: PodSurroundings, pod: Pod): PodNames {
-  return podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
-}
-
-interface MakeRequest extends StartRequest {
-  readonly volumeImages: ReadonlyMap<string, string>;
-  readonly imageRef: string;
-  readonly image?: Image | undefined;
-  readonly sandboxConfig: PodSandboxConfig;
-}
-
-/** The id of the container, or why it cannot be made now. */
-async function makeContainer(
-  surroundings: PodSurroundings,
-  request: MakeRequest,
-): Promise<string | { retry: Waiting }> {
-  const { pod, sandbox, start, volumes, volumeImages, imageRef, sandboxConfig, signal } = request;
-  const { container, attempt, targetId } = start;
-  const place = { ...surroundings.node, podAddresses: sandbox.addresses };
-  try {
-    checkNonRoot(pod, container, { image: request.image, defaultUser: surroundings.plainProcesses?.user ?? 0 });
-    const variables = await containerEnvironment(container, {
-      pod,
-      place,
-      volumes,
-      services: await surroundings.services(),
-      read: (name) => readConfigObject(surroundings.client, name, signal),
-    });
-    const { podsDirectory } = surroundings;
-    const { aliases } = namesOf(surroundings, pod);
-    const hosts = { podsDirectory, pod, addresses: sandbox.addresses, aliases };
-    const ownMounts = [terminationMount(podsDirectory, container, { pod, attempt }), ...hostsMount(container, hosts)];
-    const ofPod = sandboxConfig.linux?.security_context?.namespace_options;
-    const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
-    const made = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
-    const config = containerConfig({ ...made, machineMemoryBytes: surroundings.node.memoryBytes });
-    if (!surroundings.plainProcesses) prepareMountPoints(config.mounts, made);
-    const { container_id: id } = await surroundings.runtime.createContainer({
-      pod_sandbox_id: sandbox.id,
-      config,
-      sandbox_config: sandboxConfig,
-    });
-    return id;
-  } catch (error) {
-    const message = messageOf(error);
-    switch (codeOf(error)) {
-      case 'CONTAINER_CONFIG':
-        recordAbout(surroundings, pod, { type: 'Warning', reason: 'Failed', message: `Error: ${message}` });
-        return { retry: { reason: 'CreateContainerConfigError', message } };
-      case 'INVALID_CONTAINER':
-        recordAbout(surroundings, pod, { type: 'Warning', reason: 'Failed', message: `Error: ${message}` });
-        return { retry: { reason: 'CreateContainerError', message } };
-      default:
-        throw error;
+  /** Resolves to the container's ID, or to the reason why it cannot be created now. */
+  const create = async (request: StartRequest): Promise<string | { readonly retry: Waiting }> => {
+    const { pod, container, sandbox, signal } = request;
+    const sandboxConfig = configs.forSandbox(pod, sandbox.attempt);
+    const pull = { pod, container, sandboxConfig, signal };
+    const volumeImages = await ensureVolumeImages(puller, pull);
+    if ('retry' in volumeImages) return volumeImages;
+    const image = await puller.ensure(pull);
+    if ('retry' in image) return image;
+    try {
+      const config = await configs.forContainer({ ...request, ...image, ...volumeImages, sandboxConfig }, signal);
+      const created = await runtime.createContainer({
+        pod_sandbox_id: sandbox.id,
+        config,
+        sandbox_config: sandboxConfig,
+      });
+      return created.container_id;
+    } catch (error) {
+      const reason = createFailures[codeOf(error) ?? ''];
+      if (reason === undefined) throw error;
+      recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });
+      return { retry: { reason, message: messageOf(error) } };
     }
-  }
-}
+  };
 
-interface StartedContainer extends StartRequest {
-  readonly containerId: string;
-}
+  /** A container whose postStart hook fails is stopped; the restart policy decides what happens next. */
+  const runPostStart = async (
+    { pod, container, sandbox, signal }: StartRequest,
+    containerId: string,
+  ): Promise<void> => {
+    const hook = container.lifecycle?.postStart;
+    if (!hook) return;
+    const target = { container, containerId, podAddress: sandbox.address };
+    const result = await runHook(hook, { ...target, timeoutMs: postStartTimeoutMs, signal });
+    if (result.success || signal.aborted) return;
+    const message = `PostStartHook failed: ${result.message}`;
+    recordEvent(pod, { type: 'Warning', reason: 'FailedPostStartHook', message });
+    await stops.stop({ ...target, pod, graceSeconds: graceSecondsOf(pod), message: 'FailedPostStartHook' });
+  };
 
-/** A container whose postStart hook fails is stopped; the restart policy decides what happens next. */
-async function runPostStart(surroundings: PodSurroundings, started: StartedContainer): Promise<void> {
-  const { pod, sandbox, start, containerId, signal, stops } = started;
-  const { container } = start;
-  const hook = container.lifecycle?.postStart;
-  if (!hook) return;
-  const target = { container, containerId, podAddress: sandbox.address };
-  const result = await runHook(surroundings, { ...target, hook, timeoutMs: postStartTimeoutMs, signal });
-  if (result.success || signal.aborted) return;
-  const message = `PostStartHook failed: ${result.message}`;
-  recordAbout(surroundings, pod, { type: 'Warning', reason: 'FailedPostStartHook', message });
-  await stops.stop({ ...target, pod, graceSeconds: graceSecondsOf(pod), message: 'FailedPostStartHook' });
+  return async (request) => {
+    const { pod, container } = request;
+    const created = await create(request);
+    if (typeof created !== 'string') return created;
+    recordEvent(pod, { type: 'Normal', reason: 'Created', message: `Created container: ${container.name}` });
+    for (const message of portClashes(pod, container)) {
+      recordEvent(pod, { type: 'Warning', reason: 'PortHeldByService', message });
+    }
+    try {
+      await runtime.startContainer({ container_id: created });
+    } catch (error) {
+      // The runtime reports the container as exited, so the restart policy decides what happens next.
+      if (codeOf(error) !== 'CONTAINER_START_FAILED') throw error;
+      recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });
+      return 'started';
+    }
+    recordEvent(pod, { type: 'Normal', reason: 'Started', message: `Started container ${container.name}` });
+    await runPostStart(request, created);
+    return 'started';
+  };
 }

@@ -3,9 +3,10 @@
  * period. A container that is asked to stop twice is stopped once, by the earlier deadline.
  */
 import type { Container, Pod } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
-import { runHook } from '../probe/lifecycle-hook.ts';
-import { recordAbout, type PodSurroundings } from '../worker/surroundings.ts';
+import { messageOf, type Clock, type Logger } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
+import type { RunHook } from '../probe/check.ts';
 
 export interface StopRequest {
   readonly pod: Pod;
@@ -13,90 +14,98 @@ export interface StopRequest {
   readonly containerId: string;
   readonly podAddress: string;
   readonly graceSeconds: number;
-  /** Why, for the event. */
+  /** The message of the `Killing` event. */
   readonly message: string;
 }
 
 export interface ContainerStops {
-  /** Resolves when the container has ended, or the signal is aborted. @throws OperatingError `CONTAINER_STOP_FAILED` */
+  /** Resolves when the container has exited, or the signal is aborted. @throws OperatingError `CONTAINER_STOP_FAILED` */
   stop(request: StopRequest): Promise<void>;
   isStopping(containerId: string): boolean;
   /** Shortens the remaining grace period of all stopping containers to at most this many seconds. */
-  hurry(graceSeconds: number): void;
+  shorten(graceSeconds: number): void;
+}
+
+export interface ContainerStopsOptions {
+  readonly runtime: RuntimeService;
+  readonly runHook: RunHook;
+  readonly recordEvent: RecordPodEvent;
+  readonly clock: Clock;
+  readonly logger: Logger;
 }
 
 interface Stop {
   readonly done: Promise<void>;
-  hurry(graceSeconds: number): void;
+  shorten(graceSeconds: number): void;
 }
 
 /** The time that a container still gets when its hook has used up the grace period, as in Kubernetes. */
-const leastGraceSeconds = 2;
+const minGraceSeconds = 2;
 
-/** @param signal ends the waiting; containers that were not signalled by then keep running. */
-export function createContainerStops(surroundings: PodSurroundings, signal: AbortSignal): ContainerStops {
-  const underWay = new Map<string, Stop>();
+/** @param signal cancels the wait; containers that were not signaled by then keep running. */
+export function createContainerStops(options: ContainerStopsOptions, signal: AbortSignal): ContainerStops {
+  const inProgress = new Map<string, Stop>();
   return {
     async stop(request) {
       const { containerId, graceSeconds } = request;
-      const known = underWay.get(containerId);
-      known?.hurry(graceSeconds);
-      const stop = known ?? beginStop(surroundings, request, signal);
-      underWay.set(containerId, stop);
+      const known = inProgress.get(containerId);
+      known?.shorten(graceSeconds);
+      const stop = known ?? beginStop(options, request, signal);
+      inProgress.set(containerId, stop);
       try {
         await stop.done;
       } finally {
-        underWay.delete(containerId);
+        inProgress.delete(containerId);
       }
     },
-    isStopping: (containerId) => underWay.has(containerId),
-    hurry(graceSeconds) {
-      for (const stop of underWay.values()) stop.hurry(graceSeconds);
+    isStopping: (containerId) => inProgress.has(containerId),
+    shorten(graceSeconds) {
+      for (const stop of inProgress.values()) stop.shorten(graceSeconds);
     },
   };
 }
 
-function beginStop(surroundings: PodSurroundings, request: StopRequest, signal: AbortSignal): Stop {
-  const { runtime, clock, logger } = surroundings;
+function beginStop(options: ContainerStopsOptions, request: StopRequest, signal: AbortSignal): Stop {
+  const { runtime, runHook, recordEvent, clock, logger } = options;
   const { pod, container, containerId } = request;
   const hook = container.lifecycle?.preStop;
-  const hurried = new AbortController();
+  const shortened = new AbortController();
   let { graceSeconds } = request;
-  let endsAtMs = clock.monotonicMs() + graceSeconds * 1000;
+  let deadlineMs = clock.monotonicMs() + graceSeconds * 1000;
   /** Once the runtime was asked to stop the container, it enforces the deadline. */
-  let isAsked = false;
-  const ask = (timeout: number): Promise<void> => {
-    isAsked = true;
+  let isSignaled = false;
+  const stopContainer = (timeout: number): Promise<void> => {
+    isSignaled = true;
     return runtime.stopContainer({ container_id: containerId, timeout }, { signal });
   };
 
   const run = async (): Promise<void> => {
-    recordAbout(surroundings, pod, { type: 'Normal', reason: 'Killing', message: request.message });
-    const timeoutMs = endsAtMs - clock.monotonicMs();
+    recordEvent(pod, { type: 'Normal', reason: 'Killing', message: request.message });
+    const timeoutMs = deadlineMs - clock.monotonicMs();
     if (hook && timeoutMs > 0) {
-      const hookSignal = AbortSignal.any([signal, hurried.signal]);
-      const result = await runHook(surroundings, { ...request, hook, timeoutMs, signal: hookSignal });
+      const hookSignal = AbortSignal.any([signal, shortened.signal]);
+      const result = await runHook(hook, { ...request, timeoutMs, signal: hookSignal });
       if (!result.success && !hookSignal.aborted) {
         const message = `PreStopHook failed: ${result.message}`;
-        recordAbout(surroundings, pod, { type: 'Warning', reason: 'FailedPreStopHook', message });
+        recordEvent(pod, { type: 'Warning', reason: 'FailedPreStopHook', message });
       }
     }
     if (signal.aborted) return;
-    const leastSeconds = hook ? Math.min(leastGraceSeconds, graceSeconds) : 0;
-    await ask(Math.max(leastSeconds, (endsAtMs - clock.monotonicMs()) / 1000));
+    const minSeconds = hook ? Math.min(minGraceSeconds, graceSeconds) : 0;
+    await stopContainer(Math.max(minSeconds, (deadlineMs - clock.monotonicMs()) / 1000));
   };
 
   return {
     done: run(),
-    hurry(seconds) {
+    shorten(seconds) {
       const atMs = clock.monotonicMs() + seconds * 1000;
-      if (atMs >= endsAtMs) return;
-      endsAtMs = atMs;
+      if (atMs >= deadlineMs) return;
+      deadlineMs = atMs;
       graceSeconds = seconds;
-      hurried.abort();
-      if (!isAsked) return;
-      ask(seconds).catch((error: unknown) =>
-        logger.warn('a container did not stop sooner', { container: containerId, reason: messageOf(error) }),
+      shortened.abort();
+      if (!isSignaled) return;
+      stopContainer(seconds).catch((error: unknown) =>
+        logger.warn('failed to shorten the grace period', { container: containerId, reason: messageOf(error) }),
       );
     },
   };

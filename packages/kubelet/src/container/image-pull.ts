@@ -1,15 +1,16 @@
 /**
- * Brings a container's image to the node, as the container's pull policy says, with the events and reasons that
- * Kubernetes' users know. A runtime without images runs the machine's own programs, whatever the image is called; a
- * runtime that can do both falls back to them when an image is unavailable.
+ * Pulls a container's image according to its pull policy, with Kubernetes' events and waiting reasons. A runtime without
+ * images runs host programs, whatever the image is called; a runtime that can do both falls back to the host's program
+ * if the image is unavailable.
  */
 import type { Container, Pod } from '@flotilla/api';
-import { codeOf, messageOf } from '@flotilla/base';
+import type { ApiClient } from '@flotilla/api-client';
+import { codeOf, messageOf, type Clock } from '@flotilla/base';
 import type { AuthConfig, Image, ImageService, PodSandboxConfig } from '@flotilla/cri';
-import { credentialsFor, ownCredentials, parseImageName } from '@flotilla/oci';
+import { type Credentials, credentialsFor, ownCredentials, parseDockerConfig, parseImageName } from '@flotilla/oci';
 import type { Waiting } from '../status/container-statuses.ts';
-import { readPullSecrets } from './pull-secrets.ts';
-import { recordAbout, type PodSurroundings } from '../worker/surroundings.ts';
+import { readConfigObject } from '../pod/config-objects.ts';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
 
 export interface ImageRequest {
   readonly pod: Pod;
@@ -19,7 +20,7 @@ export interface ImageRequest {
 }
 
 export type ImageOutcome =
-  /** The image that the runtime makes the container from; empty for the machine's programs. */
+  /** `imageRef` is empty for a host program. */
   | { readonly imageRef: string; readonly image?: Image | undefined }
   /** The image is unavailable for now. */
   | { readonly retry: Waiting };
@@ -29,9 +30,20 @@ export interface ImagePuller {
   ensure(request: ImageRequest): Promise<ImageOutcome>;
 }
 
-/** After a pull that failed, the next one waits for 10 s, 20 s, … 5 min. */
+export interface ImagePullerOptions {
+  /** Undefined for a runtime without images. */
+  readonly images: ImageService | undefined;
+  /** Reads the pod's `imagePullSecrets`. */
+  readonly client: ApiClient;
+  readonly recordEvent: RecordPodEvent;
+  readonly clock: Clock;
+  /** Whether a container can run this host program without an image. */
+  hasProgram(program: string): boolean;
+}
+
+/** The pull back-off: 10 s, 20 s, … 5 min. */
 const initialDelayMs = 10_000;
-const mostDelayMs = 300_000;
+const maxDelayMs = 300_000;
 /** For this long a pod shows why the pull failed. After that it shows the back-off. */
 const reasonShownMs = 5_000;
 
@@ -46,36 +58,36 @@ const reasons: Readonly<Record<string, string>> = {
   REGISTRY_UNAVAILABLE: 'RegistryUnavailable',
 };
 
-export function createImagePuller(surroundings: PodSurroundings): ImagePuller {
-  const { images, clock } = surroundings;
+export function createImagePuller(options: ImagePullerOptions): ImagePuller {
+  const { images, recordEvent, clock, hasProgram } = options;
   /** The last failed pull of each image; the next pull of that image waits for `delayMs`. */
   const failures = new Map<string, FailedPull>();
 
-  const refuse = (pod: Pod, retry: Waiting): ImageOutcome => {
-    recordAbout(surroundings, pod, { type: 'Warning', reason: 'Failed', message: `Error: ${retry.reason}` });
+  const fail = (pod: Pod, retry: Waiting): ImageOutcome => {
+    recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${retry.reason}` });
     return { retry };
   };
 
-  /** Undefined when the machine lacks the program too, or the container names none. */
-  const machineProgram = ({ command = [] }: Container): string | undefined => {
+  /** Undefined if the container has no `command`, or the host lacks that program. */
+  const hostProgram = ({ command = [] }: Container): string | undefined => {
     const [program] = command;
-    return program !== undefined && surroundings.hasProgram(program) ? program : undefined;
+    return program !== undefined && hasProgram(program) ? program : undefined;
   };
 
-  /** Falls back to the machine's program, and reports that once for each failure. */
-  const replace = ({ pod, container }: ImageRequest, why: string): ImageOutcome | undefined => {
-    const program = machineProgram(container);
+  /** Falls back to the host's program, with one event per failure. */
+  const fallBack = ({ pod, container }: ImageRequest, why: string): ImageOutcome | undefined => {
+    const program = hostProgram(container);
     if (program === undefined) return undefined;
-    const message = `Image "${container.image}" can't be had, so the machine's own "${program}" runs: ${why}`;
-    recordAbout(surroundings, pod, { type: 'Warning', reason: 'MachineProgramUsed', message });
+    const message = `Failed to pull image "${container.image}", running the host's "${program}" instead: ${why}`;
+    recordEvent(pod, { type: 'Warning', reason: 'MachineProgramUsed', message });
     return { imageRef: '' };
   };
 
-  /** Tries one credential after another, as long as the registry refuses them. */
+  /** Tries each matching credential until the registry accepts one. */
   const pullWith = async (service: ImageService, request: ImageRequest): Promise<string> => {
     const { container, sandboxConfig, signal } = request;
     const image = { image: container.image ?? '' };
-    const secrets = await readPullSecrets(surroundings, request.pod, signal);
+    const secrets = await readPullSecrets(options, request.pod, signal);
     const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
     const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
     let failure: unknown;
@@ -100,13 +112,13 @@ export function createImagePuller(surroundings: PodSurroundings): ImagePuller {
     const failed = failures.get(image);
     const sinceMs = clock.monotonicMs() - (failed?.failedAtMs ?? 0);
     if (failed && sinceMs < failed.delayMs) {
-      if (machineProgram(container) !== undefined) return { imageRef: '' };
+      if (hostProgram(container) !== undefined) return { imageRef: '' };
       if (sinceMs < reasonShownMs) return { retry: failed.retry };
       const message = `Back-off pulling image "${image}"`;
-      recordAbout(surroundings, pod, { type: 'Normal', reason: 'BackOff', message });
-      return refuse(pod, { reason: 'ImagePullBackOff', message });
+      recordEvent(pod, { type: 'Normal', reason: 'BackOff', message });
+      return fail(pod, { reason: 'ImagePullBackOff', message });
     }
-    recordAbout(surroundings, pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${image}"` });
+    recordEvent(pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${image}"` });
     const startedAtMs = clock.monotonicMs();
     try {
       const imageRef = await pullWith(service, request);
@@ -115,18 +127,18 @@ export function createImagePuller(surroundings: PodSurroundings): ImagePuller {
       const pulled = (await service.imageStatus({ image: { image: imageRef } })).image;
       const size = pulled ? ` Image size: ${pulled.size} bytes.` : '';
       const message = `Successfully pulled image "${image}" in ${seconds}s (${seconds}s including waiting).${size}`;
-      recordAbout(surroundings, pod, { type: 'Normal', reason: 'Pulled', message });
+      recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
       return { imageRef, image: pulled };
     } catch (error) {
       if (signal.aborted) throw error;
-      const delayMs = failed ? Math.min(mostDelayMs, failed.delayMs * 2) : initialDelayMs;
+      const delayMs = failed ? Math.min(maxDelayMs, failed.delayMs * 2) : initialDelayMs;
       const retry = { reason: reasons[codeOf(error) ?? ''] ?? 'ErrImagePull', message: messageOf(error) };
       failures.set(image, { delayMs, failedAtMs: clock.monotonicMs(), retry });
-      const replaced = replace(request, messageOf(error));
-      if (replaced) return replaced;
+      const fallback = fallBack(request, messageOf(error));
+      if (fallback) return fallback;
       const message = `Failed to pull image "${image}": ${messageOf(error)}`;
-      recordAbout(surroundings, pod, { type: 'Warning', reason: 'Failed', message });
-      return refuse(pod, retry);
+      recordEvent(pod, { type: 'Warning', reason: 'Failed', message });
+      return fail(pod, retry);
     }
   };
 
@@ -140,25 +152,25 @@ export function createImagePuller(surroundings: PodSurroundings): ImagePuller {
         present = (await images.imageStatus({ image: { image } })).image;
       } catch (error) {
         if (codeOf(error) !== 'IMAGE_NAME_INVALID') throw error;
-        recordAbout(surroundings, pod, { type: 'Warning', reason: 'InspectFailed', message: messageOf(error) });
-        return refuse(pod, { reason: 'InvalidImageName', message: messageOf(error) });
+        recordEvent(pod, { type: 'Warning', reason: 'InspectFailed', message: messageOf(error) });
+        return fail(pod, { reason: 'InvalidImageName', message: messageOf(error) });
       }
       if (present && policy !== 'Always') {
         const message = `Container image "${image}" already present on machine`;
-        recordAbout(surroundings, pod, { type: 'Normal', reason: 'Pulled', message });
+        recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
         return { imageRef: present.id, image: present };
       }
       if (policy !== 'Never') return pull(images, request);
       const message = `Container image "${image}" is not present with pull policy of Never`;
-      const replaced = replace(request, 'it is not there, and its pull policy is Never');
-      if (replaced) return replaced;
-      recordAbout(surroundings, pod, { type: 'Warning', reason: 'ErrImageNeverPull', message });
-      return refuse(pod, { reason: 'ErrImageNeverPull', message });
+      const fallback = fallBack(request, 'the image is not present and the pull policy is Never');
+      if (fallback) return fallback;
+      recordEvent(pod, { type: 'Warning', reason: 'ErrImageNeverPull', message });
+      return fail(pod, { reason: 'ErrImageNeverPull', message });
     },
   };
 }
 
-/** Brings the images of the volumes that a container mounts. @returns their ids by the volumes' names */
+/** Pulls the image volumes that a container mounts. @returns their image IDs by volume name */
 export async function ensureVolumeImages(
   puller: ImagePuller,
   request: ImageRequest,
@@ -168,7 +180,7 @@ export async function ensureVolumeImages(
   for (const { name, image } of pod.spec.volumes ?? []) {
     if (!image || container.volumeMounts?.some((mount) => mount.name === name) !== true) continue;
     const { reference = '', pullPolicy = 'IfNotPresent' } = image;
-    // Without a command, no program of the machine stands in for the image.
+    // Without a command, no host program can stand in for the image.
     const outcome = await puller.ensure({
       ...request,
       container: { ...container, image: reference, imagePullPolicy: pullPolicy, command: [] },
@@ -177,4 +189,33 @@ export async function ensureVolumeImages(
     volumeImages.set(name, outcome.imageRef);
   }
   return { volumeImages };
+}
+
+/** The keys of the two Secret types that hold a Docker config. */
+const dockerConfigKeys = ['.dockerconfigjson', '.dockercfg'];
+
+/** A missing or malformed Secret only causes an event: the image may not need it. */
+async function readPullSecrets(
+  { client, recordEvent }: ImagePullerOptions,
+  pod: Pod,
+  signal: AbortSignal,
+): Promise<readonly Credentials[]> {
+  const namespace = pod.metadata.namespace ?? 'default';
+  const found: Credentials[] = [];
+  const unusable: string[] = [];
+  for (const { name = '' } of pod.spec.imagePullSecrets ?? []) {
+    const secret = { kind: 'secret', namespace, name, optional: true } as const;
+    const values = (await readConfigObject(client, secret, signal))?.values;
+    const text = dockerConfigKeys.map((key) => values?.get(key)).find((value) => value !== undefined);
+    const credentials = text && parseDockerConfig(text.toString());
+    if (credentials) found.push(credentials);
+    else unusable.push(name);
+  }
+  if (unusable.length > 0) {
+    const message =
+      `Unable to retrieve some image pull secrets (${unusable.join(', ')}); ` +
+      'attempting to pull the image may not succeed.';
+    recordEvent(pod, { type: 'Warning', reason: 'FailedToRetrieveImagePullSecret', message });
+  }
+  return found;
 }

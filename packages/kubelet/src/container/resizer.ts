@@ -1,51 +1,53 @@
 /**
- * Resizes the containers of one pod while they run, after somebody wrote to `pods/resize`. A change that the node has
- * no room for waits, and the pod's conditions say so; a change that needs a restart of a container is left to the
- * caller.
+ * In-place resize of one pod's containers, after a write to `pods/resize`. A resize that does not fit on the node stays
+ * pending, and a pod condition says so. One that needs a container restart is left to the caller.
  */
 import { type Container, type Pod, type ResourceRequirements, deepEqual, quantityUnits } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import type { RuntimeService, StatsService } from '@flotilla/cri';
+import type { PodFailure } from '../pod/pod-events.ts';
 import { containerOf } from '../pod/pod-spec.ts';
 import { linuxResources } from './config/linux-resources.ts';
 import type { ContainerView, PodView } from '../pod/pod-view.ts';
-import type { PodSurroundings } from '../worker/surroundings.ts';
+import type { ResizeCondition } from '../status/pod-status.ts';
 
-export interface ResizeCondition {
-  readonly type: 'PodResizePending' | 'PodResizeInProgress';
-  readonly reason: string;
-  readonly message: string;
+export interface ResizerOptions {
+  readonly runtime: RuntimeService;
+  readonly stats: StatsService;
+  /** Why the pod's new resources do not fit on the node; undefined if they do. */
+  rejectionOf(pod: Pod): PodFailure | undefined;
 }
 
 export interface Resizer {
-  /** @returns the containers that must be started anew for their change */
+  /** @returns the containers that must be restarted to be resized */
   run(pod: Pod, view: PodView): Promise<readonly ContainerView[]>;
-  /** Returns the present resources of a container. */
+  /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;
-  /** The reason why the pod does not have its wanted resources. */
+  /** Why the resize has not been applied yet. */
   readonly condition: ResizeCondition | undefined;
 }
 
 const resizable = ['cpu', 'memory'] as const;
 type Resizable = (typeof resizable)[number];
 
-export function createResizer(surroundings: PodSurroundings): Resizer {
+export function createResizer(options: ResizerOptions): Resizer {
   /** Container id → its resources since the last resize. */
   const resized = new Map<string, ResourceRequirements>();
   let condition: ResizeCondition | undefined;
 
-  const resourcesOf = ({ id, madeFrom }: ContainerView): ResourceRequirements =>
-    resized.get(id) ?? madeFrom?.resources ?? {};
+  const resourcesOf = ({ id, createdFrom }: ContainerView): ResourceRequirements =>
+    resized.get(id) ?? createdFrom?.resources ?? {};
 
-  /** Undefined when it was done; otherwise why it can't be done now. */
+  /** Returns the reason if the resize fails. */
   const resize = async (view: ContainerView, { resources = {} }: Container): Promise<string | undefined> => {
     const [before, after] = [resourcesOf(view).limits?.['memory'], resources.limits?.['memory']];
     if (after !== undefined && quantityUnits(after) < quantityUnits(before ?? after)) {
-      const { stats } = await surroundings.stats.listContainerStats({ filter: { id: view.id } });
+      const { stats } = await options.stats.listContainerStats({ filter: { id: view.id } });
       const used = stats[0]?.memory.working_set_bytes.value ?? 0;
       if (used > quantityUnits(after)) return `container ${view.name} uses ${used} bytes of memory, more than ${after}`;
     }
     try {
-      await surroundings.runtime.updateContainerResources({ container_id: view.id, linux: linuxResources(resources) });
+      await options.runtime.updateContainerResources({ container_id: view.id, linux: linuxResources(resources) });
       resized.set(view.id, resources);
       return undefined;
     } catch (error) {
@@ -62,14 +64,14 @@ export function createResizer(surroundings: PodSurroundings): Resizer {
       condition = undefined;
       const changes = view.containers.flatMap((one) => {
         const container = containerOf(pod, one.name);
-        if (one.state !== 'CONTAINER_RUNNING' || !one.madeFrom || !container) return [];
+        if (one.state !== 'CONTAINER_RUNNING' || !one.createdFrom || !container) return [];
         const changed = changedResources(resourcesOf(one), container.resources);
         return changed.length > 0 ? [{ view: one, container, changed }] : [];
       });
       if (changes.length === 0) return [];
-      const refusal = surroundings.resizeRefusalOf(pod);
-      if (refusal) {
-        condition = { type: 'PodResizePending', ...refusal };
+      const rejection = options.rejectionOf(pod);
+      if (rejection) {
+        condition = { type: 'PodResizePending', ...rejection };
         return [];
       }
       const toRestart = changes.filter(({ container, changed }) => mustRestart(container, changed));

@@ -7,7 +7,7 @@ import type { EventDraft } from '@flotilla/api-client';
 import { messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import { isCritical } from '../pod/pod-source.ts';
 import { identityOf } from '../pod/pod-identity.ts';
-import type { PodFailure } from '../worker/surroundings.ts';
+import type { KillRequest, PodFailure } from '../pod/pod-events.ts';
 import { podDiskOf, type PodDisk, type PodDiskOptions } from '../stats/pod-disk.ts';
 import { podUsages, type ContainerUsage, type Usage } from '../stats/usage.ts';
 import { evictionMessage } from './message.ts';
@@ -26,8 +26,8 @@ export interface EvictionsOptions {
   readonly logger: Logger;
   /** Returns the pods of the node. */
   pods(): readonly Pod[];
-  /** Ends a pod; resolves when it has ended. */
-  evict(pod: Pod, end: { readonly failure: PodFailure; readonly graceSeconds: number }): Promise<void>;
+  /** Resolves when the pod has terminated. */
+  evict(pod: Pod, request: KillRequest): Promise<void>;
   /** Removes what no pod uses from the disk. */
   freeDisk(): Promise<void>;
   /** Called when the pressure conditions have changed. */
@@ -39,8 +39,8 @@ export interface EvictionsOptions {
 export interface Evictions {
   readonly conditions: ReadonlySet<PressureCondition>;
   start(group: TaskGroup): void;
-  /** Why a node under pressure does not take the pod, or undefined. */
-  refusalOf(pod: Pod): PodFailure | undefined;
+  /** Why node pressure rejects the pod at admission; undefined if it does not. */
+  rejectionOf(pod: Pod): PodFailure | undefined;
 }
 
 /** A pod with containers that run. */
@@ -64,13 +64,13 @@ interface Eviction {
 }
 
 const reason = 'Evicted';
-const lookEveryMs = 10_000;
+const monitoringIntervalMs = 10_000;
 /** Reading all containers is most of an idle kubelet's work. Without pressure it is needed only for the CPU rates. */
 const readContainersEveryMs = 30_000;
 /** The pause after an eviction or a cleanup, until a new reading of the usage is available. */
-const lookAgainMs = 1_000;
-/** The longest wait for an evicted pod to end, so that it cannot block other evictions. */
-const endPatienceMs = 30_000;
+const recheckMs = 1_000;
+/** The longest wait for an evicted pod to terminate, so that it cannot block other evictions. */
+const terminationTimeoutMs = 30_000;
 /** The grace period of pods that must be evicted at once. */
 const hardGraceSeconds = 1;
 /** Measuring directories takes at most this part of the time. */
@@ -86,12 +86,12 @@ export function createEvictions(options: EvictionsOptions): Evictions {
 
   const evict = async ({ pod, message, graceSeconds, isDisruption }: Eviction): Promise<void> => {
     logger.warn('evicting a pod', { ...identityOf(pod), reason: message });
-    const patience = new AbortController();
-    const end = options.evict(pod, { failure: { reason, message, isDisruption }, graceSeconds });
-    await Promise.race([end, sleep(clock, endPatienceMs, patience.signal)]).finally(() => patience.abort());
+    const timeout = new AbortController();
+    const terminated = options.evict(pod, { failure: { reason, message, isDisruption }, graceSeconds });
+    await Promise.race([terminated, sleep(clock, terminationTimeoutMs, timeout.signal)]).finally(() => timeout.abort());
   };
 
-  const endBreakersOfLimits = async (active: readonly ActivePod[]): Promise<boolean> => {
+  const enforceStorageLimits = async (active: readonly ActivePod[]): Promise<boolean> => {
     const beganMs = clock.monotonicMs();
     if (beganMs < measureLimitsAtMs) return false;
     const broken: Eviction[] = [];
@@ -105,7 +105,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   };
 
   /** Frees some of the scarce resource. Returns the milliseconds until the next check. */
-  const relieve = async (
+  const reclaim = async (
     threshold: Threshold,
     observations: Observations,
     active: readonly ActivePod[],
@@ -115,21 +115,21 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     if (condition === 'DiskPressure' && !hasFreedDisk) {
       hasFreedDisk = true;
       await options.freeDisk();
-      return lookAgainMs;
+      return recheckMs;
     }
     const candidates: MeasuredPod[] = [];
     for (const one of active.filter(({ pod }) => !isCritical(pod)))
       candidates.push(await measured(disk, one, resource));
     const [victim] = evictionOrder(candidates, resource);
     if (!victim) {
-      logger.warn('the node is short of a resource, and has no pod that could be evicted', { resource });
-      return lookEveryMs;
+      logger.warn('eviction threshold met, but no pod can be evicted', { resource });
+      return monitoringIntervalMs;
     }
     const { pod, usedBy } = victim;
     const graceSeconds = threshold.graceMs === 0 ? hardGraceSeconds : (settings?.maxPodGraceSeconds ?? 0);
     const message = evictionMessage(pod, { threshold, observations, usedBy });
     await evict({ pod, message, graceSeconds, isDisruption: true });
-    return lookAgainMs;
+    return recheckMs;
   };
 
   const activePods = async (): Promise<readonly ActivePod[]> => {
@@ -142,7 +142,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     });
   };
 
-  const look = async (): Promise<number> => {
+  const synchronize = async (): Promise<number> => {
     const observations = observationsOf(await usage.totals());
     const verdict = pressure?.observe(observations, clock.monotonicMs());
     if (verdict && !deepEqual([...conditions], [...verdict.conditions])) {
@@ -152,10 +152,10 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     const threshold = verdict?.due[0];
     const needsPods = threshold || options.pods().some(hasStorageLimit) || clock.monotonicMs() >= readContainersAtMs;
     const active = needsPods ? await activePods() : [];
-    if (await endBreakersOfLimits(active)) return lookAgainMs;
-    if (threshold) return relieve(threshold, observations, active);
+    if (await enforceStorageLimits(active)) return recheckMs;
+    if (threshold) return reclaim(threshold, observations, active);
     hasFreedDisk = false;
-    return lookEveryMs;
+    return monitoringIntervalMs;
   };
 
   return {
@@ -165,16 +165,16 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     start(group) {
       group.run('evictions', async (signal) => {
         while (!signal.aborted) {
-          const delayMs = await look().catch((error: unknown) => {
-            logger.warn('the node could not be checked for pressure', { reason: messageOf(error) });
-            return lookEveryMs;
+          const delayMs = await synchronize().catch((error: unknown) => {
+            logger.warn('failed to check for node pressure', { reason: messageOf(error) });
+            return monitoringIntervalMs;
           });
           await sleep(clock, delayMs, signal);
         }
       });
     },
-    refusalOf(pod) {
-      // A pod that already runs is not refused just because the kubelet was restarted.
+    rejectionOf(pod) {
+      // A pod that already runs is not rejected just because the kubelet was restarted.
       if (conditions.size === 0 || pod.status?.startTime !== undefined || isCritical(pod)) return undefined;
       const isOnlyMemory = conditions.size === 1 && conditions.has('MemoryPressure');
       const taint = { key: 'node.kubernetes.io/memory-pressure', effect: 'NoSchedule' };

@@ -6,7 +6,7 @@ import { quantityUnits } from '@flotilla/api';
 import { OperatingError, durationMs, messageOf } from '@flotilla/base';
 import { signalNames, type Observation, type Signal } from './signals.ts';
 
-/** A number of bytes, files or processes, or a part of the capacity. */
+/** A number of bytes, files or processes, or a fraction of the capacity. */
 export type Amount = { readonly units: number } | { readonly fraction: number };
 
 export interface Threshold {
@@ -46,7 +46,7 @@ export function wantsMore({ below, reclaim }: Threshold, { available, capacity }
   return available < amountIn(below, capacity) + amountIn(reclaim, capacity);
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, naming every problem */
+/** Parses the flags. @throws OperatingError `INVALID_OPTIONS`, naming every problem */
 export function evictionSettings(flags: EvictionFlags): EvictionSettings {
   const problems: string[] = [];
   const read = <T>(flag: ListFlag, sign: '<' | '=', valueOf: (text: string) => T): Map<Signal, T> => {
@@ -88,11 +88,11 @@ export function evictionSettings(flags: EvictionFlags): EvictionSettings {
 function amountOf(text: string): Amount {
   if (!text.endsWith('%')) {
     const units = quantityUnits(text);
-    if (units < 0) throw new Error('an amount is not negative');
+    if (units < 0) throw new Error('a quantity must not be negative');
     return { units };
   }
   const percent = Number(text.slice(0, -1));
-  if (text === '%' || !(percent >= 0 && percent <= 100)) throw new Error('a part is between 0% and 100%');
+  if (text === '%' || !(percent >= 0 && percent <= 100)) throw new Error('a percentage must be between 0% and 100%');
   return percent === 0 ? { units: 0 } : { fraction: percent / 100 };
 }
 

@@ -1,12 +1,16 @@
-/**
- * Computes the resources that pods can request: the node's capacity without the part for the system, and without the part below which
- * pods are evicted.
- */
+/** Node allocatable: capacity minus the reserved resources and the hard eviction thresholds. */
 import { formatQuantity, parseQuantity } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Signal } from '../eviction/signals.ts';
 import { amountIn, type Threshold } from '../eviction/thresholds.ts';
-import type { Capacity } from './machine.ts';
+
+export interface Capacity {
+  readonly [resource: string]: string;
+  readonly cpu: string;
+  readonly memory: string;
+  readonly pods: string;
+  readonly 'ephemeral-storage': string;
+}
 
 const reservable = ['cpu', 'memory', 'ephemeral-storage'] as const;
 type Reservable = (typeof reservable)[number];
@@ -34,7 +38,7 @@ export function allocatableOf(
   return { ...capacity, ...Object.fromEntries(left) };
 }
 
-/** Reads `cpu=100m,memory=256Mi`. @throws OperatingError `INVALID_OPTIONS` */
+/** Parses `cpu=100m,memory=256Mi`. @throws OperatingError `INVALID_OPTIONS` */
 export function parseReserved(flag: string, pairs: readonly string[]): Reserved {
   const reserved: Partial<Record<Reservable, bigint>> = {};
   for (const pair of pairs) {

@@ -2,18 +2,18 @@
  * Removes images that no container uses. When the disk is too full, the least recently used go first. An image that was
  * unused for longer than the maximum age is always removed. Uses are known only since the kubelet's start.
  */
-import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { OperatingError, durationMs, messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { EventDraft } from '@flotilla/api-client';
 import type { ImageService, RuntimeService } from '@flotilla/cri';
 import { diskUsage } from '../stats/machine-usage.ts';
 
-/** Kubernetes' own fields. */
+/** The image garbage collection policy, with the field names of `KubeletConfiguration`. */
 export interface ImageGcLimits {
-  /** Percent of the disk in use at which images are removed. 100: never. */
+  /** Disk usage in percent at which garbage collection starts. 100 disables it. */
   readonly imageGCHighThresholdPercent: number;
-  /** Percent of the disk in use down to which images are removed. */
+  /** Disk usage in percent that garbage collection tries to reach. */
   readonly imageGCLowThresholdPercent: number;
-  /** An image younger than this stays, whatever the disk says. */
+  /** Younger images are never collected. */
   readonly imageMinimumGCAgeMs: number;
   /** An image that was unused for this long is removed. 0: never. */
   readonly imageMaximumGCAgeMs: number;
@@ -25,6 +25,33 @@ export const defaultImageGcLimits: ImageGcLimits = {
   imageMinimumGCAgeMs: 120_000,
   imageMaximumGCAgeMs: 0,
 };
+
+interface ImageGcFlags {
+  readonly 'image-gc-high-threshold': number;
+  readonly 'image-gc-low-threshold': number;
+  readonly 'minimum-image-ttl-duration': string;
+  readonly 'maximum-image-ttl-duration': string;
+}
+
+/** Parses the flags. @throws OperatingError `INVALID_OPTIONS` */
+export function imageGcLimits(flags: ImageGcFlags): ImageGcLimits {
+  const [high, low] = [flags['image-gc-high-threshold'], flags['image-gc-low-threshold']];
+  const minimumMs = durationMs(flags['minimum-image-ttl-duration']) ?? 0;
+  const maximumMs = durationMs(flags['maximum-image-ttl-duration']) ?? 0;
+  const problems = [
+    ...(low >= high ? [`--image-gc-low-threshold: ${low} is not less than the high threshold, ${high}`] : []),
+    ...(maximumMs !== 0 && maximumMs <= minimumMs
+      ? ['--maximum-image-ttl-duration must be greater than the minimum']
+      : []),
+  ];
+  if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
+  return {
+    imageGCHighThresholdPercent: high,
+    imageGCLowThresholdPercent: low,
+    imageMinimumGCAgeMs: minimumMs,
+    imageMaximumGCAgeMs: maximumMs,
+  };
+}
 
 export interface KnownImage {
   readonly id: string;
@@ -47,7 +74,7 @@ export interface Removal {
   readonly missing: number;
 }
 
-/** `unused`: images that no container has. */
+/** Chooses which of the unused images to remove, least recently used first. */
 export function planRemoval(unused: readonly KnownImage[], disk: Disk, limits: ImageGcLimits, nowMs: number): Removal {
   const { imageGCHighThresholdPercent: high, imageGCLowThresholdPercent: low } = limits;
   const { imageMinimumGCAgeMs: minimumMs, imageMaximumGCAgeMs: maximumMs } = limits;
@@ -78,22 +105,34 @@ export interface ImageGcOptions {
 
 const periodMs = 300_000;
 
-export async function collectImages(options: ImageGcOptions, signal: AbortSignal): Promise<void> {
+export interface ImageGc {
+  start(group: TaskGroup): void;
+  /** Removes every unused image regardless of its age, to relieve disk pressure. */
+  removeAllUnused(): Promise<void>;
+}
+
+export function createImageGc(options: ImageGcOptions): ImageGc {
+  return {
+    start: (group) => group.run('image garbage collection', (signal) => collectImages(options, signal)),
+    removeAllUnused: () => removeAllUnused(options),
+  };
+}
+
+async function collectImages(options: ImageGcOptions, signal: AbortSignal): Promise<void> {
   const { clock, logger, record } = options;
   let known: readonly KnownImage[] = [];
   while (!signal.aborted) {
     try {
       known = await collectOnce(options, known);
     } catch (error) {
-      logger.warn('images could not be collected', { reason: messageOf(error) });
+      logger.warn('image garbage collection failed', { reason: messageOf(error) });
       record({ type: 'Warning', reason: 'ImageGCFailed', message: messageOf(error) });
     }
     await sleep(clock, periodMs, signal);
   }
 }
 
-/** Removes every image that no container uses, however young: the node is short of disk. */
-export async function removeUnusedImages(options: Omit<ImageGcOptions, 'limits' | 'record'>): Promise<void> {
+async function removeAllUnused(options: ImageGcOptions): Promise<void> {
   const limits = {
     imageGCHighThresholdPercent: 0,
     imageGCLowThresholdPercent: 0,
@@ -122,11 +161,11 @@ async function collectOnce(options: ImageGcOptions, known: readonly KnownImage[]
   if (!filesystem) return current;
   const { ids, missing } = planRemoval(unused, diskUsage(filesystem.fs_id.mountpoint), limits, nowMs);
   for (const id of ids) {
-    logger.info('removes an image that no container uses', { image: id });
+    logger.info('removing an unused image', { image: id });
     await service.removeImage({ image: { image: id } });
   }
   if (missing > 0) {
-    const message = `Failed to garbage collect required amount of images: ${missing} bytes more should be free on the disk of the images`;
+    const message = `Failed to garbage collect required amount of images: ${missing} more bytes need to be freed on the image filesystem`;
     record({ type: 'Warning', reason: 'FreeDiskSpaceFailed', message });
   }
   return current.filter(({ id }) => !ids.includes(id));

@@ -1,21 +1,24 @@
-/** Facts about a pod for its own containers: `fieldRef` and `resourceFieldRef` of environment variables. */
+/** The downward API: resolves `fieldRef` and `resourceFieldRef` for environment variables and volumes. */
 import { quantityMillis, quantityUnits, type Container, type Pod, type ResourceFieldSelector } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { containerOf } from './pod-spec.ts';
 
-export interface PodPlace {
+export interface DownwardNode {
   readonly nodeName: string;
-  /** One of each IP family that the cluster has. */
-  readonly podAddresses: readonly string[];
   readonly hostAddresses: readonly string[];
-  /** The limits of a container that sets none. */
+  /** The default for the limits of a container that sets none. */
   readonly allocatable: Readonly<Record<string, string>>;
+}
+
+export interface PodPlacement extends DownwardNode {
+  /** One per IP family. */
+  readonly podAddresses: readonly string[];
 }
 
 const mapField = /^metadata\.(labels|annotations)\['(.+)'\]$/;
 
-/** @throws OperatingError `CONTAINER_CONFIG` for a path that is not supported */
-export function fieldValue(pod: Pod, path: string, place: PodPlace): string {
+/** @throws OperatingError `CONTAINER_CONFIG` for an unsupported path */
+export function fieldValue(pod: Pod, path: string, placement: PodPlacement): string {
   const [, map, key] = mapField.exec(path) ?? [];
   if (map !== undefined && key !== undefined) {
     return (map === 'labels' ? pod.metadata.labels : pod.metadata.annotations)?.[key] ?? '';
@@ -32,17 +35,17 @@ export function fieldValue(pod: Pod, path: string, place: PodPlace): string {
     case 'metadata.annotations':
       return mapLines(pod.metadata.annotations);
     case 'spec.nodeName':
-      return place.nodeName;
+      return placement.nodeName;
     case 'spec.serviceAccountName':
       return pod.spec.serviceAccountName ?? '';
     case 'status.podIP':
-      return place.podAddresses[0] ?? '';
+      return placement.podAddresses[0] ?? '';
     case 'status.podIPs':
-      return place.podAddresses.join(',');
+      return placement.podAddresses.join(',');
     case 'status.hostIP':
-      return place.hostAddresses[0] ?? '';
+      return placement.hostAddresses[0] ?? '';
     case 'status.hostIPs':
-      return place.hostAddresses.join(',');
+      return placement.hostAddresses.join(',');
     default:
       throw new OperatingError('CONTAINER_CONFIG', `unsupported fieldPath: ${path}`);
   }
@@ -50,12 +53,12 @@ export function fieldValue(pod: Pod, path: string, place: PodPlace): string {
 
 /**
  * `limits.cpu` and the like of one container, in units of the divisor, rounded up.
- * @param own the container that asks, for a reference that names none. @throws OperatingError `CONTAINER_CONFIG`
+ * @param own the default for a selector without `containerName`. @throws OperatingError `CONTAINER_CONFIG`
  */
 export function resourceValue(
   pod: Pod,
   { resource: path, containerName, divisor = '0' }: ResourceFieldSelector,
-  { place, own }: { readonly place: PodPlace; readonly own?: Container },
+  { placement, own }: { readonly placement: PodPlacement; readonly own?: Container },
 ): string {
   const container = (containerName === undefined ? undefined : containerOf(pod, containerName)) ?? own;
   const [, kind, resource = ''] = /^(limits|requests)\.(cpu|memory|ephemeral-storage|hugepages-.+)$/.exec(path) ?? [];
@@ -64,12 +67,12 @@ export function resourceValue(
   }
   if (!container) throw new OperatingError('CONTAINER_CONFIG', `container ${containerName} not found`);
   const { limits, requests } = container.resources ?? {};
-  const amount = kind === 'limits' ? (limits?.[resource] ?? place.allocatable[resource]) : requests?.[resource];
+  const amount = kind === 'limits' ? (limits?.[resource] ?? placement.allocatable[resource]) : requests?.[resource];
   const measure = resource === 'cpu' ? quantityMillis : quantityUnits;
   return String(Math.ceil(measure(amount ?? '0') / measure(divisor === '0' ? '1' : divisor)));
 }
 
-/** `key="value"` lines in the order of the keys, as in a downward file. */
+/** `key="value"` lines sorted by key, as in a downward API volume. */
 function mapLines(map: Readonly<Record<string, string>> | undefined): string {
   return Object.entries(map ?? {})
     .sort(([a], [b]) => (a < b ? -1 : 1))

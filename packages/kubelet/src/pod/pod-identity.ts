@@ -1,4 +1,5 @@
-/** The labels that tie sandboxes and containers of a runtime to pods: Kubernetes' own names. */
+/** A pod's identity, and the names that Kubernetes derives from it: CRI labels and the log directory. */
+import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 
 export const podNameLabel = 'io.kubernetes.pod.name';
@@ -6,7 +7,7 @@ export const podNamespaceLabel = 'io.kubernetes.pod.namespace';
 export const podUidLabel = 'io.kubernetes.pod.uid';
 export const containerNameLabel = 'io.kubernetes.container.name';
 
-/** The identity of a pod: names are used again, uids never. */
+/** Names are reused; UIDs never are. */
 export interface PodIdentity {
   readonly namespace: string;
   readonly name: string;
@@ -19,4 +20,9 @@ export function identityOf({ metadata }: Pick<Pod, 'metadata'>): PodIdentity {
 
 export function podLabels({ namespace, name, uid }: PodIdentity): Readonly<Record<string, string>> {
   return { [podNameLabel]: name, [podNamespaceLabel]: namespace, [podUidLabel]: uid };
+}
+
+export function podLogDirectory(logsDirectory: string, pod: Pick<Pod, 'metadata'>): string {
+  const { namespace, name, uid } = identityOf(pod);
+  return join(logsDirectory, `${namespace}_${name}_${uid}`);
 }

@@ -1,4 +1,4 @@
-/** The source of a pod, and the pods that a node must keep. */
+/** Tells static pods, mirror pods and pods from the API server apart, and which pods are critical. */
 import { type Pod, mirrorPodAnnotation } from '@flotilla/api';
 
 /** Pods of this priority or higher are system-critical, as in Kubernetes. */
@@ -7,12 +7,12 @@ export const systemCriticalPriority = 2_000_000_000;
 /** `file` for a static pod; absent or `api` for a pod from the API server. */
 export const sourceAnnotation = 'kubernetes.io/config.source';
 
-/** The static pod that this is the mirror of; undefined for any other pod. */
+/** The UID of a mirror pod's static pod; undefined for any other pod. */
 export function staticUidOf({ metadata }: Pick<Pod, 'metadata'>): string | undefined {
   return metadata.annotations?.[mirrorPodAnnotation];
 }
 
-/** Whether the pod comes from a file. The API server has a mirror of it, with another uid. */
+/** Whether the pod comes from a manifest file. Its mirror pod has a different UID. */
 export function isStatic({ metadata }: Pick<Pod, 'metadata'>): boolean {
   return metadata.annotations?.[sourceAnnotation] === 'file';
 }
@@ -21,7 +21,7 @@ export function isStatic({ metadata }: Pick<Pod, 'metadata'>): boolean {
  * Marks a pod as coming from the API server. Its author may have marked it as static, which would protect it from
  * eviction and deletion.
  */
-export function commanded(pod: Pod): Pod {
+export function fromApiServer(pod: Pod): Pod {
   if (!isStatic(pod)) return pod;
   return {
     ...pod,
@@ -29,7 +29,7 @@ export function commanded(pod: Pod): Pod {
   };
 }
 
-/** Whether the pod is critical: the node itself needs it, or no controller would start it again. */
+/** Critical pods are never evicted: the node needs them, or no controller would replace them. */
 export function isCritical({ metadata, spec }: Pod): boolean {
   return isStatic({ metadata }) || (spec.priority ?? 0) >= systemCriticalPriority;
 }

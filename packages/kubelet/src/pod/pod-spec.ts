@@ -1,6 +1,7 @@
-/** All containers of a pod, in the order of their start: init, regular and ephemeral containers. */
+/** Reads a pod's spec: its containers, its grace period, and `$(NAME)` references. */
 import type { Container, Pod } from '@flotilla/api';
 
+/** All containers in start order: init, regular, ephemeral. */
 export function containersOf({ spec }: Pod): readonly Container[] {
   const { initContainers = [], containers, ephemeralContainers = [] } = spec;
   return [...initContainers, ...containers, ...ephemeralContainers];
@@ -8,4 +9,21 @@ export function containersOf({ spec }: Pod): readonly Container[] {
 
 export function containerOf(pod: Pod, name: string): Container | undefined {
   return containersOf(pod).find((container) => container.name === name);
+}
+
+/** Applies to init containers only. */
+export function isSidecar(container: Container): boolean {
+  return container.restartPolicy === 'Always';
+}
+
+export function graceSecondsOf({ spec }: Pod): number {
+  return spec.terminationGracePeriodSeconds ?? 30;
+}
+
+/** Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`. */
+export function expand(text: string, variables: ReadonlyMap<string, string>): string {
+  return text.replaceAll(/\$(?:\$|\(([^)]*)\))/g, (whole, name: string | undefined) => {
+    if (name === undefined) return '$';
+    return variables.get(name) ?? whole;
+  });
 }

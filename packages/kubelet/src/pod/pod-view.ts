@@ -1,6 +1,7 @@
 /** The runtime's state of one pod, newest first. Together with the pod it is all that a worker decides on. */
+import type { Container, ResourceRequirements } from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
 import type { ContainerState, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
-import { madeFrom, type MadeFrom } from './made-from.ts';
 import { containerNameLabel, podUidLabel } from './pod-identity.ts';
 
 export interface SandboxView {
@@ -27,7 +28,13 @@ export interface ContainerView {
   readonly reason: string;
   readonly message: string;
   readonly logPath: string;
-  readonly madeFrom?: MadeFrom | undefined;
+  readonly createdFrom?: CreatedFrom | undefined;
+}
+
+/** The mutable fields of a container's spec as of its creation. An annotation keeps them across kubelet restarts. */
+export interface CreatedFrom {
+  readonly image: string;
+  readonly resources: ResourceRequirements;
 }
 
 export interface PodView {
@@ -77,7 +84,7 @@ async function readContainer(runtime: RuntimeService, id: string): Promise<Conta
     reason: status.reason,
     message: status.message,
     logPath: status.log_path,
-    madeFrom: madeFrom(status.annotations),
+    createdFrom: createdFrom(status.annotations),
   };
 }
 
@@ -89,4 +96,18 @@ export function readySandbox({ sandboxes }: PodView): SandboxView | undefined {
 /** All attempts of one container, newest first. */
 export function attemptsOf({ containers }: PodView, name: string): readonly ContainerView[] {
   return containers.filter((container) => container.name === name);
+}
+
+const annotation = 'flotilla.container.made-from';
+
+export function createdFromAnnotation({ image = '', resources = {} }: Container): Readonly<Record<string, string>> {
+  return { [annotation]: JSON.stringify({ image, resources }) };
+}
+
+/** Undefined for a container that an older kubelet created. */
+function createdFrom(annotations: Readonly<Record<string, string>>): CreatedFrom | undefined {
+  const text = annotations[annotation];
+  const value: unknown = text === undefined ? undefined : JSON.parse(text);
+  const isCreatedFrom = (one: unknown): one is CreatedFrom => isRecord(one) && typeof one['image'] === 'string';
+  return isCreatedFrom(value) ? value : undefined;
 }

@@ -37,13 +37,13 @@ export function terminationMount(podsDirectory: string, container: Container, of
 }
 
 /** The runtime's own message comes first, if it has one. */
-export function withLastWords(podsDirectory: string, pod: Pod, view: ContainerView): ContainerView {
+export function withTerminationMessage(podsDirectory: string, pod: Pod, view: ContainerView): ContainerView {
   if (view.state !== 'CONTAINER_EXITED') return view;
   const policy = containerOf(pod, view.name)?.terminationMessagePolicy;
   const written = endOf(fileOf(podsDirectory, { pod, ...view }), fileMaxBytes).toString();
   const mayUseLog = written === '' && policy === 'FallbackToLogsOnError' && view.exitCode !== 0;
-  const words = mayUseLog ? endOfLog(view.logPath) : written;
-  return { ...view, message: [view.message, words].filter((text) => text !== '').join(': ') };
+  const message = mayUseLog ? endOfLog(view.logPath) : written;
+  return { ...view, message: [view.message, message].filter((text) => text !== '').join(': ') };
 }
 
 function endOfLog(path: string): string {

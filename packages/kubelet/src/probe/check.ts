@@ -1,4 +1,4 @@
-/** One try of a probe or a lifecycle handler: `httpGet`, `tcpSocket`, `exec` and `grpc`. */
+/** Runs one probe or lifecycle hook: `httpGet`, `tcpSocket`, `exec` and `grpc`. */
 import {
   type Container,
   type GRPCAction,
@@ -8,25 +8,32 @@ import {
   type TCPSocketAction,
   kubernetesVersion,
 } from '@flotilla/api';
-import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import { OperatingError, messageOf, sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
 import { httpGet } from './http-get.ts';
 
-export interface CheckTarget {
+/** The means of reaching a container. */
+interface CheckOptions {
   readonly runtime: RuntimeService;
   readonly dial: NodeRuntime['dial'];
   readonly clock: Clock;
+}
+
+interface CheckRequest {
   readonly container: Container;
   readonly containerId: string;
   readonly podAddress: string;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
-  /** Default: the action is a probe. */
+}
+
+interface CheckTarget extends CheckOptions, CheckRequest {
+  /** True for a lifecycle hook. Default: a probe. */
   readonly isHook?: boolean;
 }
 
-/** An outcome, not an error: what a failing check says, or what is odd about a successful one. */
+/** A failed check is an outcome, not an error. */
 export type CheckResult =
   | { readonly success: true; readonly warning?: string }
   | { readonly success: false; readonly message: string };
@@ -34,13 +41,25 @@ export type CheckResult =
 /** The output of a command is read up to here, for messages. */
 const outputMaxBytes = 10 * 1024;
 
+export type RunHook = (hook: LifecycleHandler, request: CheckRequest) => Promise<CheckResult>;
+
+/** Runs postStart and preStop hooks: the action of a probe, or a sleep. */
+export function hookRunner(options: CheckOptions): RunHook {
+  return async (hook, request) => {
+    if (!hook.sleep) return check(hook, { ...request, ...options, isHook: true });
+    await sleep(options.clock, Math.min(hook.sleep.seconds * 1000, request.timeoutMs), request.signal);
+    return { success: true };
+  };
+}
+
+/** Runs the action of a probe once. Never rejects. */
 export async function check(action: Partial<Probe> & LifecycleHandler, target: CheckTarget): Promise<CheckResult> {
   try {
     if (action.httpGet) return await checkHttp(action.httpGet, target);
     if (action.tcpSocket) return await checkTcp(action.tcpSocket, target);
     if (action.exec) return await checkExec(action.exec.command ?? [], target);
     if (action.grpc) return await checkGrpc(action.grpc, target);
-    return { success: false, message: 'the probe or hook names nothing to do' };
+    return { success: false, message: 'the probe or hook has no handler' };
   } catch (error) {
     return { success: false, message: messageOf(error) };
   }

@@ -9,7 +9,6 @@
 import type { Container, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
-import type { ContainerHealth, FatalProbe } from '../worker/plan.ts';
 import { check } from './check.ts';
 
 export interface ProbedContainer {
@@ -19,28 +18,41 @@ export interface ProbedContainer {
 }
 
 export interface Prober {
-  /** Begins to probe; no effect on a container that is probed already. */
+  /** Starts probing a container. Idempotent. */
   watch(probed: ProbedContainer): void;
-  /** Ends the probes of all containers but these. */
+  /** Stops probing all containers except these. */
   keep(containerIds: ReadonlySet<string>): void;
   healthOf(containerId: string): ContainerHealth;
   isReady(containerId: string): boolean;
-  /** The tries so far, over all starts of each container. */
+  /** Probe results so far, summed over the restarts of each container. */
   counts(): readonly ProbeCount[];
   /** Resolves when no probe runs any more. */
   close(): Promise<void>;
 }
 
-export interface ProberOptions {
+export interface ProberOptions extends ProbeListener {
   readonly runtime: RuntimeService;
   readonly dial: NodeRuntime['dial'];
   readonly clock: Clock;
+}
+
+export interface ProbeListener {
   /** A container's health or readiness changed. */
   changed(): void;
-  /** Called when a try has failed, with a message for the pod's owner. */
+  /** A probe failed. Called at most once per period. */
   failed(container: Container, kind: ProbeKind, message: string): void;
-  /** A try succeeded in a way that its owner may not have meant. */
+  /** A probe succeeded with a warning, e.g. on a redirect that it did not follow. */
   warned(container: Container, kind: ProbeKind, message: string): void;
+}
+
+/** A probe whose failure restarts the container. */
+export type FatalProbe = 'Liveness' | 'Startup';
+
+export interface ContainerHealth {
+  /** The startup probe, if any, has succeeded. */
+  readonly started: boolean;
+  /** The probe that has reached its failure threshold. */
+  readonly failure: FatalProbe | undefined;
 }
 
 export type ProbeKind = FatalProbe | 'Readiness';

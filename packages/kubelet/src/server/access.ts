@@ -85,7 +85,7 @@ export function createAccess(options: AccessOptions): Access {
     try {
       return await answer;
     } catch (error) {
-      logger.warn('the API server could not be asked about a client', { about: what, reason: messageOf(error) });
+      logger.warn('delegated authentication or authorization failed', { about: what, reason: messageOf(error) });
       throw new HttpProblem(500, `${what} error: ${messageOf(error)}`);
     }
   };

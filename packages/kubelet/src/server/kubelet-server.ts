@@ -1,6 +1,6 @@
 /**
- * The kubelet's HTTPS server: logs, health, usage and pods, and the way into containers. A client of this server can
- * run programs, so by default nothing is open: `access` identifies each client and checks its rights.
+ * The kubelet's HTTPS server: logs, health, usage and pods, and exec, attach and port forwarding. A client of this server can
+ * run programs, so by default nothing is open: `access` authenticates and authorizes each request.
  */
 import { createServer, type Server } from 'node:https';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -44,7 +44,7 @@ export interface KubeletTls {
   /** Undefined while the kubelet waits for its first certificate: until then every connection fails. */
   readonly cert: string | Buffer | undefined;
   readonly key: string | Buffer | undefined;
-  /** Signs the certificates of clients. */
+  /** Verifies client certificates. */
   readonly clientCa: string | Buffer;
 }
 
@@ -110,7 +110,7 @@ async function answer(
   } catch (error) {
     if (response.headersSent) {
       // The client has left, or the rest cannot be read. Cutting off the answer signals that.
-      if (codeOf(error) !== 'ABORT_ERR') options.logger.warn('a log broke off', { reason: messageOf(error) });
+      if (codeOf(error) !== 'ABORT_ERR') options.logger.warn('log stream interrupted', { reason: messageOf(error) });
       response.destroy();
       return;
     }
@@ -128,7 +128,7 @@ async function upgrade(options: KubeletServerOptions, asked: Upgrade): Promise<v
     await options.access.check(request);
     await answerUpgrade(options, asked);
   } catch (error) {
-    options.logger.debug('a connection into a pod ended', { url: request.url, reason: messageOf(error) });
+    options.logger.debug('streaming connection closed', { url: request.url, reason: messageOf(error) });
     if ((socket as TLSSocket).bytesWritten === before) refuseUpgrade(socket, error);
     else socket.destroy();
   }
@@ -176,6 +176,6 @@ function decode(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw new HttpProblem(400, `"${part}" is no valid part of a URL`);
+    throw new HttpProblem(400, `"${part}" is not a valid URL path segment`);
   }
 }

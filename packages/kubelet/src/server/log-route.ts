@@ -74,7 +74,7 @@ function parseQuery(query: URLSearchParams, nowMs: number): LogRequest {
   }
   const sinceTimeMs = sinceTime === null ? undefined : Date.parse(sinceTime);
   if (Number.isNaN(sinceTimeMs))
-    throw new HttpProblem(400, `"${sinceTime}" is no time; write it like 2026-11-20T23:08:22Z`);
+    throw new HttpProblem(400, `"${sinceTime}" is not an RFC 3339 time such as 2026-11-20T23:08:22Z`);
   const stream = streams[query.get('stream') ?? 'All'];
   if (stream === undefined) throw new HttpProblem(400, 'stream must be All, Stdout or Stderr');
   if (stream !== 'all' && query.get('tailLines') !== null) {
@@ -93,7 +93,6 @@ function parseQuery(query: URLSearchParams, nowMs: number): LogRequest {
 function count(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
-  if (!/^\d{1,15}$/.test(text))
-    throw new HttpProblem(400, `${name} must be a whole number of at least 0, not "${text}"`);
+  if (!/^\d{1,15}$/.test(text)) throw new HttpProblem(400, `${name} must be a non-negative integer, not "${text}"`);
   return Number(text);
 }

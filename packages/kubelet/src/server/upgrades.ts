@@ -1,6 +1,6 @@
 /**
- * Requests that become connections into a pod: `/exec` and `/attach` to a container, `/portForward` to a pod. A client asks for websockets or
- * for SPDY, and for a version of what is spoken over either.
+ * Serves the requests that upgrade to a stream: `/exec` and `/attach` for a container, `/portForward` for a pod. The
+ * client chooses WebSocket or SPDY, and negotiates a subprotocol.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -17,7 +17,7 @@ import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 import { startedContainers, type PodTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './streaming/command-channels.ts';
-import { forwardOverChannels, forwardOverSpdy, wantedPorts, type DialPort } from './streaming/port-forward.ts';
+import { forwardOverChannels, forwardOverSpdy, type DialPort } from './streaming/port-forward.ts';
 import { spdyChannels, spdyCommandProtocols } from './streaming/spdy-channels.ts';
 import { commandProtocols, websocketChannels } from './streaming/websocket-channels.ts';
 
@@ -133,4 +133,15 @@ export function refuseUpgrade(socket: Duplex, error: unknown): void {
   const text = messageOf(error);
   const fields = ['Connection: close', 'Content-Type: text/plain', `Content-Length: ${Buffer.byteLength(text)}`];
   socket.end(`${[`HTTP/1.1 ${status} Refused`, ...fields].join('\r\n')}\r\n\r\n${text}`);
+}
+
+/** One byte identifies the channel, and each port has two channels. */
+const portsMax = 128;
+
+/** @throws HttpProblem */
+function wantedPorts(query: URLSearchParams): readonly number[] {
+  const ports = query.getAll('ports').flatMap((list) => list.split(',').map(Number));
+  if (ports.length <= portsMax && ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535))
+    return ports;
+  throw new HttpProblem(400, `"ports" takes at most ${portsMax} numbers from 1 to 65535`);
 }

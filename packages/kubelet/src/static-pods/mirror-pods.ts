@@ -12,22 +12,22 @@ export interface MirrorPodsOptions {
   readonly client: ApiClient;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Undefined before the node is registered: its mirrors belong to it. */
+  /** The owner of the mirror pods. Undefined until the node is registered. */
   node(): Node | undefined;
-  /** The static pods of this node; undefined before their files were read. */
-  statics(): readonly Pod[] | undefined;
-  /** Returns the mirrors of static pods at the API server. */
+  /** Undefined until the manifests have been read. */
+  staticPods(): readonly Pod[] | undefined;
+  /** The node's mirror pods in the API server. */
   mirrors(): readonly Pod[];
 }
 
 export interface MirrorPods {
-  /** Checks the mirrors at once. */
-  look(): void;
+  /** Triggers a sync. */
+  resync(): void;
   /** Runs until the signal is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
 
-const lookEveryMs = 10_000;
+const resyncMs = 10_000;
 const retryMs = 1_000;
 
 export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
@@ -43,8 +43,8 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
     });
   };
 
-  const converge = async (statics: readonly Pod[], nodeUid: string, signal: AbortSignal): Promise<void> => {
-    const wanted = new Map(statics.map((pod) => [pod.metadata.uid ?? '', pod]));
+  const converge = async (staticPods: readonly Pod[], nodeUid: string, signal: AbortSignal): Promise<void> => {
+    const wanted = new Map(staticPods.map((pod) => [pod.metadata.uid ?? '', pod]));
     for (const mirror of options.mirrors()) {
       const uid = staticUidOf(mirror) ?? '';
       if (wanted.has(uid) && mirror.metadata.deletionTimestamp === undefined) wanted.delete(uid);
@@ -59,19 +59,19 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
   };
 
   return {
-    look: () => nudge.abort(),
+    resync: () => nudge.abort(),
     async run(signal) {
       while (!signal.aborted) {
         nudge = new AbortController();
         const uid = options.node()?.metadata.uid;
-        const statics = options.statics();
-        let delayMs = uid === undefined ? retryMs : lookEveryMs;
+        const staticPods = options.staticPods();
+        let delayMs = uid === undefined ? retryMs : resyncMs;
         try {
-          if (uid !== undefined && statics) await converge(statics, uid, signal);
+          if (uid !== undefined && staticPods) await converge(staticPods, uid, signal);
         } catch (error) {
           if (signal.aborted) return;
           delayMs = retryMs;
-          logger.warn('the mirrors of static pods could not be written', { reason: messageOf(error) });
+          logger.warn('failed to sync mirror pods', { reason: messageOf(error) });
         }
         await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
       }

@@ -1,6 +1,6 @@
 /**
- * Static pods: pods that files on the machine describe, such as those that the cluster needs in order to start. Each
- * file is one pod, in YAML or JSON. A changed file gives a new pod, and a deleted file ends its pod.
+ * Static pods: pods defined by manifest files on the node, such as those that the cluster needs in order to start. Each
+ * file holds one pod, in YAML or JSON. Changing a file replaces its pod, and deleting it terminates the pod.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
@@ -44,7 +44,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
         known.set(name, { text, pod: readStaticPod(text, options) });
         hasChanged = true;
       } catch (error) {
-        logger.error('a file describes no static pod', { file: join(directory, name), reason: messageOf(error) });
+        logger.error('invalid static pod manifest', { file: join(directory, name), reason: messageOf(error) });
       }
     }
     if (hasChanged) options.changed([...known.values()].flatMap(({ pod }) => pod ?? []));
@@ -55,7 +55,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
   }
 }
 
-/** @throws ApiError or Error with what is wrong */
+/** @throws ApiError or Error if the manifest is invalid */
 export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPodsOptions, 'nodeName' | 'clock'>): Pod {
   const { object } = decodeObject(pods, parse(text));
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);

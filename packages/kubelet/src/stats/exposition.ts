@@ -32,15 +32,15 @@ export function resourceMetrics(usage: NodeUsage): string {
       value: own.reduce((sum, one) => sum + value(one), 0),
       atMs,
     }));
-  const cpu = { type: 'counter', help: 'Processor time used, seconds' } as const;
-  const workingSet = { type: 'gauge', help: 'Memory that is in use, bytes' } as const;
+  const cpu = { type: 'counter', help: 'Cumulative CPU time consumed in seconds' } as const;
+  const workingSet = { type: 'gauge', help: 'Current working set in bytes' } as const;
   return expositionOf([
     { name: 'container_cpu_usage_seconds_total', ...cpu, samples: ofContainers(cpuSeconds) },
     { name: 'container_memory_working_set_bytes', ...workingSet, samples: ofContainers(workingSetBytes) },
     {
       name: 'container_start_time_seconds',
       type: 'gauge',
-      help: 'When the container started, seconds since 1970',
+      help: 'Start time of the container since the Unix epoch in seconds',
       samples: ofContainers(startSeconds),
     },
     { name: 'node_cpu_usage_seconds_total', ...cpu, samples: ofNode(Number(cpuNs) / 1e9) },
@@ -50,7 +50,7 @@ export function resourceMetrics(usage: NodeUsage): string {
     {
       name: 'resource_scrape_error',
       type: 'gauge',
-      help: '1 if the figures could not be read',
+      help: '1 if there was an error while getting the metrics',
       samples: [{ labels: {}, value: 0, atMs }],
     },
   ]);
@@ -75,7 +75,7 @@ export function cadvisorMetrics(usages: NodeUsage): string {
   return expositionOf([
     {
       name: 'container_cpu_usage_seconds_total',
-      help: 'Processor time used, seconds',
+      help: 'Cumulative CPU time consumed in seconds',
       type: 'counter',
       samples: containers.map((usage) => ({
         labels: { ...identityOf(usage), cpu: 'total' },
@@ -83,24 +83,32 @@ export function cadvisorMetrics(usages: NodeUsage): string {
         atMs: usage.atMs,
       })),
     },
-    gauge('container_last_seen', 'When the container was read, seconds since 1970', (usage) => usage.atMs / 1_000),
+    gauge(
+      'container_last_seen',
+      'Last time the container was seen, since the Unix epoch in seconds',
+      (usage) => usage.atMs / 1_000,
+    ),
     gauge('container_memory_rss', 'Anonymous and mapped memory, bytes', ({ rssBytes }) => rssBytes),
-    gauge('container_memory_working_set_bytes', 'Memory that is in use, bytes', workingSetBytes),
-    traffic('container_network_receive_bytes_total', 'Received by the pod, bytes', (one) => one.rx_bytes.value),
+    gauge('container_memory_working_set_bytes', 'Current working set in bytes', workingSetBytes),
+    traffic('container_network_receive_bytes_total', 'Cumulative count of bytes received', (one) => one.rx_bytes.value),
     traffic('container_network_receive_errors_total', 'Errors while receiving', (one) => one.rx_errors.value),
-    traffic('container_network_transmit_bytes_total', 'Sent by the pod, bytes', (one) => one.tx_bytes.value),
+    traffic(
+      'container_network_transmit_bytes_total',
+      'Cumulative count of bytes transmitted',
+      (one) => one.tx_bytes.value,
+    ),
     traffic('container_network_transmit_errors_total', 'Errors while sending', (one) => one.tx_errors.value),
     gauge('container_processes', 'Processes of the container', ({ processes }) => processes),
-    gauge('container_start_time_seconds', 'When the container started, seconds since 1970', startSeconds),
+    gauge('container_start_time_seconds', 'Start time of the container since the Unix epoch in seconds', startSeconds),
     {
       name: 'machine_cpu_cores',
-      help: 'Processors of the machine',
+      help: 'Number of logical CPU cores',
       type: 'gauge',
       samples: [{ labels: {}, value: availableParallelism(), atMs }],
     },
     {
       name: 'machine_memory_bytes',
-      help: 'Memory of the machine, bytes',
+      help: 'Amount of memory installed on the machine in bytes',
       type: 'gauge',
       samples: [{ labels: {}, value: machine.memory.capacity, atMs }],
     },

@@ -56,5 +56,7 @@ export function probeMetrics(counts: readonly PodProbeCount[]): string {
     labels: { container, namespace: pod.namespace, pod: pod.name, pod_uid: pod.uid, probe_type: kind, result },
     value: count,
   }));
-  return expositionOf([{ name: 'prober_probe_total', help: 'Tries of probes by result', type: 'counter', samples }]);
+  return expositionOf([
+    { name: 'prober_probe_total', help: 'Cumulative number of probes by result', type: 'counter', samples },
+  ]);
 }

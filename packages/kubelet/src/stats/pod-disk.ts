@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import type { StatsService } from '@flotilla/cri';
 import { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from '@flotilla/linux';
-import { podLogDirectory } from '../container/config/container-config.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {

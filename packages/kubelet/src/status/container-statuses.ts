@@ -1,4 +1,4 @@
-/** The API's status of each container, from what the runtime has of it. */
+/** Converts the runtime's state of a pod's containers to API container statuses. */
 import {
   timestamp,
   type Container,
@@ -22,11 +22,11 @@ export interface StatusSources {
   readonly view: PodView;
   /** Prefix of container ids: the runtime's name. */
   readonly runtimeName: string;
-  /** Why a container does not run now; the worker knows. */
+  /** Why a container is not running. */
   waitingOf(name: string): Waiting | undefined;
   isReady(containerId: string): boolean;
   isStarted(containerId: string): boolean;
-  /** Returns the present resources of a container. */
+  /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;
 }
 
@@ -45,10 +45,10 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
   const known = knownStatus(pod, container.name);
   const waiting = sources.waitingOf(container.name);
   const running = latest?.state === 'CONTAINER_RUNNING';
-  const image = latest?.madeFrom?.image ?? container.image ?? '';
+  const image = latest?.createdFrom?.image ?? container.image ?? '';
   const common = { name: container.name, image, imageID: latest?.imageRef ?? '' };
   if (!latest) {
-    // Records were lost, but the API knows how it ended.
+    // The runtime lost its records, but the API still has the terminated state.
     if (known?.state?.terminated && !waiting) return { ...known, ready: false };
     const state = { waiting: waiting ?? initialWaiting(pod, kind) };
     return { ...common, ready: false, started: false, restartCount: known?.restartCount ?? 0, state, lastState: {} };
@@ -106,6 +106,6 @@ function knownStatus(pod: Pod, name: string): ContainerStatus | undefined {
 
 function initialWaiting(pod: Pod, kind: ContainerKind): Waiting {
   if (kind === 'ephemeral') return { reason: 'ContainerCreating' };
-  const initialising = kind === 'init' || (pod.spec.initContainers ?? []).length > 0;
-  return { reason: initialising ? 'PodInitializing' : 'ContainerCreating' };
+  const initializing = kind === 'init' || (pod.spec.initContainers ?? []).length > 0;
+  return { reason: initializing ? 'PodInitializing' : 'ContainerCreating' };
 }

@@ -1,7 +1,6 @@
 /** The phase of a pod, from its containers' states, by Kubernetes' own rules. */
 import { type ContainerStatus, type Pod, restartsAfter } from '@flotilla/api';
-import { isSidecar } from '../worker/plan.ts';
-import { containerOf } from '../pod/pod-spec.ts';
+import { containerOf, isSidecar } from '../pod/pod-spec.ts';
 
 export type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
 
@@ -9,13 +8,13 @@ export interface PhaseInput {
   readonly pod: Pod;
   readonly init: readonly ContainerStatus[];
   readonly main: readonly ContainerStatus[];
-  /** The pod is being ended: nothing will be restarted. */
-  readonly ending: boolean;
+  /** The pod is being terminated, so nothing will be restarted. */
+  readonly terminating: boolean;
   /** A container was stopped for a restart, so its successful exit does not mean that its work is done. */
   readonly awaitsReplacement?: boolean;
 }
 
-export function phaseOf({ pod, init, main, ending, awaitsReplacement = false }: PhaseInput): PodPhase {
+export function phaseOf({ pod, init, main, terminating, awaitsReplacement = false }: PhaseInput): PodPhase {
   const restarts = ({ name, state }: ContainerStatus): boolean => {
     const container = containerOf(pod, name);
     return (
@@ -27,18 +26,18 @@ export function phaseOf({ pod, init, main, ending, awaitsReplacement = false }: 
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
   const oneShot = init.filter(({ name }) => !sidecars.has(name));
   const initFailed = oneShot.some(
-    (status) => (status.state?.terminated?.exitCode ?? 0) !== 0 && (ending || !restarts(status)),
+    (status) => (status.state?.terminated?.exitCode ?? 0) !== 0 && (terminating || !restarts(status)),
   );
-  const initialised =
+  const initialized =
     oneShot.every(({ state }) => state?.terminated?.exitCode === 0) && sidecarsStarted(init, sidecars);
 
   if (initFailed) return 'Failed';
   const ran = main.filter(({ state, lastState }) => state?.running || state?.terminated || lastState?.terminated);
-  if (!initialised && ran.length === 0) return ending ? 'Failed' : 'Pending';
-  if (ran.length < main.length && !ending) return 'Pending';
+  if (!initialized && ran.length === 0) return terminating ? 'Failed' : 'Pending';
+  if (ran.length < main.length && !terminating) return 'Pending';
   if (main.some(({ state }) => state?.running)) return 'Running';
   const ended = main.map(({ state }) => state?.terminated?.exitCode);
-  if (ending) return ended.every((code) => code === 0) ? 'Succeeded' : 'Failed';
+  if (terminating) return ended.every((code) => code === 0) ? 'Succeeded' : 'Failed';
   if (awaitsReplacement || ended.includes(undefined) || main.some(restarts)) return 'Running';
   return ended.every((code) => code === 0) ? 'Succeeded' : 'Failed';
 }

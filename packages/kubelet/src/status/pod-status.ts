@@ -1,4 +1,4 @@
-/** The whole status of a pod as its kubelet reports it. Pure; conditions of others are not touched. */
+/** Computes the status that the kubelet reports for a pod. Pure; conditions that others own are left alone. */
 import {
   timestamp,
   type ContainerStatus,
@@ -8,22 +8,32 @@ import {
   qosClassOf,
 } from '@flotilla/api';
 import { containerStatuses, type StatusSources } from './container-statuses.ts';
-import type { ResizeCondition } from '../container/resizer.ts';
 import { phaseOf, type PodPhase } from './phase.ts';
-import { attemptsOf, readySandbox } from '../pod/pod-view.ts';
-import { isSidecar } from '../worker/plan.ts';
-import type { PodFailure } from '../worker/surroundings.ts';
+import { attemptsOf, readySandbox, type PodView } from '../pod/pod-view.ts';
+import { isSidecar } from '../pod/pod-spec.ts';
+import type { PodFailure } from '../pod/pod-events.ts';
 
-export interface PodStatusInput extends StatusSources {
+/** Where a pod stands, as its worker sees it. */
+export interface PodProgress {
+  readonly pod: Pod;
+  readonly view: PodView;
+  readonly terminating: boolean;
+  /** Set if the kubelet itself rejected or killed the pod. */
+  readonly failure: PodFailure | undefined;
+}
+
+export interface ResizeCondition {
+  readonly type: 'PodResizePending' | 'PodResizeInProgress';
+  readonly reason: string;
+  readonly message: string;
+}
+
+export interface PodStatusInput extends PodProgress, StatusSources {
   readonly hostAddresses: readonly string[];
   readonly nowMs: number;
-  readonly ending: boolean;
-  /** The kubelet itself gave the pod up. */
-  readonly failure: PodFailure | undefined;
-  /** Whether a container was stopped to be started anew. Default: none was. */
-  readonly isReplaced?: (containerId: string) => boolean;
-  /** The reason why the pod does not have its wanted resources yet. */
-  readonly resize?: ResizeCondition | undefined;
+  /** Whether a container was stopped in order to be restarted. */
+  isReplaced(containerId: string): boolean;
+  readonly resize: ResizeCondition | undefined;
 }
 
 export function podStatusOf(input: PodStatusInput): PodStatus {
@@ -54,19 +64,17 @@ export function podStatusOf(input: PodStatusInput): PodStatus {
 
 /** Phase and reason. They never change once the pod has reached a final phase. */
 function verdictOf(
-  { pod, view, failure, ending, isReplaced }: PodStatusInput,
+  { pod, view, failure, terminating, isReplaced }: PodStatusInput,
   statuses: Pick<Findings, 'init' | 'main'>,
 ): { readonly phase: PodPhase; readonly reason?: string | undefined; readonly message?: string | undefined } {
   const { phase, reason, message } = pod.status ?? {};
   if (phase === 'Succeeded' || phase === 'Failed') return { phase, reason, message };
   const isRunning = statuses.main.some(({ state }) => state?.running);
-  const awaitsReplacement = statuses.main.some(
-    ({ name }) => isReplaced?.(attemptsOf(view, name)[0]?.id ?? '') === true,
-  );
+  const awaitsReplacement = statuses.main.some(({ name }) => isReplaced(attemptsOf(view, name)[0]?.id ?? ''));
   return {
     reason: failure?.reason,
     message: failure?.message,
-    phase: failure && !isRunning ? 'Failed' : phaseOf({ pod, ending, awaitsReplacement, ...statuses }),
+    phase: failure && !isRunning ? 'Failed' : phaseOf({ pod, terminating, awaitsReplacement, ...statuses }),
   };
 }
 
@@ -90,7 +98,7 @@ function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[]
   const containersReady = containersReadyOf(findings, pod);
   const verdicts: readonly (readonly [string, Verdict])[] = [
     ['PodReadyToStartContainers', { holds: findings.sandboxReady }],
-    ['Initialized', initialisedOf(findings, pod)],
+    ['Initialized', initializedOf(findings, pod)],
     ['Ready', containersReady.holds ? gatesOf(pod) : containersReady],
     ['ContainersReady', containersReady],
     ['PodScheduled', holds],
@@ -109,7 +117,7 @@ function disruption({ message }: PodFailure): readonly [string, Verdict] {
   return ['DisruptionTarget', { holds: true, reason: 'TerminationByKubelet', message }];
 }
 
-function initialisedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
+function initializedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
   // A regular container that runs or has run proves that the pod is initialized.
   if (main.some(({ state, lastState }) => state?.running || lastState?.terminated)) return holds;
@@ -132,7 +140,7 @@ function containersReadyOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   return { holds: false, reason: 'ContainersNotReady', message: `containers with unready status: [${names}]` };
 }
 
-/** Conditions that others must set before the pod counts as ready. */
+/** Readiness gates: conditions that others must set before the pod is ready. */
 function gatesOf(pod: Pod): Verdict {
   const conditions = new Map((pod.status?.conditions ?? []).map(({ type, status }) => [type, status]));
   const missing = (pod.spec.readinessGates ?? []).filter(

@@ -1,6 +1,6 @@
 /**
- * Writes pod statuses to the API server: the newest of each pod, only what changed, and again until it is there. A
- * patch names the pod's uid, so that it never changes a newer pod of the same name.
+ * Writes pod statuses to the API server: only the latest of each pod, as a patch, retried until it succeeds. The
+ * patch carries the pod's UID, so that it never changes a newer pod of the same name.
  */
 import { deepEqual, pods, type Pod, type PodStatus } from '@flotilla/api';
 import {
@@ -20,18 +20,18 @@ export interface StatusManager {
   start(group: TaskGroup): void;
   /** Makes sure that `status` reaches the API server. Writes it again if another writer has changed it. */
   set(pod: Pod, status: PodStatus): void;
-  /** The pod with the status that the API server answered last, if that is newer than the informer's. */
+  /** The pod with the status from the API server's last response, if that is newer than the informer's. */
   newest(pod: Pod): Pod;
-  /** Resolves when what was set last is written, or the pod is gone, or the signal is aborted. */
+  /** Resolves when the latest status is written, or the pod is gone, or the signal is aborted. */
   delivered(pod: Pod, signal: AbortSignal): Promise<void>;
   forget(uid: string): void;
 }
 
-/** Invariant: `answer` is a response to a patch of ours, never older than the one before. */
+/** Invariant: `response` is a response to a patch of ours, never older than the one before. */
 interface Entry {
   readonly pod: Pod;
   readonly wanted: PodStatus;
-  readonly answer: Pod | undefined;
+  readonly response: Pod | undefined;
   readonly delivered: boolean;
 }
 
@@ -49,9 +49,10 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     waiters.delete(uid);
   };
   const newest = (pod: Pod): Pod => {
-    const answer = entries.get(identityOf(pod).uid)?.answer;
-    if (!answer || revisionOf(answer.metadata.resourceVersion) <= revisionOf(pod.metadata.resourceVersion)) return pod;
-    return { ...pod, status: answer.status };
+    const response = entries.get(identityOf(pod).uid)?.response;
+    if (!response || revisionOf(response.metadata.resourceVersion) <= revisionOf(pod.metadata.resourceVersion))
+      return pod;
+    return { ...pod, status: response.status };
   };
   const send = async ({ pod, wanted }: Entry, signal: AbortSignal): Promise<Pod | undefined> => {
     const { namespace, name, uid } = identityOf(pod);
@@ -64,11 +65,11 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     const entry = entries.get(uid);
     if (!entry) return settle(uid);
     try {
-      const answer = await send(entry, signal);
+      const response = await send(entry, signal);
       const current = entries.get(uid);
       if (!current) return settle(uid);
       const delivered = current.wanted === entry.wanted;
-      entries.set(uid, { ...current, answer: answer ?? current.answer, delivered });
+      entries.set(uid, { ...current, response: response ?? current.response, delivered });
       if (delivered) settle(uid);
     } catch (error) {
       if (!isNotFound(error)) throw error;
@@ -85,9 +86,9 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     set(pod, wanted) {
       const { uid } = identityOf(pod);
       const before = entries.get(uid);
-      // The first start time stays. A second one, drawn before the first was written, could take turns with it for ever.
+      // The first start time stays. A second one, taken before the first was written, could flap with it forever.
       const startTime = before?.wanted.startTime ?? wanted.startTime;
-      entries.set(uid, { pod, wanted: { ...wanted, startTime }, answer: before?.answer, delivered: false });
+      entries.set(uid, { pod, wanted: { ...wanted, startTime }, response: before?.response, delivered: false });
       queue.add(uid);
     },
     newest,
@@ -111,7 +112,7 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
 type Conditions = NonNullable<PodStatus['conditions']>;
 
 interface StatusChange {
-  /** Undefined for a static pod, because its mirror has another uid. */
+  /** Undefined for a static pod, because its mirror pod has a different UID. */
   readonly uid: string | undefined;
   readonly before: PodStatus;
   readonly wanted: PodStatus;
@@ -138,22 +139,22 @@ function statusPatch({ uid, before: old, wanted }: StatusChange): Patch | undefi
  */
 function patched(field: string, value: unknown, before: unknown): unknown {
   if (field === 'conditions') {
-    const over = overConditions(before, value).map((type) => ({ type, $patch: 'delete' }));
-    return [...withRemovals(value), ...over];
+    const stale = staleConditions(before, value).map((type) => ({ type, $patch: 'delete' }));
+    return [...withRemovals(value), ...stale];
   }
   return field === 'podIPs' || field === 'hostIPs' ? [{ $patch: 'replace' }, ...(value as readonly unknown[])] : value;
 }
 
-/** Conditions that a pod has only as long as they hold. */
-const passing: readonly string[] = ['PodResizePending', 'PodResizeInProgress'];
+/** Conditions that are removed, rather than set to False, when they no longer hold. */
+const transient: readonly string[] = ['PodResizePending', 'PodResizeInProgress'];
 
-function overConditions(before: unknown, value: unknown): readonly string[] {
+function staleConditions(before: unknown, value: unknown): readonly string[] {
   const typesOf = (list: unknown): string[] => ((list ?? []) as Conditions).map(({ type }) => type);
   const current = typesOf(value);
-  return typesOf(before).filter((type) => passing.includes(type) && !current.includes(type));
+  return typesOf(before).filter((type) => transient.includes(type) && !current.includes(type));
 }
 
-/** Merged by type, a condition keeps what a patch leaves out: `null` takes it away. */
+/** Merged by type, a condition keeps what a patch leaves out: `null` removes it. */
 function withRemovals(conditions: unknown): readonly unknown[] {
   return (conditions as Conditions).map((one) => ({
     ...one,
@@ -164,7 +165,7 @@ function withRemovals(conditions: unknown): readonly unknown[] {
 
 function sameField(field: string, before: unknown, value: unknown): boolean {
   if (field !== 'conditions') return deepEqual(before, value);
-  if (overConditions(before, value).length > 0) return false;
+  if (staleConditions(before, value).length > 0) return false;
   const known = new Map(((before ?? []) as Conditions).map((one) => [one.type, one]));
   return (value as Conditions).every((one) => {
     const old = known.get(one.type);

@@ -44,5 +44,5 @@ export async function prepareClaim({ client, namespace, claim, owner, signal }: 
   const { hostPath, local } = volume.spec;
   if (hostPath) return { path: prepareHostPath(hostPath), takesGroup: false };
   if (local) return { path: realpathSync(prepareHostPath({ path: local.path, type: 'Directory' })), takesGroup: true };
-  throw new OperatingError('VOLUME_UNSUPPORTED', `the volume ${name} is no path of this machine`);
+  throw new OperatingError('VOLUME_UNSUPPORTED', `the volume ${name} is neither a hostPath nor a local volume`);
 }

@@ -18,7 +18,7 @@ export function prepareEmptyDir({ medium = '' }: EmptyDirVolumeSource, place: Em
   const path = join(directories.onDisk, uid, 'volumes', name);
   if (medium === '') return existsSync(path) ? realpathSync(path) : makeOpenDirectory(path);
   if (medium !== 'Memory') {
-    throw new OperatingError('VOLUME_UNSUPPORTED', `this kubelet has no empty directories of medium ${medium}`);
+    throw new OperatingError('VOLUME_UNSUPPORTED', `emptyDir medium ${medium} is not supported`);
   }
   const target = join(directories.inMemory(), uid, name);
   if (existsSync(target) && existsSync(path)) return target;

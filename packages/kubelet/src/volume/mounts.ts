@@ -5,7 +5,7 @@ import type { Container, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount, MountPropagation } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
-import { expand } from '../pod/expand.ts';
+import { expand } from '../pod/pod-spec.ts';
 import type { VolumePaths } from './pod-volumes.ts';
 import { projectionOf } from './projection.ts';
 import { insideVolume, prepareSubPath, resolveInVolume } from './sub-path.ts';
@@ -46,7 +46,7 @@ export function mountsOf(container: Container, { pod, volumes, volumeImages, var
       };
     }
     const directory = volumes.get(name);
-    if (directory === undefined) throw new OperatingError('CONTAINER_CONFIG', `there is no volume "${name}"`);
+    if (directory === undefined) throw new OperatingError('CONTAINER_CONFIG', `cannot find volume "${name}"`);
     const source =
       within === '' ? { host_path: directory } : { host_path: prepareSubPath(directory, within), is_sub_path: true };
     const propagation = propagations[mountPropagation];

@@ -47,7 +47,7 @@ export function openPodDirectories({ onDisk, nodeName, isPassable }: PodDirector
     onDisk,
     inMemory() {
       if (!existsSync(sharedMemory)) {
-        throw new OperatingError('VOLUME_UNSUPPORTED', 'this machine has no directories in memory');
+        throw new OperatingError('VOLUME_UNSUPPORTED', `emptyDir medium Memory needs ${sharedMemory}`);
       }
       if (memory === undefined || !isOwnDirectory(memory)) memory = mkdtempSync(join(sharedMemory, prefix));
       chmodSync(memory, mode);

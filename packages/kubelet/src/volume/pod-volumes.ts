@@ -1,43 +1,59 @@
 /**
- * The volumes of one pod as paths of the machine. They are made before its first container. While the pod runs, files that are made of objects
- * follow their objects, and tokens are renewed in time. All go with the pod.
+ * The volumes of one pod, as host paths. They are set up before its first container starts. While the pod runs,
+ * projected files follow their ConfigMaps and Secrets, and tokens are renewed before they expire.
  */
 import { join } from 'node:path';
 import type { Pod, ProjectedVolumeSource, Volume } from '@flotilla/api';
-import { revisionOf } from '@flotilla/api-client';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { revisionOf, type ApiClient } from '@flotilla/api-client';
+import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import type { FileOwners } from '@flotilla/cri';
 import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../pod/config-objects.ts';
+import type { DownwardNode } from '../pod/downward-api.ts';
 import { identityOf } from '../pod/pod-identity.ts';
-import type { PodSurroundings } from '../worker/surroundings.ts';
 import { writeFilesAtOnce } from './atomic-files.ts';
 import { claimOf, prepareClaim } from './claims.ts';
+import type { ConfigWatches } from './config-watches.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
 import { prepareHostPath } from './host-path.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
+import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionOf } from './projection.ts';
-import { createPodTokens } from './service-account-tokens.ts';
+import type { PodTokens } from './service-account-tokens.ts';
 
-/** Volume name → directory or file of the machine. */
+/** Volume name → host path. */
 export type VolumePaths = ReadonlyMap<string, string>;
 
 export interface PodVolumes {
-  /** May be repeated: what is there stays. @throws OperatingError `MOUNT_FAILED`, whose message names the volume */
+  /** Idempotent. @throws OperatingError `MOUNT_FAILED`, whose message names the volume */
   prepare(pod: Pod, signal: AbortSignal): Promise<VolumePaths>;
   /**
-   * Brings files up to date that are made of objects. @returns when to do so again if nothing happens, milliseconds.
+   * Updates the projected files. @returns the milliseconds until the next token renewal
    * @throws OperatingError `MOUNT_FAILED`; the files then stay as they are
    */
   refresh(pod: Pod, signal: AbortSignal): Promise<number>;
   close(): void;
 }
 
-/** An object that files are made of. */
+export interface PodVolumesOptions {
+  readonly client: ApiClient;
+  readonly configWatches: ConfigWatches;
+  readonly tokens: PodTokens;
+  readonly directories: PodDirectories;
+  /** Undefined if all containers run as one user. */
+  readonly fileOwners: FileOwners | undefined;
+  /** True if the runtime supports image volumes. */
+  readonly mountsImages: boolean;
+  readonly node: DownwardNode;
+  readonly clock: Clock;
+}
+
+/** A ConfigMap or Secret that is projected into a volume. */
 interface Followed {
-  /** As it was read last; undefined when it was absent. */
+  /** As last read; undefined if it did not exist. */
   current: ConfigObject | undefined;
   /** False before the first read, and after the watch has reported the object's deletion. */
   isRead: boolean;
-  /** The newest revision that its watch has told. */
+  /** The newest revision that its watch has reported. */
   seenRevision: number;
   leave(): void;
 }
@@ -47,9 +63,8 @@ function isStale({ current, isRead, seenRevision }: Followed): boolean {
 }
 
 /** @param changed called when `refresh` has work to do */
-export function createPodVolumes(surroundings: PodSurroundings, changed: () => void): PodVolumes {
-  const { client, clock, configWatches, fileOwners, node, podsDirectory, directories } = surroundings;
-  const tokens = createPodTokens(surroundings);
+export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
+  const { client, configWatches, tokens, directories, fileOwners, mountsImages, node, clock } = options;
   const objects = new Map<string, Followed>();
   /** Names of the volumes that were given to the pod's `fsGroup`. */
   const given = new Set<string>();
@@ -86,10 +101,10 @@ export function createPodVolumes(surroundings: PodSurroundings, changed: () => v
     { name, projection }: { readonly name: string; readonly projection: ProjectedVolumeSource },
     signal: AbortSignal,
   ): Promise<string> => {
-    const path = join(podsDirectory, identityOf(pod).uid, 'volumes', name);
+    const path = join(directories.onDisk, identityOf(pod).uid, 'volumes', name);
     const files = await projectedFiles(projection, {
       pod,
-      place: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
+      placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
       read: (object) => read(object, signal),
       token: (wanted) => tokens.get(pod, wanted, signal),
     });
@@ -128,7 +143,7 @@ export function createPodVolumes(surroundings: PodSurroundings, changed: () => v
     }
     if (emptyDir) return shared(prepareEmptyDir(emptyDir, { directories, uid, name }), { unlessGiven: true });
     const kind = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';
-    throw new OperatingError('VOLUME_UNSUPPORTED', `this kubelet has no ${kind} volumes`);
+    throw new OperatingError('VOLUME_UNSUPPORTED', `${kind} volumes are not supported`);
   };
 
   const named = async (name: string, signal: AbortSignal, path: Promise<string>): Promise<string> => {
@@ -147,8 +162,8 @@ export function createPodVolumes(surroundings: PodSurroundings, changed: () => v
       isWaiting = true;
       for (const volume of pod.spec.volumes ?? []) {
         const { name } = volume;
-        // The runtime mounts an image when it makes a container.
-        if (volume.image && surroundings.mountsImages) continue;
+        // The runtime mounts an image when it creates a container.
+        if (volume.image && mountsImages) continue;
         paths.set(name, await named(name, signal, prepareVolume(pod, volume, signal)));
       }
       isWaiting = false;

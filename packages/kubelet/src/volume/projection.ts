@@ -12,7 +12,7 @@ import type {
 } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../pod/config-objects.ts';
-import { fieldValue, resourceValue, type PodPlace } from '../pod/downward-api.ts';
+import { fieldValue, resourceValue, type PodPlacement } from '../pod/downward-api.ts';
 import { insideVolume } from './sub-path.ts';
 
 export interface VolumeFile {
@@ -27,7 +27,7 @@ export type VolumeFiles = ReadonlyMap<string, VolumeFile>;
 
 export interface ProjectionSources {
   readonly pod: Pod;
-  readonly place: PodPlace;
+  readonly placement: PodPlacement;
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
   token(wanted: NonNullable<VolumeProjection['serviceAccountToken']>): Promise<string>;
 }
@@ -76,7 +76,7 @@ async function filesOf(projection: VolumeProjection, sources: ProjectionSources)
     return [{ path: serviceAccountToken.path, bytes, ...tokenRights(sources.pod) }];
   }
   const kind = Object.keys(projection)[0] ?? 'unknown';
-  throw new OperatingError('VOLUME_UNSUPPORTED', `this kubelet has no source ${kind} of projected volumes`);
+  throw new OperatingError('VOLUME_UNSUPPORTED', `projected volume source ${kind} is not supported`);
 }
 
 /** The owner and mode of a token's file: if the pod sets a user or group for its files, nobody else may read the token. */
@@ -110,12 +110,12 @@ async function keysOf(
   });
 }
 
-function fieldFile(item: DownwardAPIVolumeFile, { pod, place }: ProjectionSources): ProjectedFile {
+function fieldFile(item: DownwardAPIVolumeFile, { pod, placement }: ProjectionSources): ProjectedFile {
   const { path, mode, fieldRef, resourceFieldRef } = item;
   const text = fieldRef
-    ? fieldValue(pod, fieldRef.fieldPath, place)
+    ? fieldValue(pod, fieldRef.fieldPath, placement)
     : resourceFieldRef
-      ? resourceValue(pod, resourceFieldRef, { place })
+      ? resourceValue(pod, resourceFieldRef, { placement })
       : '';
   return { path, mode, bytes: Buffer.from(text) };
 }

@@ -8,7 +8,7 @@ import { type Clock, type Logger, type Randomness, OperatingError, isRecord, mes
 import { identityOf } from '../pod/pod-identity.ts';
 
 export interface PodTokens {
-  /** @throws OperatingError `TOKEN_REFUSED` when there is none, and none can be had */
+  /** @throws OperatingError `TOKEN_REFUSED` if there is no valid token and the request fails */
   get(pod: Pod, wanted: ServiceAccountTokenProjection, signal: AbortSignal): Promise<string>;
   /** When the next token is due, by the wall clock; Infinity without tokens. */
   renewAtMs(): number;
@@ -30,7 +30,7 @@ interface Token {
 const longestUseMs = 24 * 3600_000;
 /** A random delay, so that pods that started together do not renew together. */
 const jitterMaxMs = 10_000;
-/** After a refusal, the old token is used for this long before the next try, if it is still valid. */
+/** After a failed request, the old token is used for this long before the next try, if it is still valid. */
 const retryMs = 30_000;
 const defaultSeconds = 3600;
 
@@ -51,7 +51,7 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
         if (!known || nowMs >= known.expiresAtMs) {
           throw new OperatingError('TOKEN_REFUSED', `failed to fetch token: ${messageOf(error)}`, { cause: error });
         }
-        logger.warn('a token could not be renewed', { ...identityOf(pod), reason: messageOf(error) });
+        logger.warn('failed to renew a ServiceAccount token', { ...identityOf(pod), reason: messageOf(error) });
         tokens.set(key, { ...known, renewAtMs: nowMs + retryMs });
         return known.text;
       }
@@ -60,7 +60,7 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
   };
 }
 
-interface TokenWish {
+interface TokenRequest {
   readonly pod: Pod;
   readonly wanted: ServiceAccountTokenProjection;
   readonly signal: AbortSignal;
@@ -68,7 +68,7 @@ interface TokenWish {
 
 async function requestToken(
   { client, clock, randomness }: PodTokensOptions,
-  { pod, wanted, signal }: TokenWish,
+  { pod, wanted, signal }: TokenRequest,
 ): Promise<Token> {
   const { namespace, name, uid } = identityOf(pod);
   const { audience = '', expirationSeconds = defaultSeconds } = wanted;

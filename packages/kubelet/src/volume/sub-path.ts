@@ -68,13 +68,13 @@ interface Opened {
 }
 
 /**
- * Opens a directory or a plain file of the volume for the time of `use`.
+ * Opens a directory or a regular file of the volume for the time of `use`.
  * @param path from `resolveInVolume`. @throws OperatingError `CONTAINER_CONFIG`, and Node's own errors
  */
 export function withOpened<T>(volume: string, path: string, use: (opened: Opened) => T): T {
   const found = lstatSync(path);
   if (!found.isFile() && !found.isDirectory()) {
-    throw new OperatingError('CONTAINER_CONFIG', `"${basename(path)}" is neither a plain file nor a directory`);
+    throw new OperatingError('CONTAINER_CONFIG', `"${basename(path)}" is neither a regular file nor a directory`);
   }
   // A pipe that takes the file's place just now must not block the kubelet.
   const fd = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
@@ -90,5 +90,5 @@ export function withOpened<T>(volume: string, path: string, use: (opened: Opened
 }
 
 function leadsOut(path: string): OperatingError {
-  return new OperatingError('CONTAINER_CONFIG', `the path "${path}" leads out of the volume by a link`);
+  return new OperatingError('CONTAINER_CONFIG', `the path "${path}" escapes the volume through a symlink`);
 }

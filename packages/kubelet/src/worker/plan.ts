@@ -1,25 +1,19 @@
 /**
- * The next steps of a pod: a pure function of the pod, what the runtime has of it, and the probes. The worker carries
- * out the plan and asks again.
+ * Computes a pod's next actions: a pure function of its spec, its state in the runtime, and the probe results. The
+ * worker executes the plan and asks again.
  *
- * Init containers run one after the other, each to its end; those with `restartPolicy: Always` (sidecars) are only
- * started, and kept running beside the others. A pod is over when no container runs or is to be restarted; sidecars do
+ * Init containers run sequentially, each to completion; those with `restartPolicy: Always` (sidecars) are only
+ * started, and kept running beside the others. A pod is finished when no container runs or is to be restarted; sidecars do
  * not count. Ephemeral containers are started once, and the pod does not wait for them.
  */
 import { type Container, type Pod, restartsAfter } from '@flotilla/api';
+import type { ContainerStart } from '../container/config/runtime-configs.ts';
+import { isSidecar } from '../pod/pod-spec.ts';
+import type { ContainerHealth, FatalProbe } from '../probe/prober.ts';
 import { attemptsOf, readySandbox, type ContainerView, type PodView } from '../pod/pod-view.ts';
 import type { RestartBackoff } from './restart-backoff.ts';
 
-export interface ContainerHealth {
-  /** The startup probe, if any, has succeeded. */
-  readonly started: boolean;
-  /** The probe that failed for good. */
-  readonly failure: FatalProbe | undefined;
-}
-
-export type FatalProbe = 'Liveness' | 'Startup';
-
-/** A container that runs and must be started anew: a probe failed for good, or the pod wants another image or size. */
+/** A running container that must be restarted: it failed a probe, or its image or resources changed. */
 export interface ContainerReplacement {
   readonly view: ContainerView;
   readonly why: FatalProbe | 'Image' | 'Resize';
@@ -35,44 +29,34 @@ export interface PlanInput {
   readonly nowMs: number;
 }
 
-export interface ContainerStart {
-  readonly container: Container;
-  readonly attempt: number;
-  /** Id of the container whose processes this one is to see. */
-  readonly targetId?: string;
-}
-
 export interface PodPlan {
-  /** Attempt of the sandbox to run before anything is started. */
+  /** If set, a sandbox with this attempt number must be created first. */
   readonly newSandbox: number | undefined;
   readonly starts: readonly ContainerStart[];
   readonly stops: readonly ContainerReplacement[];
   /** Container name → milliseconds until its restart. */
   readonly waits: ReadonlyMap<string, number>;
-  readonly over: boolean;
+  readonly finished: boolean;
 }
 
-const over: PodPlan = { newSandbox: undefined, starts: [], stops: [], waits: new Map(), over: true };
+const finished: PodPlan = { newSandbox: undefined, starts: [], stops: [], waits: new Map(), finished: true };
 
+/** Decides which containers of a pod to start, restart or leave in back-off. */
 export function planPod(input: PlanInput): PodPlan {
   const { pod, view } = input;
-  if (isOver(input)) return over;
+  if (isPodFinished(input)) return finished;
   const sandbox = readySandbox(view);
   const draft: Draft = { starts: [], stops: [], waits: new Map() };
   if (sandbox) draft.starts.push(...ephemeralStarts(input));
-  const initialised = planInit(input, { sandboxId: sandbox?.id, draft });
-  if (initialised) {
+  const initialized = planInit(input, { sandboxId: sandbox?.id, draft });
+  if (initialized) {
     for (const container of pod.spec.containers) {
-      if (!hasEnded(container, input)) planContainer(container, input, { sandboxId: sandbox?.id, draft });
+      if (!isDone(container, input)) planContainer(container, input, { sandboxId: sandbox?.id, draft });
     }
   }
   const lastAttempt = view.sandboxes[0]?.attempt ?? -1;
   const newSandbox = sandbox || draft.starts.length === 0 ? undefined : lastAttempt + 1;
-  return { newSandbox, ...draft, over: false };
-}
-
-export function isSidecar(container: Container): boolean {
-  return container.restartPolicy === 'Always';
+  return { newSandbox, ...draft, finished: false };
 }
 
 interface Draft {
@@ -86,17 +70,17 @@ interface PlanContext {
   readonly draft: Draft;
 }
 
-function isOver(input: PlanInput): boolean {
+function isPodFinished(input: PlanInput): boolean {
   const { pod } = input;
   const initFailed = (pod.spec.initContainers ?? []).some((container) => {
     const [latest] = attemptsOf(input.view, container.name);
-    return !isSidecar(container) && latest?.exitCode !== 0 && hasEnded(container, input);
+    return !isSidecar(container) && latest?.exitCode !== 0 && isDone(container, input);
   });
-  return initFailed || pod.spec.containers.every((container) => hasEnded(container, input));
+  return initFailed || pod.spec.containers.every((container) => isDone(container, input));
 }
 
 /** The container ran and is not to be started again. */
-function hasEnded(container: Container, { pod, view, isReplaced }: PlanInput): boolean {
+function isDone(container: Container, { pod, view, isReplaced }: PlanInput): boolean {
   const [latest] = attemptsOf(view, container.name);
   if (latest?.state !== 'CONTAINER_EXITED' || isReplaced?.(latest.id) === true) return false;
   return !restartsAfter(pod, container, latest.exitCode);
@@ -133,8 +117,8 @@ function planInit(input: PlanInput, context: PlanContext): boolean {
     }
     if (done && sandboxId !== undefined) continue;
     const [latest] = attemptsOf(view, container.name);
-    const finished = latest?.state === 'CONTAINER_EXITED' && latest.exitCode === 0 && latest.sandboxId === sandboxId;
-    if (finished) continue;
+    const succeeded = latest?.state === 'CONTAINER_EXITED' && latest.exitCode === 0 && latest.sandboxId === sandboxId;
+    if (succeeded) continue;
     planContainer(container, input, context);
     return false;
   }
@@ -147,7 +131,7 @@ function planContainer(container: Container, input: PlanInput, { sandboxId, draf
   const here = latest?.sandboxId === sandboxId && sandboxId !== undefined;
   if (latest?.state === 'CONTAINER_RUNNING' && here) {
     const { failure } = input.healthOf(latest.id);
-    const isOutdated = latest.madeFrom !== undefined && latest.madeFrom.image !== (container.image ?? '');
+    const isOutdated = latest.createdFrom !== undefined && latest.createdFrom.image !== (container.image ?? '');
     if (failure !== undefined) draft.stops.push({ view: latest, why: failure });
     else if (isOutdated) draft.stops.push({ view: latest, why: 'Image' });
     return;
@@ -163,7 +147,7 @@ function planContainer(container: Container, input: PlanInput, { sandboxId, draf
 /** If the runtime has lost its records, continues from the restart count in the API. */
 function nextAttempt({ pod, view }: PlanInput, name: string): number {
   const [latest] = attemptsOf(view, name);
-  // Made but never started: a kubelet died in between.
+  // Created but never started: a kubelet died in between.
   if (latest?.state === 'CONTAINER_CREATED') return latest.attempt;
   const statuses = [...(pod.status?.containerStatuses ?? []), ...(pod.status?.initContainerStatuses ?? [])];
   const known = statuses.find((status) => status.name === name && status.containerID !== undefined)?.restartCount ?? -1;

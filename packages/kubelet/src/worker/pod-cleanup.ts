@@ -1,52 +1,60 @@
-/** Removes what a pod no longer needs on the node: old containers while it runs, and everything at its end. */
+/** Removes what a pod no longer needs on the node: dead containers while it runs, and everything once it is gone. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
-import { removeLog } from '@flotilla/cri';
-import { podLogDirectory } from '../container/config/container-config.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { removeLog, type RuntimeService } from '@flotilla/cri';
+import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import { attemptsOf, readPodView } from '../pod/pod-view.ts';
-import type { PodSurroundings } from './surroundings.ts';
+import type { PodDirectories } from '../volume/pod-directories.ts';
 
-/** Two attempts of a container are kept: the newest, and the one before it for `logs --previous`. */
+export interface PodCleanup {
+  /** Keeps the newest containers with their logs, and the newest sandbox. */
+  removeDeadContainers(pod: Pod): Promise<void>;
+  /** Removes the pod's sandboxes, containers, volumes and logs. */
+  removePod(pod: Pod): Promise<void>;
+  /** Removes the volumes and logs of pods that were deleted while no kubelet ran. */
+  removeOrphanedFiles(isOrphan: (uid: string) => boolean): Promise<void>;
+}
+
+export interface PodCleanupOptions {
+  readonly runtime: RuntimeService;
+  readonly directories: PodDirectories;
+  readonly logsDirectory: string;
+}
+
+/** The newest attempt of a container, and the one before it for `logs --previous`. */
 const keptAttempts = 2;
 
-/** Keeps the newest containers with their logs, and the newest sandbox. */
-export async function removeOldContainers({ runtime, logsDirectory }: PodSurroundings, pod: Pod): Promise<void> {
-  const view = await readPodView(runtime, identityOf(pod).uid);
-  const names = new Set(view.containers.map(({ name }) => name));
-  for (const name of names) {
-    for (const { id, attempt, state } of attemptsOf(view, name).slice(keptAttempts)) {
-      if (state === 'CONTAINER_RUNNING') continue;
-      await runtime.removeContainer({ container_id: id });
-      removeLog(join(podLogDirectory(logsDirectory, pod), name, `${attempt}.log`));
-    }
-  }
-  const used = new Set(view.containers.map(({ sandboxId }) => sandboxId));
-  for (const { id, ready } of view.sandboxes.slice(1)) {
-    if (ready || !used.has(id)) await runtime.removePodSandbox({ pod_sandbox_id: id });
-  }
-}
-
-/** Removes everything of the pod: sandboxes, containers, volumes, logs. */
-export async function removePodFromNode(surroundings: PodSurroundings, pod: Pod): Promise<void> {
-  const { runtime, directories, logsDirectory } = surroundings;
-  const { uid } = identityOf(pod);
-  const { sandboxes } = await readPodView(runtime, uid);
-  for (const { id } of sandboxes) await runtime.removePodSandbox({ pod_sandbox_id: id });
-  await directories.remove(uid);
-  rmSync(podLogDirectory(logsDirectory, pod), { recursive: true, force: true });
-}
-
-/** Removes the volumes and logs of pods that went while no kubelet ran. */
-export async function removeOrphanedFiles(
-  { directories, logsDirectory }: PodSurroundings,
-  isOrphan: (uid: string) => boolean,
-): Promise<void> {
-  for (const uid of directories.uids()) if (isOrphan(uid)) await directories.remove(uid);
-  for (const name of existsSync(logsDirectory) ? readdirSync(logsDirectory) : []) {
-    // The name is `<namespace>_<pod>_<uid>`.
-    const [, , uid] = name.split('_');
-    if (uid !== undefined && isOrphan(uid)) rmSync(join(logsDirectory, name), { recursive: true, force: true });
-  }
+export function createPodCleanup({ runtime, directories, logsDirectory }: PodCleanupOptions): PodCleanup {
+  return {
+    async removeDeadContainers(pod) {
+      const view = await readPodView(runtime, identityOf(pod).uid);
+      for (const name of new Set(view.containers.map((container) => container.name))) {
+        for (const { id, attempt, state } of attemptsOf(view, name).slice(keptAttempts)) {
+          if (state === 'CONTAINER_RUNNING') continue;
+          await runtime.removeContainer({ container_id: id });
+          removeLog(join(podLogDirectory(logsDirectory, pod), name, `${attempt}.log`));
+        }
+      }
+      const used = new Set(view.containers.map(({ sandboxId }) => sandboxId));
+      for (const { id, ready } of view.sandboxes.slice(1)) {
+        if (ready || !used.has(id)) await runtime.removePodSandbox({ pod_sandbox_id: id });
+      }
+    },
+    async removePod(pod) {
+      const { uid } = identityOf(pod);
+      const { sandboxes } = await readPodView(runtime, uid);
+      for (const { id } of sandboxes) await runtime.removePodSandbox({ pod_sandbox_id: id });
+      await directories.remove(uid);
+      rmSync(podLogDirectory(logsDirectory, pod), { recursive: true, force: true });
+    },
+    async removeOrphanedFiles(isOrphan) {
+      for (const uid of directories.uids()) if (isOrphan(uid)) await directories.remove(uid);
+      for (const name of existsSync(logsDirectory) ? readdirSync(logsDirectory) : []) {
+        // The name is `<namespace>_<pod>_<uid>`.
+        const [, , uid] = name.split('_');
+        if (uid !== undefined && isOrphan(uid)) rmSync(join(logsDirectory, name), { recursive: true, force: true });
+      }
+    },
+  };
 }

@@ -1,49 +1,56 @@
 /**
- * Gives each pod of the node its worker, wakes workers for what happens in the runtime, and ends what the runtime has of pods that the
- * API server does not know: a restarted kubelet must not leave processes of pods that moved away.
+ * Runs one worker per pod, wakes workers on container events, and stops orphaned sandboxes: a restarted kubelet must not
+ * leave the processes of deleted pods running.
  */
 import { pods, timestamp, type Pod } from '@flotilla/api';
-import { createInformer, type Informer } from '@flotilla/api-client';
-import { messageOf, sleep, type TaskGroup } from '@flotilla/base';
-import type { PodProbeCount } from '../stats/own-metrics.ts';
-import { endSandbox } from './end-sandbox.ts';
-import { commanded, staticUidOf } from '../pod/pod-source.ts';
+import { createInformer, type ApiClient, type Informer } from '@flotilla/api-client';
+import { messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
+import type { KillRequest } from '../pod/pod-events.ts';
 import { identityOf, podUidLabel } from '../pod/pod-identity.ts';
-import { removeOrphanedFiles } from './pod-cleanup.ts';
-import { PodWorker, type PodNotice } from './pod-worker.ts';
-import type { PodSurroundings } from './surroundings.ts';
+import { fromApiServer, staticUidOf } from '../pod/pod-source.ts';
+import type { PodProbeCount } from '../stats/own-metrics.ts';
+import type { StatusManager } from '../status/status-manager.ts';
+import type { PodCleanup } from './pod-cleanup.ts';
+import { stopSandbox } from './pod-termination.ts';
+import type { PodWorker } from './pod-worker.ts';
 
 export interface PodDispatcher {
   start(group: TaskGroup): void;
-  /** The pods of the node, as the API server or their files describe them. */
-  readonly pods: readonly Pod[];
-  /** The static pods; undefined before the first `keepStatic`. */
-  readonly statics: readonly Pod[] | undefined;
-  /** The mirrors of static pods at the API server. */
-  readonly mirrors: readonly Pod[];
-  /** Sets the list of static pods. A pod that is no longer listed ends before another pod of its name starts. */
-  keepStatic(pods: readonly Pod[]): void;
-  /** Ends a pod as a failed one. Resolves when nothing of it runs any more. */
-  giveUp(pod: Pod, notice: PodNotice): Promise<void>;
-  /** How often the probes of all pods were tried. */
+  /** The node's pods, including static pods but not their mirror pods. */
+  list(): readonly Pod[];
+  /** Undefined before the first `setStaticPods`. */
+  staticPods(): readonly Pod[] | undefined;
+  mirrorPods(): readonly Pod[];
+  /** A static pod that is no longer listed terminates before another pod of the same name starts. */
+  setStaticPods(pods: readonly Pod[]): void;
+  /** Terminates a pod with phase Failed. Resolves when none of its containers runs any more. */
+  kill(pod: Pod, request: KillRequest): Promise<void>;
+  /** The probe results of all pods, for metrics. */
   probeCounts(): readonly PodProbeCount[];
   /** Stops all workers, not their pods. */
   close(): Promise<void>;
+}
+
+export interface PodDispatcherOptions {
+  readonly nodeName: string;
+  readonly client: ApiClient;
+  readonly runtime: RuntimeService;
+  readonly statuses: StatusManager;
+  readonly cleanup: PodCleanup;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  createWorker(pod: Pod): PodWorker;
+  /** A static pod or a mirror pod was added, changed or deleted. */
+  mirrorChanged(): void;
 }
 
 /** Like Kubernetes' housekeeping, but less often, because events handle the usual cases. */
 const housekeepingMs = 10_000;
 const orphanGraceSeconds = 1;
 
-export interface PodDispatcherOptions {
-  readonly nodeName: string;
-  /** The mirror of a static pod came, went or changed. */
-  mirrorChanged(): void;
-}
-
-export function createPodDispatcher(surroundings: PodSurroundings, options: PodDispatcherOptions): PodDispatcher {
-  const { nodeName, mirrorChanged } = options;
-  const { client, clock, logger, runtime, statuses } = surroundings;
+export function createPodDispatcher(options: PodDispatcherOptions): PodDispatcher {
+  const { nodeName, client, runtime, statuses, cleanup, clock, logger, createWorker, mirrorChanged } = options;
   const informer: Informer<Pod> = createInformer(client, pods, {
     fieldSelector: `spec.nodeName=${nodeName}`,
     clock,
@@ -57,7 +64,7 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
     const known = workers.get(uid);
     if (known) return known.worker.update(pod);
     if (closed) return;
-    const worker = new PodWorker(pod, surroundings);
+    const worker = createWorker(pod);
     const done = worker.run().finally(() => {
       workers.delete(uid);
       statuses.forget(uid);
@@ -66,54 +73,54 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
   };
 
   let statics: readonly Pod[] | undefined;
-  /** The end of each static pod that is being replaced, by namespace and name. */
-  const leaving = new Map<string, Promise<void>>();
-  const endStatic = (pod: Pod): void => {
+  /** The termination of each static pod that is being replaced, by namespace and name. */
+  const terminating = new Map<string, Promise<void>>();
+  const terminateStatic = (pod: Pod): void => {
     const { worker } = workers.get(identityOf(pod).uid) ?? {};
     if (!worker) return;
     worker.update({ ...pod, metadata: { ...pod.metadata, deletionTimestamp: timestamp(clock.wallMs()) } });
-    const end = worker.over.then(() => worker.vanish());
-    leaving.set(`${pod.metadata.namespace}/${pod.metadata.name}`, end);
+    const terminated = worker.terminated.then(() => worker.forget());
+    terminating.set(`${pod.metadata.namespace}/${pod.metadata.name}`, terminated);
   };
 
   /** A mirror pod starts no worker. It only receives the status of its static pod. */
-  const obey = (pod: Pod): void => {
+  const onChanged = (pod: Pod): void => {
     const uid = staticUidOf(pod);
-    if (uid === undefined) return dispatch(commanded(pod));
+    if (uid === undefined) return dispatch(fromApiServer(pod));
     workers.get(uid)?.worker.wake();
     mirrorChanged();
   };
-  const forget = (pod: Pod): void => {
+  const onDeleted = (pod: Pod): void => {
     const uid = staticUidOf(pod);
-    if (uid === undefined) return workers.get(identityOf(pod).uid)?.worker.vanish();
+    if (uid === undefined) return workers.get(identityOf(pod).uid)?.worker.forget();
     // The next mirror gets the whole status.
     statuses.forget(uid);
     mirrorChanged();
   };
 
-  /** Ends orphaned pods all at once, with a short grace period: nobody waits for their graceful end. */
-  const endOrphans = async (): Promise<void> => {
+  /** Stops all orphaned pods at once, with a short grace period: nobody is waiting for them. */
+  const stopOrphans = async (): Promise<void> => {
     const { items } = await runtime.listPodSandbox({});
     const known = new Set([...informer.list(), ...(statics ?? [])].map((pod) => identityOf(pod).uid));
     const orphans = items.filter(({ metadata }) => !known.has(metadata.uid) && !workers.has(metadata.uid));
     await Promise.all(
       orphans.map(async ({ id, metadata }) => {
-        logger.info('ending a pod that the API server does not have', {
+        logger.info('stopping an orphaned pod', {
           pod: metadata.name,
           namespace: metadata.namespace,
         });
-        await endSandbox(runtime, { sandboxId: id, graceSeconds: orphanGraceSeconds });
+        await stopSandbox(runtime, id, orphanGraceSeconds);
         await runtime.removePodSandbox({ pod_sandbox_id: id });
       }),
     );
-    // Before the files of static pods are read, nobody knows which of those pods are still wanted.
-    if (statics) await removeOrphanedFiles(surroundings, (uid) => !known.has(uid) && !workers.has(uid));
+    // Until the manifests are read, it is unknown which static pods are still wanted.
+    if (statics) await cleanup.removeOrphanedFiles((uid) => !known.has(uid) && !workers.has(uid));
   };
 
   const housekeep = async (signal: AbortSignal): Promise<void> => {
     await informer.waitForSync(signal);
     while (!signal.aborted) {
-      await endOrphans().catch((error: unknown) => logger.warn('housekeeping failed', { reason: messageOf(error) }));
+      await stopOrphans().catch((error: unknown) => logger.warn('housekeeping failed', { reason: messageOf(error) }));
       await sleep(clock, housekeepingMs, signal);
     }
   };
@@ -127,41 +134,37 @@ export function createPodDispatcher(surroundings: PodSurroundings, options: PodD
   return {
     start(group) {
       informer.onChange({
-        added: obey,
-        updated: (_old, pod) => obey(pod),
-        deleted: forget,
+        added: onChanged,
+        updated: (_old, pod) => onChanged(pod),
+        deleted: onDeleted,
       });
       informer.start(group);
       group.run('container events', followRuntime);
       group.run('housekeeping', housekeep);
     },
-    get pods() {
+    list() {
       return [
         ...informer
           .list()
           .filter((pod) => staticUidOf(pod) === undefined)
-          .map(commanded),
+          .map(fromApiServer),
         ...(statics ?? []),
       ];
     },
-    get statics() {
-      return statics;
-    },
-    get mirrors() {
-      return informer.list().filter((pod) => staticUidOf(pod) !== undefined);
-    },
-    keepStatic(next) {
+    staticPods: () => statics,
+    mirrorPods: () => informer.list().filter((pod) => staticUidOf(pod) !== undefined),
+    setStaticPods(next) {
       const uids = new Set(next.map((pod) => identityOf(pod).uid));
       const gone = (statics ?? []).filter((pod) => !uids.has(identityOf(pod).uid));
       statics = next;
-      gone.forEach(endStatic);
+      gone.forEach(terminateStatic);
       for (const pod of next) {
-        const before = leaving.get(`${pod.metadata.namespace}/${pod.metadata.name}`);
+        const before = terminating.get(`${pod.metadata.namespace}/${pod.metadata.name}`);
         void Promise.resolve(before).then(() => statics?.includes(pod) && dispatch(pod));
       }
       mirrorChanged();
     },
-    giveUp: async (pod, notice) => workers.get(identityOf(pod).uid)?.worker.giveUp(notice),
+    kill: async (pod, request) => workers.get(identityOf(pod).uid)?.worker.kill(request),
     probeCounts: () =>
       [...workers.values()].flatMap(({ worker }) =>
         worker.probeCounts.map((one) => ({ ...one, pod: worker.identity })),

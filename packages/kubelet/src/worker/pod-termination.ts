@@ -1,54 +1,41 @@
-/**
- * Ends all containers of a pod within one grace period: sidecars after the others, in the reverse order of their start.
- */
+/** Terminates pods: one pod gracefully, an orphaned sandbox without hooks, or everything on the node. */
 import type { Container, Pod } from '@flotilla/api';
-import { containersOf } from '../pod/pod-spec.ts';
+import { endAll, sleep, type Clock } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
-import { isSidecar } from './plan.ts';
 import { identityOf } from '../pod/pod-identity.ts';
+import { containersOf, isSidecar } from '../pod/pod-spec.ts';
 import { attemptsOf, readPodView } from '../pod/pod-view.ts';
-import type { PodSurroundings } from './surroundings.ts';
 
-export interface PodEnd {
-  /** Resolves when nothing of the pod runs any more. After a failure it may be called again. */
+export interface PodTermination {
+  /** Resolves when none of the pod's containers runs. It may be retried after a failure. */
   run(): Promise<void>;
   /** Shortens the remaining grace period to at most this many seconds. */
-  hurry(graceSeconds: number): void;
+  shorten(graceSeconds: number): void;
 }
 
-export interface PodEndRequest {
-  readonly pod: Pod;
-  readonly graceSeconds: number;
+export interface PodTerminationOptions {
+  readonly runtime: RuntimeService;
   readonly stops: ContainerStops;
+  readonly clock: Clock;
+  readonly graceSeconds: number;
 }
 
-/** Returns the grace period in the pod's spec. */
-export function graceSecondsOf({ spec }: Pod): number {
-  return spec.terminationGracePeriodSeconds ?? 30;
-}
-
-export function createPodEnd({ runtime, clock }: PodSurroundings, { pod, graceSeconds, stops }: PodEndRequest): PodEnd {
-  const { uid } = identityOf(pod);
-  let endsAtMs = clock.monotonicMs() + graceSeconds * 1000;
+/** Stops all containers within one grace period, which starts now. Sidecars stop last, in reverse start order. */
+export function createPodTermination(pod: Pod, options: PodTerminationOptions): PodTermination {
+  const { runtime, stops, clock } = options;
+  let deadlineMs = clock.monotonicMs() + options.graceSeconds * 1000;
 
   const stopAll = async (containers: readonly Container[]): Promise<void> => {
-    const view = await readPodView(runtime, uid);
+    const view = await readPodView(runtime, identityOf(pod).uid);
     const podAddress = view.sandboxes[0]?.address ?? '';
-    const remainingSeconds = Math.max(0, (endsAtMs - clock.monotonicMs()) / 1000);
+    const graceSeconds = Math.max(0, (deadlineMs - clock.monotonicMs()) / 1000);
     await Promise.all(
       containers.map(async (container) => {
         const running = attemptsOf(view, container.name).find(({ state }) => state === 'CONTAINER_RUNNING');
         if (!running) return;
         const message = `Stopping container ${container.name}`;
-        const request = {
-          pod,
-          container,
-          containerId: running.id,
-          podAddress,
-          graceSeconds: remainingSeconds,
-          message,
-        };
-        await stops.stop(request);
+        await stops.stop({ pod, container, containerId: running.id, podAddress, graceSeconds, message });
       }),
     );
   };
@@ -59,9 +46,47 @@ export function createPodEnd({ runtime, clock }: PodSurroundings, { pod, graceSe
       await stopAll(containersOf(pod).filter((container) => !sidecars.includes(container)));
       for (const sidecar of sidecars.reverse()) await stopAll([sidecar]);
     },
-    hurry(seconds) {
-      endsAtMs = Math.min(endsAtMs, clock.monotonicMs() + seconds * 1000);
-      stops.hurry(seconds);
+    shorten(seconds) {
+      deadlineMs = Math.min(deadlineMs, clock.monotonicMs() + seconds * 1000);
+      stops.shorten(seconds);
     },
   };
+}
+
+/** Stops a sandbox and its containers without running their hooks. */
+export async function stopSandbox(runtime: RuntimeService, sandboxId: string, graceSeconds: number): Promise<void> {
+  const { containers } = await runtime.listContainers({ filter: { pod_sandbox_id: sandboxId } });
+  await Promise.all(containers.map(({ id }) => runtime.stopContainer({ container_id: id, timeout: graceSeconds })));
+  await runtime.stopPodSandbox({ pod_sandbox_id: sandboxId });
+}
+
+export interface StopAllPodsOptions {
+  readonly runtime: RuntimeService;
+  readonly clock: Clock;
+  /** Shared by hooks and containers; whatever still runs after it is killed. */
+  readonly graceSeconds: number;
+  createStops(signal: AbortSignal): ContainerStops;
+  /** Frees the memory-backed volumes. */
+  freeMemory(): Promise<void>;
+}
+
+/** Stops `pods` and any orphaned sandbox, for a kubelet that must leave nothing behind. */
+export async function stopAllPods(pods: readonly Pod[], options: StopAllPodsOptions): Promise<void> {
+  const { runtime, clock, graceSeconds } = options;
+  const { items } = await runtime.listPodSandbox({});
+  const known = new Set(pods.map((pod) => identityOf(pod).uid));
+  const orphans = items.filter(({ metadata }) => !known.has(metadata.uid));
+  const done = new AbortController();
+  const stops = options.createStops(done.signal);
+  const stopped = Promise.allSettled([
+    ...pods.map((pod) => createPodTermination(pod, { runtime, stops, clock, graceSeconds }).run()),
+    ...orphans.map(({ id }) => stopSandbox(runtime, id, graceSeconds)),
+  ]);
+  await Promise.race([stopped, sleep(clock, graceSeconds * 1000, done.signal)]);
+  done.abort();
+  const killAll = async (): Promise<void> => {
+    await Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0)));
+  };
+  // The runtime fails if the cluster namespaces died with a killed `flotilla up`. Free the memory in that case too.
+  await endAll([killAll, options.freeMemory]);
 }

@@ -1,129 +1,158 @@
 /**
- * The worker of one pod: a loop that looks at the pod and at what the runtime has of it, and does what is missing. It
- * is the only one to touch the pod's containers; everything else only wakes it. Its states are those of `pod-state.ts`;
- * after a restart of the kubelet, a new worker starts in the first state and derives the rest from the pod and the
- * runtime.
+ * The worker of one pod: a loop that compares the pod's spec with its state in the runtime, and closes the gap. Only
+ * the worker touches the pod's containers; everything else just wakes it. A pod only moves forward, and may skip a state:
+ *
+ *     new → running → terminating → terminated
+ *
+ * After a kubelet restart, a new worker begins at `new` and derives the rest from the pod and the runtime. A terminated
+ * pod may stay in the API server for days, so its removal is tracked separately, as the `DesiredState`.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { isFinished, pods, type Container, type Pod } from '@flotilla/api';
-import { isConflict, isNotFound } from '@flotilla/api-client';
-import { createBackoff, messageOf, sleep, systemRandomness, timeoutSignal } from '@flotilla/base';
-import { createProber, type ProbeCount, type Prober } from '../probe/prober.ts';
-import { createPodVolumes, type PodVolumes } from '../volume/pod-volumes.ts';
-import { containerOf } from '../pod/pod-spec.ts';
-import { createContainerStops, type ContainerStops } from '../container/container-stops.ts';
-import { createContainerSync, type ContainerSync } from './container-sync.ts';
-import { createPodEnd, graceSecondsOf } from './pod-termination.ts';
-import { isStatic } from '../pod/pod-source.ts';
+import { isFinished, pods, type Container, type Pod, type PodStatus } from '@flotilla/api';
+import { isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
+import {
+  type Clock,
+  type Logger,
+  createBackoff,
+  messageOf,
+  sleep,
+  systemRandomness,
+  timeoutSignal,
+} from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
+import type { PodAdmission } from '../admission/admission.ts';
+import type { ContainerStops } from '../container/container-stops.ts';
+import type { KillRequest, PodFailure, RecordPodEvent } from '../pod/pod-events.ts';
 import { identityOf, type PodIdentity } from '../pod/pod-identity.ts';
-import { removeOldContainers, removePodFromNode } from './pod-cleanup.ts';
 import { withPodLimits } from '../pod/pod-limits.ts';
-import { wishOf, type PodState, type PodWish } from './pod-state.ts';
-import { podStatusOf } from '../status/pod-status.ts';
+import { isStatic } from '../pod/pod-source.ts';
+import { containerOf, graceSecondsOf } from '../pod/pod-spec.ts';
 import { readPodView, type PodView } from '../pod/pod-view.ts';
-import { createResizer, type Resizer } from '../container/resizer.ts';
-import { recordAbout, type PodFailure, type PodSurroundings } from './surroundings.ts';
-import { withLastWords } from '../pod/termination-message.ts';
+import type { ProbeCount, ProbeListener, Prober } from '../probe/prober.ts';
+import type { PodProgress } from '../status/pod-status.ts';
+import type { StatusManager } from '../status/status-manager.ts';
+import type { PodVolumes } from '../volume/pod-volumes.ts';
+import type { ContainerSync } from './container-sync.ts';
+import type { PodCleanup } from './pod-cleanup.ts';
+import { createPodTermination, type PodTermination } from './pod-termination.ts';
 
-/** A pod that vanished from the API server gets this long, as in Kubernetes' forced deletion. */
-const vanishedGraceSeconds = 1;
-/** Without any event, a worker checks again after this time, in case an event was missed. */
-const relistMs = 60_000;
-/** How long a deleted pod waits for its final status to get through. */
-const finalStatusMs = 10_000;
-
-/** The node's decision that a pod must end. */
-export interface PodNotice {
-  readonly failure: PodFailure;
-  /** The pod gets no more time than this, and no more than it asks for. */
-  readonly graceSeconds: number;
+export interface PodWorkerOptions {
+  readonly runtime: RuntimeService;
+  readonly client: ApiClient;
+  readonly admission: PodAdmission;
+  readonly statuses: StatusManager;
+  readonly cleanup: PodCleanup;
+  readonly recordEvent: RecordPodEvent;
+  /** True if a sync may have to pull images. */
+  readonly pullsImages: boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  createParts(worker: WorkerHandle): PodParts;
 }
+
+/** The parts that keep state for one pod. The worker owns them. */
+export interface PodParts {
+  readonly prober: Prober;
+  readonly stops: ContainerStops;
+  readonly volumes: PodVolumes;
+  readonly sync: ContainerSync;
+  statusOf(progress: PodProgress): PodStatus;
+}
+
+/** What a pod's parts may know of their worker. */
+export interface WorkerHandle {
+  /** Aborted when the worker stops. */
+  readonly stopped: AbortSignal;
+  /** Aborted when the worker stops or the pod must terminate: nothing may be started after that. */
+  readonly unwanted: AbortSignal;
+  readonly probeListener: ProbeListener;
+  wake(): void;
+  /** Reads the pod's state from the runtime and reports its status. */
+  reportStatus(): Promise<void>;
+}
+
+type PodState =
+  /** Not yet admitted or rejected. */
+  | { readonly name: 'new' }
+  /** Containers are started and restarted as the spec says. */
+  | { readonly name: 'running' }
+  /** Containers are being stopped. `failure` is set if the kubelet itself rejected or killed the pod. */
+  | { readonly name: 'terminating'; readonly failure: PodFailure | undefined; readonly termination: PodTermination }
+  /** Nothing runs, and the final status was reported. */
+  | { readonly name: 'terminated' };
+
+/** `remove`: terminate the pod, then delete it from the API server. `forget`: the API server no longer has it. */
+type DesiredState = 'run' | 'remove' | 'forget';
+
+/** The grace period of a force-deleted pod, as in Kubernetes. */
+const forceDeletedGraceSeconds = 1;
+/** A worker syncs at least this often, in case it missed an event. */
+const relistMs = 60_000;
+/** How long the removal of a deleted pod waits for its final status to be written. */
+const finalStatusTimeoutMs = 10_000;
 
 export class PodWorker {
   readonly identity: PodIdentity;
-  readonly #surroundings: PodSurroundings;
-  readonly #prober: Prober;
-  readonly #stops: ContainerStops;
-  readonly #volumes: PodVolumes;
-  readonly #resizer: Resizer;
-  readonly #sync: ContainerSync;
+  readonly #options: PodWorkerOptions;
+  readonly #parts: PodParts;
   readonly #stopped = new AbortController();
-  /** Aborted when the pod must end. After that nothing is started, and no postStart hook is awaited. */
+  /** Aborted when the pod must terminate. After that nothing is started, and no postStart hook is awaited. */
   readonly #unwanted = new AbortController();
   #pod: Pod;
-  #wish: PodWish = 'run';
+  #desired: DesiredState = 'run';
   #state: PodState = { name: 'new' };
-  /** The node itself wants the pod to end. */
-  #notice: PodNotice | undefined;
-  #tellOver: () => void = () => undefined;
-  readonly #over = new Promise<void>((resolve) => {
-    this.#tellOver = resolve;
+  #killRequest: KillRequest | undefined;
+  #resolveTerminated: () => void = () => undefined;
+  /** Resolves when none of the pod's containers runs any more, or the worker has stopped. */
+  readonly terminated = new Promise<void>((resolve) => {
+    this.#resolveTerminated = resolve;
   });
   /** Aborted to wake the worker. */
   #nudge = new AbortController();
 
-  constructor(pod: Pod, surroundings: PodSurroundings) {
+  constructor(pod: Pod, options: PodWorkerOptions) {
     this.#pod = pod;
     this.identity = identityOf(pod);
-    this.#surroundings = surroundings;
-    this.#prober = createProber({
-      runtime: surroundings.runtime,
-      dial: surroundings.dial,
-      clock: surroundings.clock,
-      changed: () => this.wake(),
-      failed: (container, kind, message) => this.#probeFailed(container, `${kind} probe failed: ${message}`),
-      warned: (_container, kind, warning) => {
-        const message = `${kind} probe warning: ${warning}`;
-        recordAbout(surroundings, this.#pod, { type: 'Warning', reason: 'ProbeWarning', message });
+    this.#options = options;
+    this.#parts = options.createParts({
+      stopped: this.#stopped.signal,
+      unwanted: AbortSignal.any([this.#stopped.signal, this.#unwanted.signal]),
+      probeListener: {
+        changed: () => this.wake(),
+        failed: (container, kind, message) => this.#probeFailed(container, `${kind} probe failed: ${message}`),
+        warned: (_container, kind, warning) => this.#warn('ProbeWarning', `${kind} probe warning: ${warning}`),
       },
-    });
-    this.#stops = createContainerStops(surroundings, this.#stopped.signal);
-    this.#volumes = createPodVolumes(surroundings, () => this.wake());
-    this.#resizer = createResizer(surroundings);
-    this.#sync = createContainerSync(surroundings, {
-      prober: this.#prober,
-      stops: this.#stops,
-      volumes: this.#volumes,
-      resizer: this.#resizer,
-      signal: AbortSignal.any([this.#stopped.signal, this.#unwanted.signal]),
       wake: () => this.wake(),
-      // Network policies keep an address closed until it is in a status, and a postStart hook may need the network.
-      sandboxMade: async () => this.#report(await this.#view()),
+      reportStatus: async () => this.#report(await this.#view()),
     });
     this.update(pod);
   }
 
-  /** The pod as the API server has it now. */
+  /** Takes the API server's latest version of the pod. */
   update(pod: Pod): void {
     this.#pod = withPodLimits(pod);
-    this.#want(wishOf(pod));
+    this.#setDesired(pod.metadata.deletionTimestamp === undefined ? 'run' : 'remove');
   }
 
   /** Called when the API server no longer has the pod. */
-  vanish(): void {
-    this.#want('forget');
+  forget(): void {
+    this.#setDesired('forget');
   }
 
   wake(): void {
     this.#nudge.abort();
   }
 
-  /** Ends the pod with the phase Failed. Resolves when none of its containers runs any more. */
-  giveUp(notice: PodNotice): Promise<void> {
-    this.#notice ??= notice;
-    this.#unwanted.abort();
-    if (this.#state.name === 'ending') this.#state.end.hurry(this.#graceSeconds());
+  /** Terminates the pod with phase Failed. Resolves like `terminated`. */
+  kill(request: KillRequest): Promise<void> {
+    this.#killRequest ??= request;
+    this.#interrupt();
     this.wake();
-    return this.#over;
-  }
-
-  /** Resolves when nothing of the pod runs any more. */
-  get over(): Promise<void> {
-    return this.#over;
+    return this.terminated;
   }
 
   get probeCounts(): readonly ProbeCount[] {
-    return this.#prober.counts();
+    return this.#parts.prober.counts();
   }
 
   /** Stops the worker, not the pod. */
@@ -132,9 +161,9 @@ export class PodWorker {
     this.wake();
   }
 
-  /** Resolves when the pod is gone from API server and node, or the worker was stopped. */
+  /** Resolves when the pod is gone from the API server and the node, or the worker was stopped. */
   async run(): Promise<void> {
-    const { clock, logger } = this.#surroundings;
+    const { clock, logger } = this.#options;
     const { signal } = this.#stopped;
     const retry = createBackoff({ initialMs: 200, maxMs: 30_000 }, systemRandomness);
     try {
@@ -156,22 +185,25 @@ export class PodWorker {
         await yieldTurn();
       }
     } finally {
-      this.#tellOver();
-      this.#volumes.close();
-      await this.#prober.close();
+      this.#resolveTerminated();
+      this.#parts.volumes.close();
+      await this.#parts.prober.close();
     }
   }
 
-  #want(wish: PodWish): void {
-    this.#wish = wish;
-    if (wish !== 'run') {
-      this.#unwanted.abort();
-      if (this.#state.name === 'ending') this.#state.end.hurry(this.#graceSeconds());
-    }
+  #setDesired(desired: DesiredState): void {
+    this.#desired = desired;
+    if (desired !== 'run') this.#interrupt();
     this.wake();
   }
 
-  /** One pass; how long until the next if nothing happens, milliseconds. */
+  /** Cancels pending starts, and applies the current grace period to a termination in progress. */
+  #interrupt(): void {
+    this.#unwanted.abort();
+    if (this.#state.name === 'terminating') this.#state.termination.shorten(this.#graceSeconds());
+  }
+
+  /** One iteration. Returns the milliseconds until the next one, unless the worker is woken earlier. */
   async #step(): Promise<number | 'gone'> {
     const state = this.#state;
     switch (state.name) {
@@ -179,160 +211,152 @@ export class PodWorker {
         await this.#admit();
         return 0;
       case 'running':
-        return this.#keepRunning();
-      case 'ending':
-        await this.#end(state);
+        return this.#sync();
+      case 'terminating':
+        await this.#terminate(state);
         return 0;
-      case 'ended':
-        return this.#wish === 'run' ? relistMs : this.#remove();
+      case 'terminated':
+        return this.#desired === 'run' ? relistMs : this.#remove();
     }
   }
 
   async #admit(): Promise<void> {
-    const isOver = this.#wish !== 'run' || isFinished(this.#pod);
-    const refusal = isOver ? undefined : await this.#surroundings.refusalOf(this.#pod, this.#stopped.signal);
-    if (refusal) this.#giveUp(refusal);
-    else if (isOver) this.#beginEnd(undefined);
+    if (this.#desired !== 'run' || isFinished(this.#pod)) return this.#beginTermination(undefined);
+    const rejection = await this.#options.admission.admit(this.#pod, this.#stopped.signal);
+    if (rejection) this.#fail(rejection);
     else this.#state = { name: 'running' };
   }
 
-  async #keepRunning(): Promise<number> {
-    if (this.#notice) {
-      this.#giveUp(this.#notice.failure);
+  async #sync(): Promise<number> {
+    if (this.#killRequest) {
+      this.#fail(this.#killRequest.failure);
       return 0;
     }
-    const untilOverdueMs = this.#untilOverdueMs();
-    if (this.#wish !== 'run' || isFinished(this.#pod)) {
-      this.#beginEnd(undefined);
+    const untilDeadlineMs = this.#untilActiveDeadlineMs();
+    if (this.#desired !== 'run' || isFinished(this.#pod)) {
+      this.#beginTermination(undefined);
       return 0;
     }
-    if (untilOverdueMs === 0) {
+    if (untilDeadlineMs === 0) {
       const message = 'Pod was active on the node longer than the specified deadline';
-      this.#giveUp({ reason: 'DeadlineExceeded', message });
+      this.#fail({ reason: 'DeadlineExceeded', message });
       return 0;
     }
     const view = await this.#view();
     // A pull may take minutes, so report the status first: the pod's owner is watching it.
-    if (this.#surroundings.images) this.#report(view);
-    const outcome = await this.#sync.run(this.#pod, view);
-    if (outcome === 'over') {
-      this.#beginEnd(undefined);
+    if (this.#options.pullsImages) this.#report(view);
+    const outcome = await this.#parts.sync.run(this.#pod, view);
+    if (outcome === 'finished') {
+      this.#beginTermination(undefined);
       return 0;
     }
     this.#report(await this.#view());
-    await removeOldContainers(this.#surroundings, this.#pod);
-    return Math.min(relistMs, untilOverdueMs, outcome.againMs, await this.#refreshVolumes());
+    await this.#options.cleanup.removeDeadContainers(this.#pod);
+    return Math.min(relistMs, untilDeadlineMs, outcome.resyncMs, await this.#refreshVolumes());
   }
 
-  /** Refreshes the volumes. One that fails keeps its files. Returns the milliseconds until the next try. */
+  /** A volume that fails to refresh keeps its files. Returns the milliseconds until the next refresh. */
   async #refreshVolumes(): Promise<number> {
     try {
-      return await this.#volumes.refresh(this.#pod, this.#stopped.signal);
+      return await this.#parts.volumes.refresh(this.#pod, this.#stopped.signal);
     } catch (error) {
-      const message = messageOf(error);
-      recordAbout(this.#surroundings, this.#pod, { type: 'Warning', reason: 'FailedMount', message });
+      this.#warn('FailedMount', messageOf(error));
       return relistMs;
     }
   }
 
-  #giveUp(failure: PodFailure): void {
-    const { reason, message } = failure;
-    recordAbout(this.#surroundings, this.#pod, { type: 'Warning', reason, message });
-    this.#beginEnd(failure);
+  #fail(failure: PodFailure): void {
+    this.#warn(failure.reason, failure.message);
+    this.#beginTermination(failure);
   }
 
-  #beginEnd(failure: PodFailure | undefined): void {
-    const request = { pod: this.#pod, graceSeconds: this.#graceSeconds(), stops: this.#stops };
-    this.#state = { name: 'ending', failure, end: createPodEnd(this.#surroundings, request) };
+  #beginTermination(failure: PodFailure | undefined): void {
+    const { runtime, clock } = this.#options;
+    const options = { runtime, clock, stops: this.#parts.stops, graceSeconds: this.#graceSeconds() };
+    this.#state = { name: 'terminating', failure, termination: createPodTermination(this.#pod, options) };
   }
 
-  async #end({ end, failure }: Extract<PodState, { name: 'ending' }>): Promise<void> {
-    const { runtime } = this.#surroundings;
-    await end.run();
+  async #terminate({ termination, failure }: Extract<PodState, { name: 'terminating' }>): Promise<void> {
+    const { runtime, cleanup } = this.#options;
+    await termination.run();
     if (this.#stopped.signal.aborted) return;
     const { sandboxes } = await readPodView(runtime, this.identity.uid);
     for (const { id } of sandboxes) await runtime.stopPodSandbox({ pod_sandbox_id: id });
     this.#report(await this.#view());
-    // The files that caused the shortage must not stay on the node's disk.
-    if (failure?.reason === 'Evicted') await removePodFromNode(this.#surroundings, this.#pod);
-    this.#state = { name: 'ended' };
-    this.#tellOver();
+    // The files that caused the disk pressure must not stay on the node.
+    if (failure?.reason === 'Evicted') await cleanup.removePod(this.#pod);
+    this.#state = { name: 'terminated' };
+    this.#resolveTerminated();
   }
 
   async #remove(): Promise<number | 'gone'> {
+    const { statuses, cleanup } = this.#options;
     const { signal } = this.#stopped;
-    // A status that the API server does not take must not keep the pod for ever.
-    const patience = AbortSignal.any([signal, timeoutSignal(finalStatusMs)]);
-    if (this.#wish === 'remove') await this.#surroundings.statuses.delivered(this.#pod, patience);
+    // A status that the API server rejects must not block the deletion forever.
+    const timeout = AbortSignal.any([signal, timeoutSignal(finalStatusTimeoutMs)]);
+    if (this.#desired === 'remove') await statuses.delivered(this.#pod, timeout);
     if (signal.aborted) return relistMs;
-    await removePodFromNode(this.#surroundings, this.#pod);
-    if (this.#wish === 'remove' && !isStatic(this.#pod)) await this.#deleteFromApi(signal);
-    return this.#wish === 'remove' ? relistMs : 'gone';
+    await cleanup.removePod(this.#pod);
+    if (this.#desired === 'remove' && !isStatic(this.#pod)) await this.#deleteFromApi(signal);
+    return this.#desired === 'remove' ? relistMs : 'gone';
   }
 
-  /** The worker's last step. The uid precondition protects a newer pod of the same name. */
+  /** The worker's last step. The UID precondition protects a newer pod of the same name. */
   async #deleteFromApi(signal: AbortSignal): Promise<void> {
     const { namespace, name, uid } = this.identity;
     try {
-      await this.#surroundings.client
+      await this.#options.client
         .resource(pods)
         .delete({ namespace, name }, { gracePeriodSeconds: 0, preconditions: { uid } }, { signal });
     } catch (error) {
-      // Gone, or another pod has the name now.
+      // Already deleted, or another pod has the name now.
       if (!isNotFound(error) && !isConflict(error)) throw error;
     }
   }
 
   /** Reads the runtime's view of the pod, and updates the probes to match it. */
   async #view(): Promise<PodView> {
-    const view = await readPodView(this.#surroundings.runtime, this.identity.uid);
+    const { prober } = this.#parts;
+    const view = await readPodView(this.#options.runtime, this.identity.uid);
     const running = view.containers.filter(({ state }) => state === 'CONTAINER_RUNNING');
-    this.#prober.keep(new Set(running.map(({ id }) => id)));
+    prober.keep(new Set(running.map(({ id }) => id)));
     for (const { id, name, sandboxId } of running) {
       const container = containerOf(this.#pod, name);
       const podAddress = view.sandboxes.find((sandbox) => sandbox.id === sandboxId)?.address ?? '';
-      if (container && this.#state.name === 'running') this.#prober.watch({ container, containerId: id, podAddress });
+      if (container && this.#state.name === 'running') prober.watch({ container, containerId: id, podAddress });
     }
     return view;
   }
 
   #report(view: PodView): void {
-    if (this.#wish === 'forget') return;
-    const { statuses, runtimeName, node, clock, podsDirectory } = this.#surroundings;
-    const status = podStatusOf({
-      pod: statuses.newest(this.#pod),
-      view: { ...view, containers: view.containers.map((one) => withLastWords(podsDirectory, this.#pod, one)) },
-      runtimeName,
-      hostAddresses: node.hostAddresses,
-      nowMs: clock.wallMs(),
-      ending: this.#state.name === 'ending',
-      failure: this.#state.name === 'ending' ? this.#state.failure : undefined,
-      waitingOf: (name) => this.#sync.waitingOf(name),
-      isReplaced: (id) => this.#sync.isReplaced(id),
-      isReady: (id) => this.#prober.isReady(id),
-      isStarted: (id) => this.#prober.healthOf(id).started,
-      resourcesOf: (one) => this.#resizer.resourcesOf(one),
-      resize: this.#resizer.condition,
-    });
-    statuses.set(this.#pod, status);
+    if (this.#desired === 'forget') return;
+    const { statuses } = this.#options;
+    const terminating = this.#state.name === 'terminating';
+    const failure = this.#state.name === 'terminating' ? this.#state.failure : undefined;
+    statuses.set(this.#pod, this.#parts.statusOf({ pod: statuses.newest(this.#pod), view, terminating, failure }));
   }
 
-  #untilOverdueMs(): number {
+  #untilActiveDeadlineMs(): number {
+    const { statuses, clock } = this.#options;
     const { activeDeadlineSeconds } = this.#pod.spec;
-    const startTime = this.#surroundings.statuses.newest(this.#pod).status?.startTime;
+    const startTime = statuses.newest(this.#pod).status?.startTime;
     if (activeDeadlineSeconds === undefined || startTime === undefined) return Infinity;
-    return Math.max(0, Date.parse(startTime) + activeDeadlineSeconds * 1000 - this.#surroundings.clock.wallMs());
+    return Math.max(0, Date.parse(startTime) + activeDeadlineSeconds * 1000 - clock.wallMs());
   }
 
   #graceSeconds(): number {
-    if (this.#wish === 'forget') return vanishedGraceSeconds;
+    if (this.#desired === 'forget') return forceDeletedGraceSeconds;
     const own = this.#pod.metadata.deletionGracePeriodSeconds ?? graceSecondsOf(this.#pod);
-    return Math.min(own, this.#notice?.graceSeconds ?? own);
+    return Math.min(own, this.#killRequest?.graceSeconds ?? own);
   }
 
   #probeFailed(container: Container, message: string): void {
     if (this.#state.name !== 'running') return;
-    recordAbout(this.#surroundings, this.#pod, { type: 'Warning', reason: 'Unhealthy', message });
-    this.#surroundings.logger.debug('a probe failed', { ...this.identity, container: container.name, reason: message });
+    this.#warn('Unhealthy', message);
+    this.#options.logger.debug('probe failed', { ...this.identity, container: container.name, reason: message });
+  }
+
+  #warn(reason: string, message: string): void {
+    this.#options.recordEvent(this.#pod, { type: 'Warning', reason, message });
   }
 }

@@ -1,8 +1,8 @@
 /**
- * How long a container that ended waits for its restart, as Kubernetes has it: the first restart is at once, the next
- * ones wait 10 s, 20 s, … up to 5 min after the end; the delay is reset after a container has run for 10 min.
+ * CrashLoopBackOff, as in Kubernetes: the first restart is immediate, and later ones wait 10 s, 20 s, … up to 5 min
+ * after the exit. The delay resets once a container has run for 10 min.
  *
- * Example, ends at 0, 1 and 12 s: restarts at 0 (delay becomes 10 s), at 11 (20 s), at 32 (40 s).
+ * Example, exits at 0, 1 and 12 s: restarts at 0 (delay becomes 10 s), at 11 (20 s), at 32 (40 s).
  */
 
 const initialMs = 10_000;
@@ -10,11 +10,11 @@ const maxMs = 300_000;
 const resetMs = 600_000;
 
 export interface RestartBackoff {
-  /** How long a container that ended at `finishedAtMs` still waits; 0 when it may start. */
+  /** How long a container that exited at `finishedAtMs` still waits; 0 when it may start. */
   waitMs(name: string, at: { readonly finishedAtMs: number; readonly nowMs: number }): number;
   /** The current delay, for messages. */
   delayMs(name: string): number;
-  /** A restart happened. */
+  /** Records a restart, which doubles the delay. */
   restarted(name: string, nowMs: number): void;
 }
 

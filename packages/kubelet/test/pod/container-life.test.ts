@@ -129,7 +129,7 @@ t.test('a container that cannot be made waits with the reason', async (t) => {
   };
   await bench.podUntil('waits', waiting('CreateContainerConfigError', /configmap "later" not found/));
   await bench.podUntil('no-command', waiting('CreateContainerError', /no images/));
-  const pod = await bench.podUntil('volume', waiting('ContainerCreating', /no nfs volumes/));
+  const pod = await bench.podUntil('volume', waiting('ContainerCreating', /nfs volumes are not supported/));
   t.equal(pod.status?.phase, 'Pending');
 });
 

@@ -59,8 +59,11 @@ t.test('a new pod gets a sandbox and its containers', (t) => {
 });
 
 t.test('a running pod needs nothing', (t) => {
-  const { newSandbox, starts, stops, over } = plan(pod(), view(container('main')));
-  t.strictSame({ newSandbox, starts, stops, over }, { newSandbox: undefined, starts: [], stops: [], over: false });
+  const { newSandbox, starts, stops, finished } = plan(pod(), view(container('main')));
+  t.strictSame(
+    { newSandbox, starts, stops, finished },
+    { newSandbox: undefined, starts: [], stops: [], finished: false },
+  );
   t.end();
 });
 
@@ -75,7 +78,7 @@ t.test('restart policies', (t) => {
   ];
   for (const [restartPolicy, exitCode, outcome] of cases) {
     const result = plan(pod({ restartPolicy }), view(container('main', exited(exitCode))));
-    t.equal(result.over ? 'over' : 'restart', outcome, `${restartPolicy} ${exitCode}`);
+    t.equal(result.finished ? 'over' : 'restart', outcome, `${restartPolicy} ${exitCode}`);
     t.same(started(result), outcome === 'over' ? [] : ['main 1']);
   }
   t.end();
@@ -86,10 +89,10 @@ t.test('a container has its own policy and rules, which count more than those of
   const own = { name: 'main', image: 'none', restartPolicy: 'Never', restartPolicyRules: rules };
   const stubborn = pod({ containers: [own] } as Partial<PodSpec>);
   t.same(started(plan(stubborn, view(container('main', exited(42))))), ['main 1']);
-  t.ok(plan(stubborn, view(container('main', exited(1)))).over);
+  t.ok(plan(stubborn, view(container('main', exited(1)))).finished);
   const others = [{ action: 'Restart', exitCodes: { operator: 'NotIn', values: [42] } }];
   const reversed = pod({ containers: [{ ...own, restartPolicyRules: others }] } as Partial<PodSpec>);
-  t.ok(plan(reversed, view(container('main', exited(42)))).over);
+  t.ok(plan(reversed, view(container('main', exited(42)))).finished);
   t.same(started(plan(reversed, view(container('main', exited(1))))), ['main 1']);
   const lively = pod({
     restartPolicy: 'Never',
@@ -110,7 +113,7 @@ t.test('a container that is added to a running pod starts once, beside the one t
 });
 
 t.test('a container of another image than the pod wants is replaced', (t) => {
-  const old = container('main', { madeFrom: { image: 'older', resources: {} } });
+  const old = container('main', { createdFrom: { image: 'older', resources: {} } });
   t.match(plan(pod(), view(old)).stops, [{ view: old, why: 'Image' }]);
   t.end();
 });
@@ -138,7 +141,7 @@ t.test('sidecars start first, hold back until they have started, and do not keep
   t.same(started(plan(of, view(container('side')), { started: false })), []);
   t.same(started(plan(of, view(container('side')))), ['main 0']);
   t.same(started(plan(of, view(container('side', exited(0)), container('main')))), ['side 1']);
-  t.equal(plan(of, view(container('side'), container('main', exited(0)))).over, true);
+  t.equal(plan(of, view(container('side'), container('main', exited(0)))).finished, true);
   t.end();
 });
 
@@ -194,8 +197,8 @@ t.test('phases', (t) => {
   const waiting = status({ waiting: {} });
   const crashing = status({ waiting: { reason: 'CrashLoopBackOff' } }, { terminated: { exitCode: 1 } });
   const ended = (exitCode: number): ContainerStatus => status({ terminated: { exitCode } });
-  const phase = (restartPolicy: string, main: ContainerStatus[], ending = false): string =>
-    phaseOf({ pod: pod({ restartPolicy }), init: [], main, ending });
+  const phase = (restartPolicy: string, main: ContainerStatus[], terminating = false): string =>
+    phaseOf({ pod: pod({ restartPolicy }), init: [], main, terminating });
   t.equal(phase('Always', [waiting]), 'Pending');
   t.equal(phase('Always', [running, waiting]), 'Pending');
   t.equal(phase('Always', [running, ended(0)]), 'Running');
@@ -203,7 +206,7 @@ t.test('phases', (t) => {
   t.equal(phase('Always', [ended(0)]), 'Running');
   t.equal(phase('OnFailure', [ended(1)]), 'Running');
   t.equal(phase('OnFailure', [ended(0)]), 'Succeeded');
-  const replaced = { pod: pod({ restartPolicy: 'OnFailure' }), init: [], main: [ended(0)], ending: false };
+  const replaced = { pod: pod({ restartPolicy: 'OnFailure' }), init: [], main: [ended(0)], terminating: false };
   t.equal(phaseOf({ ...replaced, awaitsReplacement: true }), 'Running', 'it ended well only because it was told to');
   t.equal(phase('Never', [ended(0), ended(2)]), 'Failed');
   t.equal(phase('Always', [ended(143)], true), 'Failed');

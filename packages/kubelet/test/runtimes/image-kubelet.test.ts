@@ -70,7 +70,7 @@ await t.test('without its image a pod runs a program of the machine, if there is
   await bench.podUntil('pulls', ({ status }) => status?.phase === 'Succeeded');
   test.match(
     await eventOf(bench, 'pulls', 'MachineProgramUsed'),
-    /machine's own "\/bin\/sh" runs: .* can't be reached/,
+    /running the host's "\/bin\/sh" instead: .* can't be reached/,
   );
   await create('never', ['true'], { imagePullPolicy: 'Never' });
   await bench.podUntil('never', ({ status }) => status?.phase === 'Succeeded');

@@ -48,7 +48,7 @@ await t.test('a link in a volume leads no other container out of the volume', wh
   const pod = await bench.podUntil('curious', ({ status }) =>
     status?.containerStatuses?.some(({ state }) => state?.waiting?.reason === 'CreateContainerConfigError'),
   );
-  test.match(pod.status?.containerStatuses?.[0]?.state?.waiting?.message, /leads out of the volume/);
+  test.match(pod.status?.containerStatuses?.[0]?.state?.waiting?.message, /escapes the volume/);
 });
 
 await t.test('containers leave last words, and find services by variables', whereAllowed, async (test) => {

@@ -1,22 +1,14 @@
-/** A pod's containers as the runtime wants them. */
+/** Converts a pod and its containers to CRI configs. */
 import { join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
-import { containersOf } from '../../pod/pod-spec.ts';
+import { containersOf, expand } from '../../pod/pod-spec.ts';
 import { type NodeDns, dnsConfigOf } from './dns-config.ts';
-import { expand } from '../../pod/expand.ts';
-import { linuxResources } from './linux-resources.ts';
-import { madeFromAnnotation } from '../../pod/made-from.ts';
-import { oomScoreOf } from './oom-score.ts';
+import { linuxResources, oomScoreOf } from './linux-resources.ts';
+import { createdFromAnnotation } from '../../pod/pod-view.ts';
 import { securityContextOf } from './security-context.ts';
 import { containerNameLabel, identityOf, podLabels } from '../../pod/pod-identity.ts';
 import { type MountSources, mountsOf } from '../../volume/mounts.ts';
-
-/** Directory of a pod's logs below that of all logs: Kubernetes' own name. */
-export function podLogDirectory(logs: string, pod: Pick<Pod, 'metadata'>): string {
-  const { namespace, name, uid } = identityOf(pod);
-  return join(logs, `${namespace}_${name}_${uid}`);
-}
 
 export interface SandboxInput {
   readonly pod: Pod;
@@ -65,20 +57,20 @@ function portMappings({ ports = [] }: Container): PortMapping[] {
 export interface ContainerInput extends MountSources {
   readonly container: Container;
   readonly attempt: number;
-  /** The image from which the runtime makes the container. */
+  /** The runtime's reference to the pulled image. */
   readonly imageRef: string;
   readonly machineMemoryBytes: number;
-  /** Beside those of volumes: files that the kubelet makes for every container. */
+  /** Files that the kubelet mounts into every container, in addition to its volumes. */
   readonly ownMounts: readonly Mount[];
-  /** Default: those of the sandbox. */
+  /** Default: the sandbox's namespaces. */
   readonly namespaces?: NamespaceOption | undefined;
 }
 
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function containerConfig(input: ContainerInput): ContainerConfig {
   const { pod, container, attempt, imageRef, variables, ownMounts, namespaces } = input;
-  const expandAll = (words: readonly string[] | undefined): string[] =>
-    (words ?? []).map((word) => expand(word, variables));
+  const expandAll = (argv: readonly string[] | undefined): string[] =>
+    (argv ?? []).map((argument) => expand(argument, variables));
   return {
     metadata: { name: container.name, attempt },
     image: { image: imageRef, user_specified_image: container.image ?? '' },
@@ -88,7 +80,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     envs: [...variables].map(([key, value]) => ({ key, value })),
     mounts: [...mountsOf(container, input), ...ownMounts],
     labels: { ...podLabels(identityOf(pod)), [containerNameLabel]: container.name },
-    annotations: madeFromAnnotation(container),
+    annotations: createdFromAnnotation(container),
     log_path: join(container.name, `${attempt}.log`),
     stdin: container.stdin === true,
     stdin_once: container.stdinOnce === true,

@@ -1,13 +1,13 @@
-/** A pod's /etc/resolv.conf has the DNS settings of the cluster, the node or the pod itself, as `dnsPolicy` and `dnsConfig` say. */
+/** Computes a pod's /etc/resolv.conf from its `dnsPolicy` and `dnsConfig`. */
 import type { Pod } from '@flotilla/api';
 import type { DNSConfig } from '@flotilla/cri';
 
 export interface NodeDns {
-  /** Addresses of the cluster's DNS; without one pods have what their node has. */
+  /** IP addresses of the cluster DNS. If empty, pods inherit the node's resolver settings. */
   readonly clusterDns: readonly string[];
   /** E.g. `cluster.local`. */
   readonly clusterDomain: string;
-  /** DNS settings of the node itself. */
+  /** The node's own resolver settings. */
   readonly node: DNSConfig;
 }
 
@@ -15,12 +15,12 @@ const clusterOptions = ['ndots:5'];
 
 export function dnsConfigOf({ metadata, spec }: Pod, { clusterDns, clusterDomain, node }: NodeDns): DNSConfig {
   const { dnsPolicy = 'ClusterFirst', dnsConfig = {}, hostNetwork = false } = spec;
-  const asksCluster = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
+  const usesClusterDns = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
   const domains = [`${metadata.namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain];
   const base: DNSConfig =
     dnsPolicy === 'None'
       ? { servers: [], searches: [], options: [] }
-      : asksCluster && clusterDns.length > 0
+      : usesClusterDns && clusterDns.length > 0
         ? { servers: clusterDns, searches: [...domains, ...node.searches], options: clusterOptions }
         : node;
   const own = (dnsConfig.options ?? []).map(({ name = '', value }) =>

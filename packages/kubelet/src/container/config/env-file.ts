@@ -1,5 +1,6 @@
 /**
- * Variables from a file that an earlier container wrote into a volume (`fileKeyRef`). The format is Kubernetes' small part of the shell's:
+ * Reads `fileKeyRef` variables from an env file that an earlier container wrote to a volume. The format is Kubernetes'
+ * subset of shell syntax:
  *
  *     # A comment.
  *     NAME='taken literally,
@@ -23,7 +24,7 @@ export function variableFromFile(
   volumes: VolumePaths,
 ): string | undefined {
   const volume = volumes.get(volumeName);
-  if (volume === undefined) throw new OperatingError('CONTAINER_CONFIG', `there is no volume "${volumeName}"`);
+  if (volume === undefined) throw new OperatingError('CONTAINER_CONFIG', `cannot find volume "${volumeName}"`);
   let value: string | undefined;
   try {
     const file = resolveInVolume(volume, path);
@@ -43,11 +44,11 @@ export function variableFromFile(
 function textOf(fd: number): string {
   const bytes = Buffer.allocUnsafe(fileMaxBytes + 1);
   const length = readSync(fd, bytes, 0, bytes.length, 0);
-  if (length > fileMaxBytes) throw new OperatingError('CONTAINER_CONFIG', `it has more than ${fileMaxBytes} bytes`);
+  if (length > fileMaxBytes) throw new OperatingError('CONTAINER_CONFIG', `the file exceeds ${fileMaxBytes} bytes`);
   return bytes.toString('utf8', 0, length).replaceAll('\r\n', '\n');
 }
 
-/** The first assignment of a key counts. Messages never show the file's text, which may be secret. */
+/** The first assignment of a key wins. Messages never show the file's text, which may be secret. */
 function valueIn(text: string, key: string): string | undefined {
   for (let at = 0; at < text.length; at = entry.lastIndex) {
     entry.lastIndex = at;

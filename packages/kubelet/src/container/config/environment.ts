@@ -1,23 +1,23 @@
-/** The variables of a container: those of services, `envFrom`, then `env`, each seeing those before it in `$(NAME)`. */
+/** A container's environment: Service variables, `envFrom`, then `env`. `$(NAME)` sees the variables defined earlier. */
 import type { Container, EnvVar, Pod, Service } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
-import { fieldValue, resourceValue, type PodPlace } from '../../pod/downward-api.ts';
-import { expand } from '../../pod/expand.ts';
+import { fieldValue, resourceValue, type PodPlacement } from '../../pod/downward-api.ts';
+import { expand } from '../../pod/pod-spec.ts';
 import { serviceVariables } from './service-variables.ts';
 import { variableFromFile } from './env-file.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
 
 export interface EnvironmentSources {
   readonly pod: Pod;
-  readonly place: PodPlace;
+  readonly placement: PodPlacement;
   readonly volumes: VolumePaths;
-  /** The services of all namespaces. */
+  /** The Services of all namespaces. */
   readonly services: readonly Service[];
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
 }
 
-/** The variables in the order of their definitions. @throws OperatingError `CONTAINER_CONFIG` */
+/** The variables in definition order. @throws OperatingError `CONTAINER_CONFIG` */
 export async function containerEnvironment(
   container: Container,
   sources: EnvironmentSources,
@@ -39,22 +39,22 @@ export async function containerEnvironment(
   return variables;
 }
 
-interface Asking {
+interface VariableContext {
   readonly container: Container;
   readonly sources: EnvironmentSources;
 }
 
-/** Undefined when an optional source is absent: the variable is then not set. */
+/** Undefined if an optional source does not exist; the variable then stays unset. */
 async function valueFrom(
   { name, valueFrom: from }: EnvVar,
-  { container, sources }: Asking,
+  { container, sources }: VariableContext,
 ): Promise<string | undefined> {
-  const { pod, place } = sources;
-  if (from?.fieldRef) return fieldValue(pod, from.fieldRef.fieldPath, place);
-  if (from?.resourceFieldRef) return resourceValue(pod, from.resourceFieldRef, { place, own: container });
+  const { pod, placement } = sources;
+  if (from?.fieldRef) return fieldValue(pod, from.fieldRef.fieldPath, placement);
+  if (from?.resourceFieldRef) return resourceValue(pod, from.resourceFieldRef, { placement, own: container });
   if (from?.fileKeyRef) return variableFromFile(from.fileKeyRef, sources.volumes);
   const ref = from?.configMapKeyRef ?? from?.secretKeyRef;
-  if (!ref) throw new OperatingError('CONTAINER_CONFIG', `the source of the variable ${name} is not supported`);
+  if (!ref) throw new OperatingError('CONTAINER_CONFIG', `unsupported valueFrom in environment variable ${name}`);
   const kind = from?.configMapKeyRef ? 'configmap' : 'secret';
   const namespace = pod.metadata.namespace ?? 'default';
   const { name: objectName = '', key, optional = false } = ref;

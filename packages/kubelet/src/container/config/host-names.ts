@@ -1,7 +1,4 @@
-/**
- * The name of a pod's host, and its /etc/hosts, which the kubelet writes as in Kubernetes: the pod's own name, and the names of
- * `hostAliases`.
- */
+/** A pod's hostname, and its /etc/hosts, which the kubelet manages as in Kubernetes. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Container, HostAlias, Pod } from '@flotilla/api';
@@ -9,28 +6,27 @@ import { OperatingError } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
 import { identityOf } from '../../pod/pod-identity.ts';
 
-const place = '/etc/hosts';
-/** A label of a DNS name. */
+const hostsPath = '/etc/hosts';
+/** The limit of a DNS label. */
 const labelMaxLength = 63;
-/** The kernel takes no longer one. */
+/** The kernel's limit. */
 const hostnameMaxLength = 64;
 
 export interface PodNames {
-  /** The host name in the pod. */
   readonly hostname: string;
-  /** The names that lead to the pod in its own /etc/hosts. */
+  /** The pod's names in its own /etc/hosts. */
   readonly aliases: readonly string[];
 }
 
-export interface NamingPlace {
-  /** The node's own name, for pods in its network. */
+export interface NodeNames {
+  /** The hostname of `hostNetwork` pods. */
   readonly nodeHostname: string;
   /** E.g. `cluster.local`. */
   readonly clusterDomain: string;
 }
 
-/** @throws OperatingError `SANDBOX_CONFIG` when the kernel takes no name of that length */
-export function podNames(pod: Pod, { nodeHostname, clusterDomain }: NamingPlace): PodNames {
+/** @throws OperatingError `SANDBOX_CONFIG` if the FQDN is too long for a hostname */
+export function podNames(pod: Pod, { nodeHostname, clusterDomain }: NodeNames): PodNames {
   const { hostNetwork, hostname, hostnameOverride, subdomain = '', setHostnameAsFQDN } = pod.spec;
   const { name, namespace } = identityOf(pod);
   if (hostNetwork === true) return { hostname: nodeHostname, aliases: [] };
@@ -48,18 +44,18 @@ export function podNames(pod: Pod, { nodeHostname, clusterDomain }: NamingPlace)
 export interface HostsFile {
   readonly podsDirectory: string;
   readonly pod: Pod;
-  /** Those of the pod, one of each IP family. */
+  /** The pod's IP addresses, one per family. */
   readonly addresses: readonly string[];
   readonly aliases: readonly string[];
 }
 
-/** Writes the file that all containers of the pod share. None for a container that brings one itself. */
+/** Writes the file that all containers of the pod share. Skipped if the container mounts its own. */
 export function hostsMount({ volumeMounts = [] }: Container, file: HostsFile): readonly Mount[] {
-  if (volumeMounts.some(({ mountPath }) => mountPath === place)) return [];
+  if (volumeMounts.some(({ mountPath }) => mountPath === hostsPath)) return [];
   const path = join(file.podsDirectory, identityOf(file.pod).uid, 'etc-hosts');
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, hostsText(file), { mode: 0o644 });
-  return [{ container_path: place, host_path: path, readonly: false }];
+  return [{ container_path: hostsPath, host_path: path, readonly: false }];
 }
 
 function hostsText({ pod, addresses, aliases }: HostsFile): string {
@@ -69,8 +65,8 @@ function hostsText({ pod, addresses, aliases }: HostsFile): string {
     '::1\tlocalhost ip6-localhost ip6-loopback',
     ...addresses.map((address) => [address, ...aliases].join('\t')),
   ];
-  const ofMachine = existsSync(place) ? readFileSync(place, 'utf8').trimEnd().split('\n') : [];
-  const lines = ['# Kubernetes-managed hosts file.', ...(hostNetwork === true ? ofMachine : own)];
+  const ofHost = existsSync(hostsPath) ? readFileSync(hostsPath, 'utf8').trimEnd().split('\n') : [];
+  const lines = ['# Kubernetes-managed hosts file.', ...(hostNetwork === true ? ofHost : own)];
   if (hostAliases.length > 0) lines.push('', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine));
   return `${lines.join('\n')}\n`;
 }

@@ -1,21 +1,50 @@
-/** Converts a container's requests and limits for the runtime. */
-import { type ResourceRequirements, parseQuantity, quantityMillis } from '@flotilla/api';
+/** Converts a container's requests and limits to cgroup settings and an `oom_score_adj`, as Kubernetes does. */
+import {
+  type Container,
+  type Pod,
+  type ResourceRequirements,
+  parseQuantity,
+  qosClassOf,
+  quantityMillis,
+  quantityUnits,
+} from '@flotilla/api';
 import type { LinuxContainerResources } from '@flotilla/cri';
 
 /** Microseconds, as Kubernetes sets it. */
 const cpuPeriod = 100_000;
 /** The kernel's lowest weight. Containers without a CPU request get it. */
-const leastShares = 2;
+const minShares = 2;
 
 export function linuxResources({ limits = {}, requests = {} }: ResourceRequirements): LinuxContainerResources {
   const { cpu, memory } = limits;
-  const asked = requests['cpu'] ?? cpu ?? '0';
+  const requested = requests['cpu'] ?? cpu ?? '0';
   return {
-    cpu_shares: Math.max(leastShares, Math.floor((quantityMillis(asked) * 1024) / 1000)),
+    cpu_shares: Math.max(minShares, Math.floor((quantityMillis(requested) * 1024) / 1000)),
     ...(memory !== undefined && { memory_limit_in_bytes: Number(parseQuantity(memory).nanos / 1_000_000_000n) }),
     ...(cpu !== undefined && {
       cpu_period: cpuPeriod,
       cpu_quota: Number((parseQuantity(cpu).nanos * BigInt(cpuPeriod)) / 1_000_000_000n),
     }),
   };
+}
+
+const guaranteed = -997;
+const bestEffort = 1000;
+
+/** The `oom_score_adj` by QoS class. The more memory a Burstable container requests, the later it is OOM-killed. */
+export function oomScoreOf({ spec }: Pod, container: Container, machineMemoryBytes: number): number {
+  const qos = qosClassOf(spec);
+  if (qos === 'Guaranteed' || spec.priorityClassName === 'system-node-critical') return guaranteed;
+  if (qos === 'BestEffort') return bestEffort;
+  // A sidecar must not be killed before the containers that it serves.
+  const isSidecar = spec.initContainers?.some(
+    ({ name, restartPolicy }) => name === container.name && restartPolicy === 'Always',
+  );
+  const minBytes = isSidecar === true ? Math.min(...spec.containers.map(requestedBytes)) : 0;
+  const share = Math.floor((1000 * Math.max(minBytes, requestedBytes(container))) / machineMemoryBytes);
+  return Math.min(bestEffort - 1, Math.max(1000 + guaranteed, 1000 - share));
+}
+
+function requestedBytes({ resources }: Container): number {
+  return quantityUnits(resources?.requests?.['memory'] ?? '0');
 }

@@ -1,6 +1,7 @@
 /** Converts a container's security context for the runtime. The container's own settings override the pod's. */
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '@flotilla/api';
-import type { ContainerConfig, SecurityProfile } from '@flotilla/cri';
+import { OperatingError } from '@flotilla/base';
+import type { ContainerConfig, Image, SecurityProfile } from '@flotilla/cri';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 
@@ -32,4 +33,27 @@ function profileOf(profile: SeccompProfile | AppArmorProfile | undefined): Secur
   if (!profile) return undefined;
   const { type, localhostProfile = '' } = profile;
   return { profile_type: type as SecurityProfile['profile_type'], localhost_ref: localhostProfile };
+}
+
+interface UserSources {
+  /** Undefined for a container that runs a host program. */
+  readonly image: Image | undefined;
+  /** The UID that applies if neither the pod nor the image sets one. */
+  readonly defaultUser: number;
+}
+
+/** Enforces `runAsNonRoot`. @throws OperatingError `CONTAINER_CONFIG` */
+export function checkNonRoot(pod: Pod, container: Container, { image, defaultUser }: UserSources): void {
+  const settings = { ...pod.spec.securityContext, ...container.securityContext };
+  if (settings.runAsNonRoot !== true) return;
+  const violation = (why: string): OperatingError => new OperatingError('CONTAINER_CONFIG', why);
+  if (settings.runAsUser === 0) throw violation("container's runAsUser breaks non-root policy");
+  if (settings.runAsUser !== undefined) return;
+  if (image && image.username !== '' && image.username !== 'root') {
+    throw violation(
+      `container has runAsNonRoot and image has non-numeric user (${image.username}), cannot verify user is non-root`,
+    );
+  }
+  if ((image?.uid?.value ?? defaultUser) === 0)
+    throw violation('container has runAsNonRoot and image will run as root');
 }

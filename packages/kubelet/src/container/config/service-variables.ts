@@ -1,16 +1,45 @@
-/** The variables by which containers find services, as Kubernetes has them since the days of Docker's links. */
-import type { Pod, Service } from '@flotilla/api';
+/** The Docker-link-style environment variables through which containers discover Services. */
+import { services as serviceKind, type Pod, type Service } from '@flotilla/api';
+import { createInformer, type ApiClient } from '@flotilla/api-client';
+import { timeoutSignal, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 
-/**
- * The variables of the services in the pod's namespace, unless the pod disables them, and of the API server's service.
- * `services` holds those of all namespaces.
- */
+/** The Services of all namespaces. */
+export interface ServiceCache {
+  start(group: TaskGroup): void;
+  list(): readonly Service[];
+  /** Waits for the initial sync first, but for 10 s at most: static pods must start without an API server. */
+  listSynced(): Promise<readonly Service[]>;
+}
+
+const syncTimeoutMs = 10_000;
+
+export function createServiceCache(options: {
+  readonly client: ApiClient;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}): ServiceCache {
+  const { client, clock, logger } = options;
+  const informer = createInformer(client, serviceKind, { clock, logger });
+  return {
+    start: (group) => informer.start(group),
+    list: () => informer.list(),
+    async listSynced() {
+      const timeout = timeoutSignal(syncTimeoutMs);
+      await informer.waitForSync(timeout).catch((error: unknown) => {
+        if (!timeout.aborted) throw error;
+      });
+      return informer.list();
+    },
+  };
+}
+
+/** The variables of the `kubernetes` Service and, with `enableServiceLinks`, of the Services in the pod's namespace. */
 export function serviceVariables({ metadata, spec }: Pod, services: readonly Service[]): ReadonlyMap<string, string> {
   const isApi = (service: Service): boolean =>
     service.metadata.namespace === 'default' && service.metadata.name === 'kubernetes';
-  const isNear = (service: Service): boolean =>
+  const isLinked = (service: Service): boolean =>
     spec.enableServiceLinks !== false && service.metadata.namespace === metadata.namespace;
-  const seen = [...services.filter(isApi), ...services.filter((service) => isNear(service) && !isApi(service))];
+  const seen = [...services.filter(isApi), ...services.filter((service) => isLinked(service) && !isApi(service))];
   return new Map(seen.flatMap(variablesOf));
 }
 

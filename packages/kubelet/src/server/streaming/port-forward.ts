@@ -7,7 +7,6 @@ import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
 import { messageOf } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/cri';
-import { HttpProblem } from '../http-problem.ts';
 
 /** Connects to a port of the pod. */
 export type DialPort = (port: number) => Promise<Duplex>;
@@ -42,17 +41,6 @@ async function forward(stream: Duplex, port: number, dial: DialPort): Promise<vo
 
 function problemText(port: number, problem: unknown): string {
   return `an error occurred forwarding ${port}: ${messageOf(problem)}`;
-}
-
-/** One byte identifies the channel, and each port has two channels. */
-const portsMax = 128;
-
-/** @throws HttpProblem */
-export function wantedPorts(query: URLSearchParams): readonly number[] {
-  const ports = query.getAll('ports').flatMap((list) => list.split(',').map(Number));
-  if (ports.length <= portsMax && ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535))
-    return ports;
-  throw new HttpProblem(400, `"ports" takes at most ${portsMax} numbers from 1 to 65535`);
 }
 
 /** Ports of the query, in order: the data of port i comes on channel 2i, its errors on 2i + 1; each begins with the port. */

@@ -8,7 +8,7 @@ import { parseSize } from './websocket-channels.ts';
 export const spdyCommandProtocols = ['v4.channel.k8s.io', 'v5.channel.k8s.io'] as const;
 
 /** A client opens all its streams at once. */
-const patienceMs = 30_000;
+const streamCreationTimeoutMs = 30_000;
 /** A line with a size is much shorter. */
 const sizeMaxLength = 256;
 
@@ -29,7 +29,7 @@ export async function spdyChannels(
     }
   })();
   const over = new AbortController();
-  await Promise.race([opened, sleep(clock, patienceMs, over.signal)]);
+  await Promise.race([opened, sleep(clock, streamCreationTimeoutMs, over.signal)]);
   over.abort();
   const error = streams.get('error');
   if (!error || !names.every((name) => streams.has(name))) {

@@ -1,6 +1,6 @@
 /**
- * The Node object: registers it, and keeps labels, capacity and conditions what they should be. Written when something differs (also
- * when somebody else changed it) and otherwise every five minutes: the heartbeat is the lease.
+ * Registers the Node, and keeps its labels, capacity and conditions up to date. The status is written when it differs,
+ * also after somebody else changed it, and otherwise every five minutes: the heartbeat is the node lease.
  */
 import { timestamp, deepEqual, nodes, type Node, type NodeCondition, type NodeStatus } from '@flotilla/api';
 import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
@@ -14,31 +14,31 @@ import {
   sleep,
   systemRandomness,
 } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
 import type { PressureCondition } from '../eviction/signals.ts';
+import type { NodeDescription } from './node-description.ts';
 
-export interface NodeAgentOptions {
+export interface NodeStatusOptions {
   readonly client: ApiClient;
-  readonly name: string;
-  readonly labels: Readonly<Record<string, string>>;
-  /** Ranges of its pods, one of each IP family. */
+  readonly runtime: RuntimeService;
+  readonly node: NodeDescription;
+  /** One per IP family. */
   readonly podCidrs: readonly string[];
-  /** All but the conditions. */
-  readonly status: NodeStatus;
-  /** Why the node is not ready, or undefined. */
-  unready(): Promise<string | undefined>;
-  /** Returns the resources that the node runs out of. */
+  readonly kubeletPort: number;
+  /** Why the node is not ready, apart from the runtime's own status; undefined if it is. */
+  unready(): string | undefined;
   pressure(): ReadonlySet<PressureCondition>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-export interface NodeAgent {
+export interface NodeStatusUpdater {
   start(group: TaskGroup): void;
-  /** Checks the Node at once, because something about the node has changed. */
-  look(): void;
-  /** Checks the Node at once. Resolves when the Node is up to date, or when the signal is aborted. */
-  report(signal: AbortSignal): Promise<void>;
-  /** Resolves once the Node is registered and says Ready. */
+  /** Triggers a sync. */
+  resync(): void;
+  /** Triggers a sync. Resolves when the Node is up to date, or when the signal is aborted. */
+  flush(signal: AbortSignal): Promise<void>;
+  /** Resolves once the Node is registered and Ready. */
   registered(signal: AbortSignal): Promise<void>;
   /** The Node as last written or seen: another one after somebody deleted it. Undefined before it is registered. */
   current(): Node | undefined;
@@ -49,13 +49,14 @@ const heartbeatMs = 300_000;
 /** The pause between writes, so that two writers that disagree about a field do not loop at full speed. */
 const writePauseMs = 500;
 
-export function createNodeAgent(options: NodeAgentOptions): NodeAgent {
-  const { client, name, clock, logger } = options;
+export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusUpdater {
+  const { client, clock, logger } = options;
+  const name = options.node.nodeName;
   const informer = createInformer(client, nodes, { fieldSelector: `metadata.name=${name}`, clock, logger });
   let nudge = new AbortController();
   let current: Node | undefined;
-  /** Callers of `report` wait for a pass that begins after their call. */
-  const reporters: (() => void)[] = [];
+  /** Callers of `flush` wait for a pass that begins after their call. */
+  const flushers: (() => void)[] = [];
   let settle: () => void = () => undefined;
   const registered = new Promise<void>((resolve) => {
     settle = resolve;
@@ -71,9 +72,9 @@ export function createNodeAgent(options: NodeAgentOptions): NodeAgent {
       let delayMs = checkMs;
       try {
         const due = clock.monotonicMs() - writtenAtMs >= heartbeatMs;
-        const waiting = reporters.length;
+        const waiting = flushers.length;
         const node = await converge(options, { informer, due, signal });
-        for (const resolve of reporters.splice(0, waiting)) resolve();
+        for (const resolve of flushers.splice(0, waiting)) resolve();
         if (node) writtenAtMs = clock.monotonicMs();
         current = node ?? informer.get(name) ?? (await client.resource(nodes).get({ name }, { signal }));
         settle();
@@ -82,7 +83,7 @@ export function createNodeAgent(options: NodeAgentOptions): NodeAgent {
       } catch (error) {
         if (signal.aborted) return;
         delayMs = retry.nextMs();
-        logger.warn('the node could not be written', { node: name, reason: messageOf(error) });
+        logger.warn('failed to update the node status', { node: name, reason: messageOf(error) });
       }
       await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
     }
@@ -93,10 +94,10 @@ export function createNodeAgent(options: NodeAgentOptions): NodeAgent {
       informer.start(group);
       group.run('node', keep);
     },
-    look: () => nudge.abort(),
-    report: (signal) =>
+    resync: () => nudge.abort(),
+    flush: (signal) =>
       new Promise((resolve) => {
-        reporters.push(resolve);
+        flushers.push(resolve);
         signal.addEventListener('abort', () => resolve(), { once: true });
         nudge.abort();
       }),
@@ -121,16 +122,17 @@ interface Pass {
 }
 
 /** Returns the Node as written, or undefined when no write was needed. */
-async function converge(options: NodeAgentOptions, { informer, due, signal }: Pass): Promise<Node | undefined> {
-  const { client, name, labels, clock } = options;
+async function converge(options: NodeStatusOptions, { informer, due, signal }: Pass): Promise<Node | undefined> {
+  const { client, clock } = options;
+  const { nodeName: name, labels } = options.node;
   const resource = client.resource(nodes);
   const known = informer.get(name) ?? (await create(options, signal));
   const conditions = conditionsOf(known, {
-    problem: await options.unready(),
+    problem: options.unready() ?? (await runtimeProblem(options.runtime)),
     pressure: options.pressure(),
     nowMs: clock.wallMs(),
   });
-  const wanted: NodeStatus = { ...options.status, conditions };
+  const wanted: NodeStatus = { ...fixedStatusOf(options), conditions };
   const missing = Object.entries(labels).filter(([key, value]) => known.metadata.labels?.[key] !== value);
   let node: Node | undefined;
   if (missing.length > 0) {
@@ -148,8 +150,9 @@ async function converge(options: NodeAgentOptions, { informer, due, signal }: Pa
   return resource.patch({ name }, patch, { subresource: 'status', signal });
 }
 
-async function create(options: NodeAgentOptions, signal: AbortSignal): Promise<Node> {
-  const { client, name, labels, podCidrs } = options;
+async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<Node> {
+  const { client, podCidrs } = options;
+  const { nodeName: name, labels } = options.node;
   const resource = client.resource(nodes);
   const node: Node = {
     apiVersion: 'v1',
@@ -168,6 +171,26 @@ async function create(options: NodeAgentOptions, signal: AbortSignal): Promise<N
     if (!isAlreadyExists(error)) throw error;
     return resource.get({ name }, { signal });
   }
+}
+
+function fixedStatusOf({ node, kubeletPort }: NodeStatusOptions): NodeStatus {
+  const { nodeName, hostAddresses, capacity, allocatable, nodeInfo } = node;
+  const addresses = [
+    ...hostAddresses.map((address) => ({ type: 'InternalIP', address })),
+    { type: 'Hostname', address: nodeName },
+  ];
+  return { capacity, allocatable, addresses, daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } }, nodeInfo };
+}
+
+/** Why the runtime cannot start containers, in Kubernetes' wording. */
+async function runtimeProblem(runtime: RuntimeService): Promise<string | undefined> {
+  const answer = await runtime.status().catch((error: unknown) => messageOf(error));
+  if (typeof answer === 'string') return `container runtime is down: ${answer}`;
+  const problem = answer.status.conditions.find((condition) => !condition.status);
+  if (!problem) return undefined;
+  const { type, reason, message } = problem;
+  const subject = type === 'NetworkReady' ? 'container runtime network not ready' : 'container runtime not ready';
+  return `${subject}: ${type}=false reason:${reason} message:${message}`;
 }
 
 interface NodeHealth {
@@ -220,7 +243,7 @@ const pressureVerdicts: readonly PressureVerdict[] = [
   },
 ];
 
-/** Whether the API server's status says all that is wanted; what others added does not count. */
+/** True if the node status is up to date. Fields that others added are ignored. */
 function isCurrent(known: NodeStatus | undefined, wanted: NodeStatus): boolean {
   const { conditions = [], ...rest } = wanted;
   if (!includes(known, rest)) return false;

@@ -1,0 +1,88 @@
+/**
+ * Generates the CRI configs of sandboxes and containers. This is where a pod's spec meets the node: it resolves the
+ * environment through the API server, and writes the files that the kubelet mounts into every container.
+ */
+import type { Container, Pod } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
+import type { NodeDescription } from '../../node/node-description.ts';
+import { readConfigObject } from '../../pod/config-objects.ts';
+import { podLogDirectory } from '../../pod/pod-identity.ts';
+import type { SandboxView } from '../../pod/pod-view.ts';
+import { terminationMount } from '../../pod/termination-message.ts';
+import { prepareMountPoints } from '../../volume/mounts.ts';
+import type { VolumePaths } from '../../volume/pod-volumes.ts';
+import { containerConfig, sandboxConfig } from './container-config.ts';
+import type { NodeDns } from './dns-config.ts';
+import { containerEnvironment } from './environment.ts';
+import { hostsMount, podNames, type PodNames } from './host-names.ts';
+import { checkNonRoot } from './security-context.ts';
+import type { ServiceCache } from './service-variables.ts';
+
+export interface RuntimeConfigs {
+  /** @throws OperatingError `SANDBOX_CONFIG` */
+  forSandbox(pod: Pod, attempt: number): PodSandboxConfig;
+  /** @throws OperatingError `CONTAINER_CONFIG` */
+  forContainer(request: ContainerConfigRequest, signal: AbortSignal): Promise<ContainerConfig>;
+}
+
+export interface RuntimeConfigsOptions {
+  readonly client: ApiClient;
+  readonly services: ServiceCache;
+  readonly node: NodeDescription;
+  readonly dns: NodeDns | undefined;
+  readonly podsDirectory: string;
+  readonly logsDirectory: string;
+  readonly plainProcesses: NodeRuntime['plainProcesses'];
+}
+
+/** One start of one container. */
+export interface ContainerStart {
+  readonly container: Container;
+  readonly attempt: number;
+  /** ID of the container whose PID namespace an ephemeral container joins. */
+  readonly targetId?: string;
+}
+
+interface ContainerConfigRequest extends ContainerStart {
+  readonly pod: Pod;
+  readonly sandbox: SandboxView;
+  readonly sandboxConfig: PodSandboxConfig;
+  readonly volumes: VolumePaths;
+  /** Name of an image volume → image ID. */
+  readonly volumeImages: ReadonlyMap<string, string>;
+  readonly imageRef: string;
+  readonly image?: Image | undefined;
+}
+
+export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeConfigs {
+  const { client, services, node, dns, podsDirectory, logsDirectory, plainProcesses } = options;
+  const namesOf = (pod: Pod): PodNames =>
+    podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
+
+  return {
+    forSandbox(pod, attempt) {
+      const logDirectory = podLogDirectory(logsDirectory, pod);
+      return sandboxConfig({ pod, attempt, hostname: namesOf(pod).hostname, logDirectory, dns });
+    },
+    async forContainer(request, signal) {
+      const { pod, container, attempt, targetId, sandbox, volumes, volumeImages, imageRef, image } = request;
+      checkNonRoot(pod, container, { image, defaultUser: plainProcesses?.user ?? 0 });
+      const variables = await containerEnvironment(container, {
+        pod,
+        placement: { ...node, podAddresses: sandbox.addresses },
+        volumes,
+        services: await services.listSynced(),
+        read: (name) => readConfigObject(client, name, signal),
+      });
+      const hosts = { podsDirectory, pod, addresses: sandbox.addresses, aliases: namesOf(pod).aliases };
+      const ownMounts = [terminationMount(podsDirectory, container, { pod, attempt }), ...hostsMount(container, hosts)];
+      const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
+      const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
+      const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
+      const config = containerConfig({ ...input, machineMemoryBytes: node.memoryBytes });
+      if (!plainProcesses) prepareMountPoints(config.mounts, input);
+      return config;
+    },
+  };
+}

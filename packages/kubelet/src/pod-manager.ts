@@ -1,0 +1,186 @@
+/**
+ * Assembles everything that runs the node's pods. Only this file knows all the parts: each of them is given just the
+ * few things that it needs. Parts that are shared by all pods come first, then those that each pod worker gets.
+ */
+import type { Container, Node, Pod } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { messageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import type { PodAdmission } from './admission/admission.ts';
+import { portClashes } from './admission/port-clash.ts';
+import { createFieldChecks } from './admission/unsupported-fields.ts';
+import type { NodeDns } from './container/config/dns-config.ts';
+import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
+import { createServiceCache } from './container/config/service-variables.ts';
+import { containerStarter, sandboxStarter } from './container/container-starter.ts';
+import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
+import { createImagePuller } from './container/image-pull.ts';
+import { createResizer } from './container/resizer.ts';
+import type { NodeDescription } from './node/node-description.ts';
+import type { RecordPodEvent } from './pod/pod-events.ts';
+import { hookRunner } from './probe/check.ts';
+import { createProber } from './probe/prober.ts';
+import { createMirrorPods } from './static-pods/mirror-pods.ts';
+import { followStaticPods } from './static-pods/static-pods.ts';
+import { createStatusManager } from './status/status-manager.ts';
+import { createConfigWatches } from './volume/config-watches.ts';
+import { openPodDirectories } from './volume/pod-directories.ts';
+import { createPodVolumes } from './volume/pod-volumes.ts';
+import { createPodTokens } from './volume/service-account-tokens.ts';
+import { createContainerSync } from './worker/container-sync.ts';
+import { createPodCleanup } from './worker/pod-cleanup.ts';
+import { createPodDispatcher, type PodDispatcher } from './worker/pod-dispatcher.ts';
+import { stopAllPods } from './worker/pod-termination.ts';
+import { PodWorker, type PodParts, type WorkerHandle } from './worker/pod-worker.ts';
+import { statusGenerator } from './worker/status-generator.ts';
+
+export interface PodManagerOptions {
+  readonly nodeRuntime: NodeRuntime;
+  readonly client: ApiClient;
+  readonly node: NodeDescription;
+  readonly dns: NodeDns | undefined;
+  readonly podsDirectory: string;
+  readonly logsDirectory: string;
+  readonly staticPodPath: string | undefined;
+  readonly admission: PodAdmission;
+  readonly recordEvent: RecordPodEvent;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The Node object, which owns the mirror pods. Undefined until it is registered. */
+  currentNode(): Node | undefined;
+}
+
+export interface PodManager {
+  readonly list: PodDispatcher['list'];
+  readonly kill: PodDispatcher['kill'];
+  readonly probeCounts: PodDispatcher['probeCounts'];
+  start(group: TaskGroup): void;
+  /** Resolves when the latest statuses of these pods are written, or the signal is aborted. */
+  flushStatuses(pods: readonly Pod[], signal: AbortSignal): Promise<void>;
+  /** Stops the workers, not their pods. */
+  close(): Promise<void>;
+  /** Stops everything that runs on the node. Call it after `close`. */
+  stopAllPods(graceSeconds: number): Promise<void>;
+}
+
+export function createPodManager(options: PodManagerOptions): PodManager {
+  const { nodeRuntime, client, node, dns, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } =
+    options;
+  const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
+  const { nodeName } = node;
+
+  const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
+  const directories = openPodDirectories({ onDisk: podsDirectory, nodeName, isPassable });
+  const statuses = createStatusManager({ client, logger });
+  const services = createServiceCache({ client, clock, logger });
+  const configWatches = createConfigWatches({ client, clock, logger });
+  const configs = createRuntimeConfigs({ client, services, node, dns, podsDirectory, logsDirectory, plainProcesses });
+  const cleanup = createPodCleanup({ runtime, directories, logsDirectory });
+  const runHook = hookRunner({ runtime, dial, clock });
+  const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });
+  const hasProgram = (program: string): boolean => nodeRuntime.hasProgram?.(program) ?? false;
+  // The Services are synced by now: the container's environment has waited for them.
+  const clashesOf = (pod: Pod, container: Container): readonly string[] =>
+    nodeRuntime.podsHaveOwnPorts ? [] : portClashes({ pod, container, services: services.list() });
+  const createStops = (signal: AbortSignal): ContainerStops =>
+    createContainerStops({ runtime, runHook, recordEvent, clock, logger }, signal);
+
+  const createParts = ({ stopped, unwanted, probeListener, wake, reportStatus }: WorkerHandle): PodParts => {
+    const prober = createProber({ runtime, dial, clock, ...probeListener });
+    const stops = createStops(stopped);
+    const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
+    const mountsImages = nodeRuntime.mountsImages === true;
+    const volumes = createPodVolumes(
+      { client, configWatches, tokens, directories, fileOwners, mountsImages, node, clock },
+      wake,
+    );
+    const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });
+    const puller = createImagePuller({ images, client, hasProgram, recordEvent, clock });
+    const startContainer = containerStarter({
+      runtime,
+      configs,
+      puller,
+      stops,
+      runHook,
+      recordEvent,
+      portClashes: clashesOf,
+    });
+    const fieldChecks = createFieldChecks({ ignores, rejects, recordEvent });
+    const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
+    const sync = createContainerSync(steps, {
+      runtime,
+      prober,
+      recordEvent,
+      clock,
+      logger,
+      signal: unwanted,
+      wake,
+      reportStatus,
+    });
+    const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, clock });
+    return { prober, stops, volumes, sync, statusOf };
+  };
+  const pullsImages = images !== undefined;
+  const createWorker = (pod: Pod): PodWorker =>
+    new PodWorker(pod, {
+      runtime,
+      client,
+      admission,
+      statuses,
+      cleanup,
+      recordEvent,
+      pullsImages,
+      clock,
+      logger,
+      createParts,
+    });
+
+  const mirrorChanged = (): void => mirrorPods.resync();
+  const dispatcher = createPodDispatcher({
+    nodeName,
+    client,
+    runtime,
+    statuses,
+    cleanup,
+    clock,
+    logger,
+    createWorker,
+    mirrorChanged,
+  });
+  const { staticPods, mirrorPods: mirrors } = dispatcher;
+  const mirrorPods = createMirrorPods({ client, clock, logger, node: options.currentNode, staticPods, mirrors });
+
+  return {
+    list: dispatcher.list,
+    kill: dispatcher.kill,
+    probeCounts: dispatcher.probeCounts,
+    start(group) {
+      for (const part of [statuses, services, dispatcher]) part.start(group);
+      const { staticPodPath: directory } = options;
+      const changed = dispatcher.setStaticPods;
+      if (directory === undefined) changed([]);
+      else
+        group.run('static pods', (signal) => followStaticPods({ directory, nodeName, clock, logger, changed }, signal));
+      group.run('mirror pods', mirrorPods.run);
+      group.run('runtime notices', async (signal) => {
+        for await (const { pod, ...event } of nodeRuntime.notices({ signal })) {
+          recordEvent({ metadata: { name: pod.name, namespace: pod.namespace, uid: pod.uid } }, event);
+        }
+      });
+    },
+    async flushStatuses(pods, signal) {
+      await Promise.all(pods.map((pod) => statuses.delivered(pod, signal)));
+    },
+    async close() {
+      await dispatcher.close();
+      await configWatches.close();
+    },
+    stopAllPods(graceSeconds) {
+      const freeMemory = (): Promise<void> =>
+        directories.freeMemory().catch((error: unknown) => {
+          logger.warn('failed to remove memory-backed volumes', { reason: messageOf(error) });
+        });
+      return stopAllPods(dispatcher.list(), { runtime, clock, graceSeconds, createStops, freeMemory });
+    },
+  };
+}

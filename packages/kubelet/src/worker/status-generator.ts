@@ -1,0 +1,39 @@
+/** Collects what a pod's parts know about its containers, and turns it into the pod's status. */
+import type { PodStatus } from '@flotilla/api';
+import type { Clock } from '@flotilla/base';
+import type { Resizer } from '../container/resizer.ts';
+import type { NodeDescription } from '../node/node-description.ts';
+import { withTerminationMessage } from '../pod/termination-message.ts';
+import type { Prober } from '../probe/prober.ts';
+import { podStatusOf, type PodProgress } from '../status/pod-status.ts';
+import type { ContainerSync } from './container-sync.ts';
+
+export interface StatusGeneratorOptions {
+  readonly node: NodeDescription;
+  readonly podsDirectory: string;
+  readonly prober: Prober;
+  readonly sync: ContainerSync;
+  readonly resizer: Resizer;
+  readonly clock: Clock;
+}
+
+export function statusGenerator(options: StatusGeneratorOptions): (progress: PodProgress) => PodStatus {
+  const { node, podsDirectory, prober, sync, resizer, clock } = options;
+  return (progress) => {
+    const { pod, view } = progress;
+    const containers = view.containers.map((container) => withTerminationMessage(podsDirectory, pod, container));
+    return podStatusOf({
+      ...progress,
+      view: { ...view, containers },
+      runtimeName: node.runtimeName,
+      hostAddresses: node.hostAddresses,
+      nowMs: clock.wallMs(),
+      waitingOf: sync.waitingOf,
+      isReplaced: sync.isReplaced,
+      isReady: prober.isReady,
+      isStarted: (id) => prober.healthOf(id).started,
+      resourcesOf: resizer.resourcesOf,
+      resize: resizer.condition,
+    });
+  };
+}
