@@ -122,8 +122,8 @@ export const kubeletOptions = {
     min: 1,
     placeholder: 'PID',
     help:
-      'First process of the world in whose network for this node the kubelet runs, as `flotilla up` starts it. Without one the kubelet makes ' +
-      'a world, and its pods end with it',
+      'PID 1 of the cluster namespaces in which `flotilla up` runs this kubelet. Without it the kubelet creates ' +
+      'its own namespaces, and its pods stop with it',
   },
   'cluster-dns': {
     kind: 'list',
@@ -151,7 +151,7 @@ export const kubeletOptions = {
   },
   'registry-proxy': {
     kind: 'string',
-    help: 'Socket in the file system of a proxy (CONNECT) that leads to registries, as `flotilla up` gives it to kubelets in a world',
+    help: 'Unix socket of an HTTP CONNECT proxy to registries, which `flotilla up` provides inside the cluster namespaces',
     placeholder: 'SOCKET',
   },
   'image-gc-high-threshold': {

@@ -27,7 +27,7 @@ export interface StatusManager {
   forget(uid: string): void;
 }
 
-/** Invariant: `response` is a response to a patch of ours, never older than the one before. */
+/** Invariant: `response` answers a patch of ours, and is never older than the one before. */
 interface Entry {
   readonly pod: Pod;
   readonly wanted: PodStatus;
