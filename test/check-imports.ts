@@ -129,7 +129,6 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
 
 /** Package → how many import cycles and crowded folders it still has. The numbers must be exact, and may only go down. */
 const knownProblems: Readonly<Record<string, number>> = {
-  api: 10,
   cli: 7,
 };
 

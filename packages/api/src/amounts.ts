@@ -7,7 +7,7 @@ import {
   formatQuantity,
   parseQuantity,
   subtractQuantities,
-} from './quantity.ts';
+} from './units/quantity.ts';
 
 export type Amounts = ReadonlyMap<string, Quantity>;
 

@@ -1,6 +1,6 @@
 /** Columns that many kinds share, and short ways to make others. */
 import type { KubeObject, StringMap } from './object.ts';
-import { age } from './duration.ts';
+import { age } from './units/duration.ts';
 import type { Cell, CellContext, Column } from './kind.ts';
 
 type CellOf<T extends KubeObject> = (object: T, context: CellContext) => Cell;

@@ -1,9 +1,9 @@
 /** From the text of a request to an object: JSON, decoding, and the Status that a client gets when either fails. */
 import type { KubeObject } from './object.ts';
 import { messageOf } from '@flotilla/base';
-import { type Codec, compiledCodec } from './codec.ts';
+import { type Codec, compiledCodec } from './schema/codec.ts';
 import { deepEqual } from './object-rules.ts';
-import { parseJson } from './parse-json.ts';
+import { parseJson } from './schema/parse-json.ts';
 import type { Decoded } from './schema/decode.ts';
 import { duplicateKeys } from './schema/duplicate-keys.ts';
 import type { Model } from './schema/schema.ts';

@@ -2,32 +2,24 @@
  * The resource kinds, and the code that decodes, validates and patches their objects. This file is the package's entry
  * point.
  */
-export { accessReviewScope, readAccessReview } from './cel/access-review.ts';
-export { claimsScope, readUser, userScope } from './cel/claims.ts';
-export { conditionScope, conditionScopeWithParams, policyScope, readNamespace } from './cel/admission.ts';
-export type { PolicyScope } from './cel/admission.ts';
-export { objectTouchesMax } from './cel/cost/meter.ts';
-export { scopeWith } from './cel/environment.ts';
+export { accessReviewScope, readAccessReview } from './expressions/access-review.ts';
+export { claimsScope, readUser, userScope } from './expressions/claims.ts';
+export { conditionScope, conditionScopeWithParams, policyScope, readNamespace } from './expressions/admission.ts';
+export type { PolicyScope } from './expressions/admission.ts';
+export { scopeWith } from './expressions/environment.ts';
 export {
   authorizerType,
   authorizerValue,
   OpenQuestion,
   resourceCheckType,
   resourceCheckValue,
-} from './cel/functions/authorizer.ts';
-export type { Answers, Decision, Question } from './cel/functions/authorizer.ts';
-export { jsonOf } from './cel/patch-types.ts';
-export { compileExpression, isProgram } from './cel/program.ts';
-export type { Compiled, Evaluated, Program, Variables } from './cel/program.ts';
-export { declaredSchema } from './cel/schema/declared.ts';
-export { readerOf } from './cel/schema/read.ts';
-export type { Scope } from './cel/types/check.ts';
-export { readAny } from './cel/values/json.ts';
-export type { Value } from './cel/values/value.ts';
+} from './expressions/library/authorizer.ts';
+export type { Answers, Decision, Question } from './expressions/library/authorizer.ts';
+export { jsonOf } from './expressions/patch-types.ts';
 export { amountsOf, differenceOf, resourceListOf, sumOf } from './amounts.ts';
 export type { Amounts } from './amounts.ts';
-export { compiledCodec } from './codec.ts';
-export type { Codec } from './codec.ts';
+export { compiledCodec } from './schema/codec.ts';
+export type { Codec } from './schema/codec.ts';
 export { bodyType, decodeObject, decodeBody, sameWhenStored } from './decode-body.ts';
 export type { BodyType, FieldValidation } from './decode-body.ts';
 export { groupDiscoveryList } from './discovery/aggregated.ts';
@@ -43,7 +35,7 @@ export { groupsInOrder } from './discovery/priority.ts';
 export type { Priority, VersionOfGroup } from './discovery/priority.ts';
 export { apiVersions, apiGroupList, apiGroup, apiResourceList } from './discovery/legacy.ts';
 export type { ApiVersions, ApiGroup, ApiResource } from './discovery/legacy.ts';
-export { humanDuration, age } from './duration.ts';
+export { humanDuration, age } from './units/duration.ts';
 export {
   fieldErrorText,
   missing as requiredField,
@@ -53,13 +45,18 @@ export {
   duplicate as duplicateField,
 } from './field-error.ts';
 export type { FieldErrorType, FieldError } from './field-error.ts';
-export { inOrder } from './in-order.ts';
 export { percentOf, scaledValue } from './int-or-percent.ts';
 export { gitVersion, kubernetesVersion } from './kubernetes-version.ts';
-export { kindRegistry, apiVersionOf, parseApiVersion, liveKinds, derivedFromKinds } from './kind-registry.ts';
-export type { KindRegistry, LiveKinds } from './kind-registry.ts';
+export {
+  kindRegistry,
+  apiVersionOf,
+  parseApiVersion,
+  liveKinds,
+  derivedFromKinds,
+} from './registration/kind-registry.ts';
+export type { KindRegistry, LiveKinds } from './registration/kind-registry.ts';
 export type { GroupVersionKind, GroupVersionResource, CellContext, Cell, Column, Conversion, Kind } from './kind.ts';
-export { defineKind } from './define-kind.ts';
+export { defineKind } from './registration/define-kind.ts';
 export {
   mutatingWebhookConfigurations,
   validatingWebhookConfigurations,
@@ -124,7 +121,7 @@ export { ingressClasses } from './kinds/networking/ingress-class.ts';
 export { runtimeClasses } from './kinds/node/runtime-class.ts';
 export { priorityClasses } from './kinds/scheduling/priority-class.ts';
 export { storageClasses } from './kinds/storage/storage-class.ts';
-export { deepEqual } from './object-rules.ts';
+export { deepEqual, inOrder } from './object-rules.ts';
 export { listModel } from './object.ts';
 export type * from './object.ts';
 export { loadDescriptions } from './openapi/descriptions.ts';
@@ -141,20 +138,18 @@ export type {
   OpenApiV2Schema,
 } from './openapi/v2/shape.ts';
 export { controllerReference, controllerOf, isControlledBy } from './owner.ts';
-export { jsonMaxDepth, parseJson } from './parse-json.ts';
+export { jsonMaxDepth, parseJson } from './schema/parse-json.ts';
 export { FailedTest, jsonPatchMaxOperations, applyJsonPatch } from './patch/json-patch.ts';
 export { applyMergePatch } from './patch/merge-patch.ts';
 export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
-export { namedPort } from './pod/named-port.ts';
 export { type RoomQuestion, type RoomRefusal, roomRefusalOf, shortageOf } from './pod/node-room.ts';
-export { isFinished } from './pod/phase.ts';
-export { restartsAfter } from './pod/restart-policy.ts';
+export { isFinished, restartsAfter } from './pod/lifecycle.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';
 export { type NamedObjects, namedObjects } from './pod/named-objects.ts';
 export { podResources } from './pod/total-requests.ts';
-export { podTemplateHash } from './pod-template-hash.ts';
+export { podTemplateHash } from './pod/template-hash.ts';
 export { podSummary } from './pod/pod-summary.ts';
 export type { PodSummary } from './pod/pod-summary.ts';
 export { decodeProtobuf } from './protobuf/decode.ts';
@@ -172,8 +167,8 @@ export {
   subtractQuantities,
   quantityUnits,
   quantityMillis,
-} from './quantity.ts';
-export type { QuantityNotation, Quantity } from './quantity.ts';
+} from './units/quantity.ts';
+export type { QuantityNotation, Quantity } from './units/quantity.ts';
 export { attributesClassNamesOf, isCounted, isInScope, missingForQuota } from './quota/scopes.ts';
 export { countsTowards, quotaUsage } from './quota/usage.ts';
 export { nameAlphabet, generatedName } from './random-name.ts';
@@ -185,13 +180,16 @@ export {
   scaleModel,
   tokenRequestModel,
 } from './request-bodies.ts';
-export { customKinds, isServed, versionsOf } from './custom/kind/custom-kinds.ts';
+export {
+  type DefinitionSource,
+  customKinds,
+  definitionSource,
+  isServed,
+  versionsOf,
+} from './custom/kind/custom-kinds.ts';
 export type { ConversionOf } from './custom/kind/custom-kinds.ts';
 export { plainConversion, readStoredObject, withoutUnknown } from './custom/kind/conversion.ts';
 export { labelProblems } from './validation/metadata.ts';
-export { definitionSource } from './custom/kind/definition-source.ts';
-export type { DefinitionSource } from './custom/kind/definition-source.ts';
-export { byVersion } from './custom/kind/version-order.ts';
 export { atDeletionStep, cleanupFinalizer, withoutCleanup } from './custom/definition/deletion.ts';
 export { nextStatus } from './custom/definition/next-status.ts';
 export { apiServiceName, apiServices, availabilityOf, localAvailability } from './kinds/apiregistration/api-service.ts';
@@ -219,40 +217,41 @@ export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';
 export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
-export { servedColumns, isStorageVersion, servedSubresources, servesVerb } from './served-version.ts';
-export { portEndpoints } from './service/port-endpoints.ts';
+export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
+export { namedPort, portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';
-export { statusCodes } from './status-reasons.ts';
-export type { StatusReason, CauseReason } from './status-reasons.ts';
 export {
+  type CauseReason,
+  type StatusReason,
   ApiError,
-  isReason,
-  notFound,
-  unknownResource,
   alreadyExists,
-  generateNameConflict,
-  objectModified,
-  conflict,
-  leaderFenced,
-  invalidObject,
-  unprocessable,
   badRequest,
+  conflict,
+  deleted,
+  expired,
   forbidden,
-  unauthorized,
+  generateNameConflict,
+  gone,
+  internalError,
+  invalidObject,
+  isReason,
+  leaderFenced,
   methodNotAllowed,
   notAcceptable,
-  unsupportedMediaType,
-  expired,
-  gone,
-  tooManyRequests,
+  notFound,
+  objectModified,
   requestEntityTooLarge,
-  timeout,
   resourceVersionTooLarge,
   serverTimeout,
   serviceUnavailable,
-  internalError,
+  statusCodes,
   statusWithoutReason,
-  deleted,
+  timeout,
+  tooManyRequests,
+  unauthorized,
+  unknownResource,
+  unprocessable,
+  unsupportedMediaType,
 } from './status.ts';
 export type { GroupResource } from './status.ts';
 export { tableOf } from './table.ts';
@@ -260,9 +259,8 @@ export type { IncludeObject, ColumnDefinition, TableRow, Table, TableOptions } f
 export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
-export { dayOf, microTimestamp, timestamp } from './time.ts';
-export { checkDeleteOptions } from './write/delete-options.ts';
-export { deletion, isTerminating, livesOn } from './write/deletion.ts';
+export { dayOf, microTimestamp, timestamp } from './units/time.ts';
+export { checkDeleteOptions, deletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';
 export { addressed, checkPreconditions, newUid } from './write/metadata.ts';
 export { objectWrite } from './write/object-write.ts';

@@ -3,7 +3,7 @@
  * that a custom resource is the same row made at run time. Discovery, OpenAPI, tables and patches follow from the row;
  * how objects are stored and what is allowed is defined by its `resource`, which all its versions share.
  */
-import type { Codec } from './codec.ts';
+import type { Codec } from './schema/codec.ts';
 import type { KubeObject } from './object.ts';
 import type { Resource } from './resource.ts';
 import type { Model } from './schema/schema.ts';

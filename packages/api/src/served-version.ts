@@ -34,3 +34,18 @@ export function servedColumns(kind: Kind, subresource: string): readonly Column[
   if (row?.columns) return row.columns;
   return !row || row.responseKind.kind === kind.kind ? kind.columns : [nameColumn, ageColumn];
 }
+
+const stages = ['alpha', 'beta', ''];
+
+function rankOf(version: string): readonly [number, number, number] | undefined {
+  const [, major, stage = '', minor = '0'] = /^v(\d+)(?:(alpha|beta)(\d+))?$/u.exec(version) ?? [];
+  return major === undefined ? undefined : [stages.indexOf(stage), Number(major), Number(minor)];
+}
+
+/** Sorts by version priority: `v2 v1 v11beta2 v2beta1 v3alpha1 foo`. Other names come last, alphabetically. */
+export function byVersion(a: string, b: string): number {
+  const [rankA, rankB] = [rankOf(a), rankOf(b)];
+  if (!rankA || !rankB) return rankA ? -1 : rankB ? 1 : a < b ? -1 : a > b ? 1 : 0;
+  const difference = rankA.findIndex((part, index) => part !== rankB[index]);
+  return difference < 0 ? 0 : (rankB[difference] ?? 0) - (rankA[difference] ?? 0);
+}

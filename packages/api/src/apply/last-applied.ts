@@ -5,8 +5,8 @@
  */
 import { isRecord } from '@flotilla/base';
 import type { Kind } from '../kind.ts';
+import { inOrder } from '../object-rules.ts';
 import type { KubeObject } from '../object.ts';
-import { inOrder } from '../in-order.ts';
 import { compare } from './compare.ts';
 import { type FieldSet, difference, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';

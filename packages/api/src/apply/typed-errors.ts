@@ -3,8 +3,7 @@
  * another type, and list items that can't be told apart (sigs.k8s.io/structured-merge-diff `typed`).
  */
 import { isRecord } from '@flotilla/base';
-import { anything } from '../schema/anything.ts';
-import type { Schema } from '../schema/schema.ts';
+import { type Schema, anything } from '../schema/schema.ts';
 import { pathText } from './field-set.ts';
 import { type Place, type Shape, keyElement, shapeOf } from './shape.ts';
 

@@ -2,7 +2,6 @@
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import type { Subresource } from '../resource.ts';
 import { servedSubresources } from '../served-version.ts';
-import { groupVersions, type GroupVersion } from './api-versions.ts';
 
 export interface SubresourceDiscovery {
   readonly subresource: string;
@@ -72,4 +71,21 @@ export function groupDiscoveryList(kinds: readonly Kind[], which: 'core' | 'name
     versions: served.filter(({ group }) => group === name).map(versionOf),
   }));
   return { kind: 'APIGroupDiscoveryList', apiVersion: 'apidiscovery.k8s.io/v2', metadata: {}, items };
+}
+
+export interface GroupVersion {
+  readonly group: string;
+  readonly version: string;
+  readonly apiVersion: string;
+  readonly kinds: readonly Kind[];
+}
+
+/** Groups the kinds by group and version, in the order in which the kinds are registered. */
+function groupVersions(kinds: readonly Kind[]): readonly GroupVersion[] {
+  const byApiVersion = new Map<string, Kind[]>();
+  for (const kind of kinds) byApiVersion.set(kind.apiVersion, [...(byApiVersion.get(kind.apiVersion) ?? []), kind]);
+  return [...byApiVersion].flatMap(([apiVersion, members]) => {
+    const [first] = members;
+    return first ? [{ group: first.group, version: first.version, apiVersion, kinds: members }] : [];
+  });
 }

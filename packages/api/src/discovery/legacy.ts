@@ -1,7 +1,7 @@
 /**
  * Legacy discovery, with one document for each level (`APIVersions`, `APIGroupList`, `APIGroup`, `APIResourceList`).
  */
-import { apiVersionOf } from '../kind-registry.ts';
+import { apiVersionOf } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';
 import type { Subresource } from '../resource.ts';
 import { servedSubresources } from '../served-version.ts';

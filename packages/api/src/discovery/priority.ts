@@ -1,5 +1,5 @@
 /** The order of groups and of their versions in discovery: clients prefer what comes first. APIServices decide it. */
-import { byVersion } from '../custom/kind/version-order.ts';
+import { byVersion } from '../served-version.ts';
 import type { GroupDiscovery, VersionDiscovery } from './aggregated.ts';
 
 /** The `groupPriorityMinimum` and `versionPriority` of an APIService. */

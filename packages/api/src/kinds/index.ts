@@ -1,7 +1,7 @@
 /**
  * The list of all built-in kinds. To add one, add a file beside this one and a line here; everything else is derived.
  */
-import { type KindRegistry, kindRegistry } from '../kind-registry.ts';
+import { type KindRegistry, kindRegistry } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';
 import { mutatingAdmissionPolicies, validatingAdmissionPolicies } from './admissionregistration/policies.ts';
 import {

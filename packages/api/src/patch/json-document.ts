@@ -10,7 +10,7 @@
  */
 import { isRecord } from '@flotilla/base';
 import { deepEqual } from '../object-rules.ts';
-import { jsonMaxDepth } from '../parse-json.ts';
+import { jsonMaxDepth } from '../schema/parse-json.ts';
 import { unprocessable } from '../status.ts';
 
 /** The most bytes that all copies of a patch may add together, as in Kubernetes. */

@@ -3,7 +3,7 @@ import type { KubeObject } from '../object.ts';
 import { isRecord, messageOf } from '@flotilla/base';
 import { decodeObject, strictDecodingText, type BodyType, type FieldValidation } from '../decode-body.ts';
 import { invalid } from '../field-error.ts';
-import { parseJson } from '../parse-json.ts';
+import { parseJson } from '../schema/parse-json.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { duplicateKeys } from '../schema/duplicate-keys.ts';
 import { ApiError, badRequest, invalidObject, unsupportedMediaType } from '../status.ts';

@@ -1,6 +1,6 @@
 /** A node's own check whether a pod has room beside the pods that are there. Kubelets and simulated nodes refuse by it. */
 import type { ContainerPort, Pod, PodSpec, ResourceList } from '../object.ts';
-import { parseQuantity } from '../quantity.ts';
+import { parseQuantity } from '../units/quantity.ts';
 import { podResources } from './total-requests.ts';
 
 export interface RoomQuestion {

@@ -3,9 +3,9 @@
  * phase, unless something tells more: a reason, the progress of init containers, why a container waits or ended, that the pod is
  * going away.
  */
-import { isFinished } from './phase.ts';
+import { isFinished } from './lifecycle.ts';
 import type { Container, ContainerStateTerminated, ContainerStatus, Pod } from '../object.ts';
-import { age } from '../duration.ts';
+import { age } from '../units/duration.ts';
 
 export interface PodSummary {
   readonly status: string;

@@ -1,6 +1,6 @@
 /** The quality-of-service class of a pod: it decides which pods are evicted first when a node runs short. */
 import type { PodSpec, ResourceList } from '../object.ts';
-import { compareQuantities, parseQuantity } from '../quantity.ts';
+import { compareQuantities, parseQuantity } from '../units/quantity.ts';
 
 export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 

@@ -9,7 +9,7 @@ import type {
   ResourceFieldSelector,
 } from '../object.ts';
 import { invalid, missing, notSupported, type FieldError } from '../field-error.ts';
-import { canonicalQuantity } from '../quantity.ts';
+import { canonicalQuantity } from '../units/quantity.ts';
 import { each, formatted, notEmpty, optionalFormatted } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import {
@@ -19,7 +19,7 @@ import {
   envNameProblems,
   qualifiedNameProblems,
 } from '../validation/names.ts';
-import { staysInside } from './paths.ts';
+import { staysInside } from '../validation/paths.ts';
 
 /** Fields of the pod that a variable may take its value from, beside single labels and annotations. */
 export const envFieldPaths: readonly string[] = [

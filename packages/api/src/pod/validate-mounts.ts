@@ -6,7 +6,7 @@ import type { Container, Volume, VolumeDevice, VolumeMount } from '../object.ts'
 import { forbidden, invalid, missing, notFound, type FieldError } from '../field-error.ts';
 import { each, knownValue, notEmpty, repeated } from '../validation/checks.ts';
 import type { PodContext } from './context.ts';
-import { relativePathErrors } from './paths.ts';
+import { relativePathErrors } from '../validation/paths.ts';
 
 function propagationErrors(
   { mountPropagation }: VolumeMount,

@@ -5,7 +5,7 @@ import { ipErrors, isDualStack } from '../validation/addresses.ts';
 import { each } from '../validation/checks.ts';
 import { immutable, invalidAll } from '../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
-import { restartsAfter } from './restart-policy.ts';
+import { restartsAfter } from './lifecycle.ts';
 
 const ownConditions = ['PodScheduled', 'Ready', 'Initialized'];
 

@@ -2,7 +2,7 @@
 import { entryOf } from '../object-rules.ts';
 import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
 import { duplicate, forbidden, invalid, missing, notFound, notSupported, type FieldError } from '../field-error.ts';
-import { compareQuantities, parseQuantity } from '../quantity.ts';
+import { compareQuantities, parseQuantity } from '../units/quantity.ts';
 import { each, optionalFormatted } from '../validation/checks.ts';
 import { dnsLabelProblems } from '../validation/names.ts';
 import {

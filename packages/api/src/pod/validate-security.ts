@@ -10,7 +10,7 @@ import type {
 import { duplicate, invalid, missing, notSupported, tooLong, type FieldError } from '../field-error.ts';
 import { each, knownValue, repeated, within } from '../validation/checks.ts';
 import { hasHostUsers } from './context.ts';
-import { relativePathErrors } from './paths.ts';
+import { relativePathErrors } from '../validation/paths.ts';
 
 /** The ids of users and groups lie in this range. */
 const ids = { min: 0, max: 2 ** 31 - 1 };

@@ -13,14 +13,13 @@ import type {
   VolumeSource,
 } from '../object.ts';
 import { duplicate, forbidden, invalid, missing, type FieldError } from '../field-error.ts';
-import { parseQuantity } from '../quantity.ts';
-import { each, formatted, notEmpty, oneOf, repeated } from '../validation/checks.ts';
+import { parseQuantity } from '../units/quantity.ts';
+import { each, formatted, notEmpty, oneOf, repeated, tokenLifeErrors } from '../validation/checks.ts';
 import { validateAnnotations, validateLabels } from '../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../validation/names.ts';
-import { modeErrors, writtenPathErrors } from './paths.ts';
+import { modeErrors, writtenPathErrors } from '../validation/paths.ts';
 import { pullPolicies } from './validate-container.ts';
 import { fileFieldPaths, validateFieldRef, validateResourceRef } from './validate-env.ts';
-import { tokenLifeErrors } from '../validation/tokens.ts';
 import { validateClaimSpec } from '../volume/claim-spec.ts';
 import {
   driverNameErrors,

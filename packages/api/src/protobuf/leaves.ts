@@ -1,6 +1,6 @@
 /** Leaves of objects in protobuf: how each type is read, and how it is written. Some that are one value in JSON are small messages here. */
 import { durationMs, messageOf as textOf } from '@flotilla/base';
-import { parseJson } from '../parse-json.ts';
+import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
 import { WireFormatError, type WireReader, wireTypes } from './wire-reader.ts';
 import type { WireWriter } from './wire-writer.ts';

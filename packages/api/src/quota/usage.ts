@@ -4,9 +4,9 @@
  */
 import { type Amounts, amountsOf, combined, larger, resourceListOf } from '../amounts.ts';
 import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
-import { isFinished } from '../pod/phase.ts';
+import { isFinished } from '../pod/lifecycle.ts';
 import { podResources } from '../pod/total-requests.ts';
-import { type Quantity, compareQuantities, parseQuantity } from '../quantity.ts';
+import { type Quantity, compareQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Resource } from '../resource.ts';
 import { isExtended, isHugePages } from '../validation/resource-names.ts';
 

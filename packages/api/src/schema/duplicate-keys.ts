@@ -2,7 +2,7 @@
  * Finds keys that a JSON text gives twice: JSON.parse keeps the last one and says nothing, strict decoding must refuse them.
  * A scan over the tokens of a text that JSON.parse has accepted; no recursion, so depth costs no stack.
  */
-import { closingQuote } from '../parse-json.ts';
+import { closingQuote } from './parse-json.ts';
 
 /** Kubernetes reports no more problems of one kind than this. */
 export const strictProblemsMax = 100;

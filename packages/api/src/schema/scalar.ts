@@ -3,7 +3,7 @@
  * times). Texts are those of Go's decoder, which clients print.
  */
 import { OperatingError, durationMs } from '@flotilla/base';
-import { canonicalQuantity } from '../quantity.ts';
+import { canonicalQuantity } from '../units/quantity.ts';
 import type { ScalarType } from './schema.ts';
 
 /** Returns the error for a value that can't be decoded. The text names the path where the walk knows it. */

@@ -96,3 +96,11 @@ export interface Field {
 
 /** The TypeScript type of a schema's decoded values. */
 export type TypeOf<S> = S extends Schema<infer T> ? T : never;
+
+/** The schema of untyped values. Objects are granular at any depth; every other value is atomic. */
+export const anything: Schema = {
+  type: 'map',
+  get values() {
+    return anything;
+  },
+};

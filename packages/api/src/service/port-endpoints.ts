@@ -1,6 +1,6 @@
 /** The endpoints of a service's port, with all facts that decide which of them gets a connection. They come from the service's slices. */
 import { shortIpv6 } from '@flotilla/base';
-import type { EndpointSlice, ServicePort } from '../object.ts';
+import type { EndpointSlice, Pod, ServicePort } from '../object.ts';
 
 export interface PortEndpoint {
   readonly address: string;
@@ -52,4 +52,15 @@ export function portEndpoints({ slices, port, family }: PortEndpointsInput): rea
     }
   }
   return [...found.values()];
+}
+
+/** The number of the port that a container or a sidecar of the pod calls so, as Kubernetes' `FindPort` has it. */
+export function namedPort(
+  { spec: { containers, initContainers = [] } }: Pod,
+  wanted: { readonly name: string; readonly protocol: string },
+): number | undefined {
+  const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
+  return [...containers, ...sidecars]
+    .flatMap(({ ports = [] }) => ports)
+    .find(({ name, protocol = 'TCP' }) => name === wanted.name && protocol === wanted.protocol)?.containerPort;
 }

@@ -1,6 +1,6 @@
 /** The checks that many kinds share; each returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
-import { invalid, notSupported, missing, type FieldError } from '../field-error.ts';
+import { type FieldError, invalid, missing, notSupported } from '../field-error.ts';
 import { percentOf } from '../int-or-percent.ts';
 import { invalidAll } from './metadata.ts';
 import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './names.ts';
@@ -138,4 +138,15 @@ export function repeated<T>(items: readonly T[] | undefined, valueOf: (item: T) 
     seen.add(value);
   });
   return again;
+}
+
+const tokenMinSeconds = 600;
+const tokenMaxSeconds = 2 ** 32;
+
+/** Validates the `expirationSeconds` of a service account token. */
+export function tokenLifeErrors(field: string, seconds = tokenMinSeconds): readonly FieldError[] {
+  if (seconds < tokenMinSeconds) return [invalid(field, seconds, 'may not specify a duration less than 10 minutes')];
+  return seconds > tokenMaxSeconds
+    ? [invalid(field, seconds, 'may not specify a duration larger than 2^32 seconds')]
+    : [];
 }

@@ -1,6 +1,6 @@
 /** The names of what containers ask for and quotas count, and how much of it there may be (`pkg/apis/core/helper`). */
 import { invalid, type FieldError } from '../field-error.ts';
-import { parseQuantity } from '../quantity.ts';
+import { parseQuantity } from '../units/quantity.ts';
 import { invalidAll } from './metadata.ts';
 import { qualifiedNameProblems } from './names.ts';
 

@@ -1,7 +1,7 @@
 /** Warnings that several kinds share: an object is accepted, but will hardly do what its writer thinks. The texts are Kubernetes' own. */
 import type { KubeObject, NodeSelector, ResourceList } from '../object.ts';
 import { entryOf } from '../object-rules.ts';
-import { parseQuantity } from '../quantity.ts';
+import { parseQuantity } from '../units/quantity.ts';
 import { each } from './checks.ts';
 import { dnsLabelProblems } from './names.ts';
 

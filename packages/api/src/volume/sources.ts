@@ -4,7 +4,7 @@ import type { FlexVolumeSource, HostPathVolumeSource, ISCSIVolumeSource, NFSVolu
 import { knownValue, notEmpty, within } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../validation/names.ts';
-import { staysInside } from '../pod/paths.ts';
+import { staysInside } from '../validation/paths.ts';
 
 type Check<Source> = (source: Source, path: string) => readonly FieldError[];
 /** In the order in which a second source is noticed. */

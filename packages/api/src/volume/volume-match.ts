@@ -3,7 +3,7 @@
  * volume controller binds by these rules, and the scheduler chooses nodes by them.
  */
 import type { PersistentVolume, PersistentVolumeClaim } from '../object.ts';
-import { quantityUnits } from '../quantity.ts';
+import { quantityUnits } from '../units/quantity.ts';
 import { matchesLabels, requirementsOf } from '../selector/label-selector.ts';
 
 /** The annotation of a claim whose two-way binding is complete. */

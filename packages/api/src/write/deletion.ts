@@ -3,10 +3,33 @@
  * object stays while it has finalizers; a marked pod also stays until its kubelet deletes it again with grace period 0.
  * The write that removes the last of these holds also removes the object.
  */
+import { invalid, notSupported } from '../field-error.ts';
 import type { DeleteOptions, KubeObject, NamedMeta } from '../object.ts';
 import type { Resource, Strategy } from '../resource.ts';
-import { timestamp } from '../time.ts';
-import { askedPropagation, checkDeleteOptions } from './delete-options.ts';
+import { invalidObject } from '../status.ts';
+import { timestamp } from '../units/time.ts';
+
+const policies = ['Foreground', 'Background', 'Orphan'];
+
+/** A misspelt dry run must not delete. @throws ApiError Invalid. */
+export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents, dryRun = [] }: DeleteOptions): void {
+  const errors = [
+    ...(policy !== undefined && orphanDependents !== undefined
+      ? [invalid('propagationPolicy', policy, 'orphanDependents and deletionPropagation cannot be both set')]
+      : []),
+    ...(policy === undefined || policies.includes(policy)
+      ? []
+      : [notSupported('propagationPolicy', policy, [...policies, 'nil'])]),
+    ...(dryRun.every((value) => value === 'All') ? [] : [notSupported('dryRun', dryRun, ['All'])]),
+  ];
+  if (errors.length > 0) throw invalidObject({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', errors);
+}
+
+/** Returns the propagation policy that the options ask for, in their new or their old form. */
+export function askedPropagation({ propagationPolicy, orphanDependents }: DeleteOptions): string | undefined {
+  if (orphanDependents === undefined) return propagationPolicy;
+  return orphanDependents ? 'Orphan' : 'Background';
+}
 
 const orphanFinalizer = 'orphan';
 const foregroundFinalizer = 'foregroundDeletion';

@@ -6,7 +6,7 @@ import { typedProblem } from '../apply/typed-errors.ts';
 import { decodeBody, decodeObject } from '../decode-body.ts';
 import { forbidden, missing } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
-import { parseJson } from '../parse-json.ts';
+import { parseJson } from '../schema/parse-json.ts';
 import { patchObject } from '../patch/patch-object.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { badRequest, invalidObject, notFound } from '../status.ts';

@@ -6,7 +6,7 @@ import { typedProblem } from '../apply/typed-errors.ts';
 import type { KubeObject } from '../object.ts';
 import { applyPatchType } from '../patch/patch-object.ts';
 import { ApiError } from '../status.ts';
-import { timestamp } from '../time.ts';
+import { timestamp } from '../units/time.ts';
 import type { WriteRequest } from './object-write.ts';
 
 /** Whether a request states the fields that its manager wants (server-side apply). */

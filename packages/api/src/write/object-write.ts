@@ -16,7 +16,7 @@ import type { FieldError } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
 import { generatedName } from '../random-name.ts';
 import { alreadyExists, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
-import { timestamp } from '../time.ts';
+import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';
 import { type Desired, desiredBy } from './desired.ts';
 import { isApply, managedFieldsAfter } from './managed-fields-after.ts';

@@ -1,6 +1,6 @@
 /** The whole object, or a part with an endpoint of its own, as a caller of one version reads and writes it. */
 import { type BodyType, bodyType } from '../decode-body.ts';
-import { apiVersionOf } from '../kind-registry.ts';
+import { apiVersionOf } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import type { Part } from '../resource.ts';

@@ -3,7 +3,8 @@
  * default.
  */
 import { type Logger, createTtlCache, messageOf } from '@flotilla/base';
-import { type Program, readAccessReview } from '@flotilla/api';
+import { readAccessReview } from '@flotilla/api';
+import type { Program } from '@flotilla/cel';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../egress/review-webhook.ts';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';

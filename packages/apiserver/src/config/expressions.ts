@@ -1,6 +1,6 @@
 /** CEL expressions in the configuration files of authentication and authorisation. */
-import { type Program, type Scope, type Value, compileExpression, isProgram } from '@flotilla/api';
 import { type Schema, text } from '@flotilla/base/schema';
+import { type Program, type Scope, type Value, compileExpression, isProgram } from '@flotilla/cel';
 
 const someText = text(/\S/u, 'an expression');
 

@@ -1,14 +1,13 @@
 /** The rules of a definition as a whole: its names, its versions, and how objects are converted between them. */
-import { writtenPatterns } from '../../cel/syntax/written-patterns.ts';
+import { patternWeight, writtenPatterns } from '@flotilla/cel';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
-import { clientErrors } from '../../kinds/admissionregistration/webhook-client.ts';
+import { clientErrors } from '../../validation/webhook-client.ts';
 import type {
   CustomResourceConversion,
   CustomResourceDefinition,
   CustomResourceDefinitionNames,
   CustomResourceDefinitionSpec,
 } from '../../object.ts';
-import { patternWeight } from '../../pattern-weight.ts';
 import { each, oneOf } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';

@@ -2,10 +2,10 @@
 import { type FieldError, forbidden, invalid } from '../../field-error.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
 import { ruleErrors } from '../rules/rule-errors.ts';
-import { defaultErrors } from '../schema/default-rules.ts';
+import { defaultErrors } from './default-errors.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { hasForeignWords, structuralErrors } from '../schema/structural-rules.ts';
-import { wordErrors } from '../schema/word-rules.ts';
+import { wordErrors } from '../schema/keyword-rules.ts';
 
 /** Go's names of the keywords that are allowed at the root when `status` is validated separately. */
 const rootWords = [

@@ -1,6 +1,6 @@
 /** How objects of a custom resource are read: only what their schema knows stays, and its defaults are filled in. */
 import { type JsonObject, isRecord } from '@flotilla/base';
-import type { Codec } from '../../codec.ts';
+import type { Codec } from '../../schema/codec.ts';
 import type { KubeObject, NamedMeta } from '../../object.ts';
 import { jsonTypeOf, undecodable } from '../../schema/scalar.ts';
 import { strictProblemsMax, shownPath } from '../../schema/duplicate-keys.ts';

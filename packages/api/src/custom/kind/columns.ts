@@ -1,6 +1,6 @@
 /** The columns that a version of a definition names. */
 import { nameColumn } from '../../columns.ts';
-import { age } from '../../duration.ts';
+import { age } from '../../units/duration.ts';
 import type { Cell, CellContext, Column } from '../../kind.ts';
 import type { CustomResourceColumnDefinition, CustomResourceDefinitionVersion, KubeObject } from '../../object.ts';
 import { jsonPath } from './json-path.ts';

@@ -3,24 +3,50 @@
  * its schema; all versions share the place in the store.
  */
 import type { Conversion, Kind } from '../../kind.ts';
-import { apiVersionOf } from '../../kind-registry.ts';
+import { apiVersionOf } from '../../registration/kind-registry.ts';
 import type { CustomResourceDefinition, CustomResourceDefinitionVersion, KubeObject } from '../../object.ts';
 import type { FieldLabels, Resource, Subresource, Verb } from '../../resource.ts';
+import { byVersion } from '../../served-version.ts';
 import { finalizerWarnings } from '../../validation/metadata.ts';
 import { conditionOf, isTrue } from '../definition/conditions.ts';
 import { scalarText } from '../json.ts';
+import { schemaOfVersion } from '../schema/decode-schema.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { customCodec } from './codec.ts';
 import { columnsOf } from './columns.ts';
 import { plainConversion } from './conversion.ts';
-import type { DefinitionSource } from './definition-source.ts';
 import { jsonPath } from './json-path.ts';
 import { customModel } from './model.ts';
 import { publishedSchema } from './published.ts';
 import { ruleCheck } from '../rules/check-rules.ts';
 import { customRules, customStrategy } from './rules.ts';
 import { customScale } from './scale.ts';
-import { byVersion } from './version-order.ts';
+
+/**
+ * A CustomResourceDefinition whose schemas are loaded on demand. They take most of its memory, and a cluster may have a
+ * thousand definitions of 100 kB each.
+ */
+export interface DefinitionSource {
+  /** Its versions may lack their schemas. */
+  readonly definition: CustomResourceDefinition;
+  /** The schema of a version, by its name. */
+  schemaOf(version: string): JsonSchema | undefined;
+}
+
+function schemaIn({ spec }: CustomResourceDefinition, version: string): JsonSchema | undefined {
+  const found = spec.versions.find(({ name }) => name === version);
+  return found && schemaOfVersion(found);
+}
+
+/** @param read gives the whole definition again. */
+export function definitionSource(
+  whole: CustomResourceDefinition,
+  read: () => CustomResourceDefinition,
+): DefinitionSource {
+  const versions = whole.spec.versions.map((version) => ({ ...version, schema: undefined }));
+  const definition = { ...whole, spec: { ...whole.spec, versions } };
+  return { definition, schemaOf: (version) => schemaIn(read(), version) };
+}
 
 const verbs: readonly Verb[] = ['delete', 'deletecollection', 'get', 'list', 'patch', 'create', 'update', 'watch'];
 

@@ -1,8 +1,14 @@
 /** The fields of a custom resource as a model: who owns which of them follows from it, as for built-in kinds. */
 import type { KubeObject } from '../../object.ts';
-import { anything } from '../../schema/anything.ts';
 import { type Content, lazyModel, modelOf } from '../../schema/model-of.ts';
-import type { Field, Merging, Model, PublishedSchema, Schema } from '../../schema/schema.ts';
+import {
+  type Field,
+  type Merging,
+  type Model,
+  type PublishedSchema,
+  type Schema,
+  anything,
+} from '../../schema/schema.ts';
 import { type JsonSchema, entrySchema, isEmbedded, keepsUnknownFields } from '../schema/json-schema.ts';
 
 type Fields = Readonly<Record<string, Field>>;

@@ -1,6 +1,6 @@
 /** `scale` of a custom resource: its definition says which field holds the replicas. */
 import { type JsonObject, isRecord } from '@flotilla/base';
-import { appliedReplicas, scaleSubresource } from '../../kinds/autoscaling/scale-part.ts';
+import { appliedReplicas, scaleSubresource } from '../../write/scale.ts';
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { CustomResourceSubresourceScale, KubeObject, Scale } from '../../object.ts';
 import type { Part, Subresource } from '../../resource.ts';

@@ -3,12 +3,18 @@
  * unchanged, a rule that the value already broke is not reported, unless the rule compares old and new value.
  */
 import { isRecord } from '@flotilla/base';
-import { objectTouchesMax } from '../../cel/cost/meter.ts';
-import { isProgram, type Program } from '../../cel/program.ts';
-import { readerOf } from '../../cel/schema/read.ts';
-import { withObjectFields } from '../../cel/schema/words.ts';
-import type { Read } from '../../cel/values/json.ts';
-import { is, none, optionalOf, type Value } from '../../cel/values/value.ts';
+import {
+  type Program,
+  type Read,
+  type Value,
+  is,
+  isProgram,
+  none,
+  objectTouchesMax,
+  optionalOf,
+  readerOf,
+  withObjectFields,
+} from '@flotilla/cel';
 import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
 import type { KubeObject, apiextensionsV1 as v1 } from '../../object.ts';
 import { childPath, wholeValue } from '../json.ts';

@@ -2,10 +2,16 @@
  * The rules of a schema (`x-kubernetes-validations`), compiled. They judge the value that the schema is for: `self`, and `oldSelf`, which a write
  * replaces.
  */
-import { scopeWith } from '../../cel/environment.ts';
-import { type Compiled, compileExpression, isProgram } from '../../cel/program.ts';
-import { type Declared, declaredSchema } from '../../cel/schema/declared.ts';
-import * as types from '../../cel/types/type.ts';
+import {
+  type CelType,
+  type Compiled,
+  type Declared,
+  compileExpression,
+  declaredSchema,
+  isProgram,
+  types,
+} from '@flotilla/cel';
+import { scopeWith } from '../../expressions/environment.ts';
 import type { apiextensionsV1 as v1 } from '../../object.ts';
 import { entrySchema, fieldSchema, isEmbedded, type JsonSchema } from '../schema/json-schema.ts';
 
@@ -23,11 +29,11 @@ export interface CompiledRules {
   readonly rules: readonly CompiledRule[];
 }
 
-function ofType(compiled: Compiled, type: types.CelType, problem: string): Compiled {
+function ofType(compiled: Compiled, type: CelType, problem: string): Compiled {
   return isProgram(compiled) && compiled.type.kind !== type.kind ? { problem } : compiled;
 }
 
-function compile(rule: v1.ValidationRule, self: types.CelType): CompiledRule {
+function compile(rule: v1.ValidationRule, self: CelType): CompiledRule {
   const oldSelf = rule.optionalOldSelf === true ? types.optional(self) : self;
   const scope = scopeWith(
     new Map([

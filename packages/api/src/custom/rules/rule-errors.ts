@@ -1,5 +1,5 @@
 /** The errors of a definition's rules: a rule that can't run, or might cost too much, is refused when it is written. */
-import { isProgram } from '../../cel/program.ts';
+import { isProgram } from '@flotilla/cel';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { apiextensionsV1 as v1 } from '../../object.ts';
 import { each } from '../../validation/checks.ts';

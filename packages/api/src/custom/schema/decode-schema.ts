@@ -3,7 +3,7 @@
  * any JSON for them. Their values are decoded here, like in Kubernetes' own decoder: unknown keywords are dropped without a report.
  */
 import { isRecord } from '@flotilla/base';
-import { type Codec, compiledCodec } from '../../codec.ts';
+import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { modelOf } from '../../schema/model-of.ts';

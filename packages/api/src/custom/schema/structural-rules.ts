@@ -2,9 +2,9 @@
  * The rules of a *structural* schema. Its skeleton describes the fields and types of a value; the schemas in `allOf`, `anyOf`, `oneOf` and
  * `not` only check values of the skeleton. Pruning, defaults and the owners of fields depend on the skeleton alone.
  */
+import { patternProblem } from '@flotilla/cel';
 import { type FieldError, fieldErrorText, forbidden, invalid, missing } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { patternProblem } from '../../pattern.ts';
 import {
   type JsonSchema,
   everySchema,

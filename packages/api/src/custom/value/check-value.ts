@@ -3,9 +3,9 @@
  * schema fits, the problems of one are reported, as in Kubernetes: of the alternative in which the most checks found no problem.
  */
 import { isRecord } from '@flotilla/base';
+import { matchSteps, matchesPattern } from '@flotilla/cel';
 import { type FieldError, invalid, missing, notSupported, tooLong, tooMany, wrongType } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { matchSteps, matchesPattern } from '../../pattern.ts';
 import { childPath, wholeValue } from '../json.ts';
 import { type JsonSchema, typesOf } from '../schema/json-schema.ts';
 import { type EarlierValue, earlierField, earlierItem, isUnchanged } from './earlier-value.ts';

@@ -3,8 +3,7 @@
  * not block every change of existing objects (Kubernetes' *ratcheting*).
  */
 import { isRecord } from '@flotilla/base';
-import { inOrder } from '../../in-order.ts';
-import { deepEqual } from '../../object-rules.ts';
+import { deepEqual, inOrder } from '../../object-rules.ts';
 import { type JsonSchema, entrySchema, fieldSchema } from '../schema/json-schema.ts';
 import { keysOf } from './list-rules.ts';
 

@@ -1,6 +1,6 @@
 /** The formats of texts that a schema may name. Other formats are ignored, with a warning for the writer of the definition. */
 import { isIPv4, isIPv6 } from 'node:net';
-import { matchesPattern } from '../../pattern.ts';
+import { matchesPattern } from '@flotilla/cel';
 import { type JsonSchema, typesOf } from '../schema/json-schema.ts';
 
 type Check = (text: string) => boolean;

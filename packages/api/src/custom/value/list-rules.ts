@@ -1,7 +1,7 @@
 /** A list of type `set` must not hold an item twice, and one of type `map` must not hold the same keys twice. */
 import { isRecord } from '@flotilla/base';
 import { type FieldError, duplicate, invalid } from '../../field-error.ts';
-import { inOrder } from '../../in-order.ts';
+import { inOrder } from '../../object-rules.ts';
 import { childPath } from '../json.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
 

@@ -1,7 +1,5 @@
 /** Expressions are compiled when they are written: one that can't run is refused. */
-import { compileExpression, isProgram } from '../../cel/program.ts';
-import type { Scope } from '../../cel/types/check.ts';
-import { type CelType, typeText } from '../../cel/types/type.ts';
+import { type CelType, type Scope, compileExpression, isProgram, typeText } from '@flotilla/cel';
 import { type FieldError, invalid } from '../../field-error.ts';
 
 /** The type checker calls the type of null `null`; these messages call it `null_type`. */

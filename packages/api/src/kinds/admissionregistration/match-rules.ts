@@ -1,7 +1,6 @@
 /** Which requests a webhook or a policy is for: operations and resources, selectors, and conditions. */
-import { conditionScope } from '../../cel/admission.ts';
-import type { Scope } from '../../cel/types/check.ts';
-import { bool } from '../../cel/types/type.ts';
+import { type Scope, types } from '@flotilla/cel';
+import { conditionScope } from '../../expressions/admission.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooMany } from '../../field-error.ts';
 import type { MatchCondition, admissionregistrationV1 as v1 } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
@@ -83,7 +82,7 @@ export function conditionErrors(
     ...(count > conditionsMax ? [tooMany(path, count, conditionsMax)] : []),
     ...each(conditions, path, ({ name, expression }, at, index) => [
       ...notEmpty(`${at}.expression`, expression.trim()),
-      ...expressionErrors(`${at}.expression`, expression.trim(), { scope, wanted: [bool] }),
+      ...expressionErrors(`${at}.expression`, expression.trim(), { scope, wanted: [types.bool] }),
       ...(name === '' ? [missing(`${at}.name`)] : invalidAll(`${at}.name`, name, qualifiedNameProblems(name))),
       ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
     ]),

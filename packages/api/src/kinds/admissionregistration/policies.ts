@@ -1,11 +1,14 @@
 /** Admission policies: rules in CEL that judge or change objects before they are stored. */
-import { conditionScope, conditionScopeWithParams, type PolicyScope, policyScope } from '../../cel/admission.ts';
-import { jsonPatchType, wholeObjectType } from '../../cel/patch-types.ts';
-import { isProgram } from '../../cel/program.ts';
-import { bool, list, nullType, string } from '../../cel/types/type.ts';
+import { isKeyword, isProgram, types } from '@flotilla/cel';
+import {
+  conditionScope,
+  conditionScopeWithParams,
+  type PolicyScope,
+  policyScope,
+} from '../../expressions/admission.ts';
+import { jsonPatchType, wholeObjectType } from '../../expressions/patch-types.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
-import { isKeyword } from '../../cel/syntax/parser.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported } from '../../field-error.ts';
 import type {
   MutatingAdmissionPolicy,
@@ -98,8 +101,11 @@ function validationErrors(validation: Validation, path: string, { scope, texts }
   const isBlank = (value: string): boolean => value !== '' && value.trim() === '';
   return [
     ...notEmpty(`${path}.expression`, expression.trim(), 'expression is not specified'),
-    ...expressionErrors(`${path}.expression`, expression.trim(), { scope, wanted: [bool] }),
-    ...expressionErrors(`${path}.messageExpression`, messageExpression.trim(), { scope: texts, wanted: [string] }),
+    ...expressionErrors(`${path}.expression`, expression.trim(), { scope, wanted: [types.bool] }),
+    ...expressionErrors(`${path}.messageExpression`, messageExpression.trim(), {
+      scope: texts,
+      wanted: [types.string],
+    }),
     ...(isBlank(messageExpression)
       ? [invalid(`${path}.messageExpression`, messageExpression, 'must be non-empty if specified')]
       : []),
@@ -124,7 +130,10 @@ function annotationErrors(
       ...notEmpty(`${path}.valueExpression`, valueExpression.trim(), 'valueExpression is not specified'),
       ...(Buffer.byteLength(valueExpression.trim()) > annotationExpressionMaxBytes
         ? [missing(`${path}.valueExpression`, tooLong)]
-        : expressionErrors(`${path}.valueExpression`, valueExpression.trim(), { scope, wanted: [string, nullType] })),
+        : expressionErrors(`${path}.valueExpression`, valueExpression.trim(), {
+            scope,
+            wanted: [types.string, types.nullType],
+          })),
       ...(again.has(index) ? [duplicate(`${path}.key`, key)] : []),
     ]),
   ];
@@ -155,7 +164,7 @@ function mutationErrors(
   }
   const own = patchType === 'JSONPatch' ? 'jsonPatch' : 'applyConfiguration';
   const other = patchType === 'JSONPatch' ? 'applyConfiguration' : 'jsonPatch';
-  const wanted = [patchType === 'JSONPatch' ? list(jsonPatchType) : wholeObjectType];
+  const wanted = [patchType === 'JSONPatch' ? types.list(jsonPatchType) : wholeObjectType];
   const patch = expected[patchType];
   const hasOther = patchType === 'JSONPatch' ? applyConfiguration !== undefined : jsonPatch !== undefined;
   return [

@@ -1,6 +1,6 @@
 /** A binding says for which objects an admission policy is in force, and with which parameters. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import type {

@@ -2,10 +2,9 @@
  * Checks the validations of a policy against the types of the kinds that the policy matches. The result is advice for the policy's author:
  * admission runs every expression on untyped objects, whatever is found here.
  */
-import { policyScope } from '../../cel/admission.ts';
-import { compileExpression, isProgram } from '../../cel/program.ts';
-import { typeOfSchema } from '../../cel/schema/model-type.ts';
-import { type CelType, dyn } from '../../cel/types/type.ts';
+import { type CelType, compileExpression, isProgram, types } from '@flotilla/cel';
+import { policyScope } from '../../expressions/admission.ts';
+import { typeOfSchema } from '../../expressions/model-type.ts';
 import type { Kind } from '../../kind.ts';
 import type { ExpressionWarning, ValidatingAdmissionPolicy } from '../../object.ts';
 
@@ -15,7 +14,7 @@ type Spec = ValidatingAdmissionPolicy['spec'];
 const kindsMax = 10;
 
 const nameOf = ({ group, version, kind }: Kind): string => `${group}/${version}, Kind=${kind}`;
-const typeOf = (kind: Kind | undefined): CelType => (kind ? typeOfSchema(kind.model, kind.kind) : dyn);
+const typeOf = (kind: Kind | undefined): CelType => (kind ? typeOfSchema(kind.model, kind.kind) : types.dyn);
 
 /** The kinds that the rules name in full. Wildcards and subresources name no kind. */
 function namedKinds({ matchConstraints }: Spec, served: readonly Kind[]): readonly Kind[] {

@@ -1,6 +1,6 @@
 /** Webhooks that are asked before an object is stored: those that may change it, and those that only judge. */
 import { ageColumn, integer, nameColumn } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import type {
@@ -24,7 +24,7 @@ import {
   reinvocationPolicies,
   ruleErrors,
 } from './match-rules.ts';
-import { clientErrors, defaultClient } from './webhook-client.ts';
+import { clientErrors, defaultClient } from '../../validation/webhook-client.ts';
 
 type Webhook = MutatingWebhook | ValidatingWebhook;
 

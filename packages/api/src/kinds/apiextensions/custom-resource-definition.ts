@@ -8,7 +8,7 @@ import {
 import { markedForDeletion } from '../../custom/definition/deletion.ts';
 import { definitionWarnings } from '../../custom/definition/warnings.ts';
 import { definitionCodec } from '../../custom/schema/decode-schema.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';

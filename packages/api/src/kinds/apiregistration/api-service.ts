@@ -3,7 +3,7 @@
  * service.
  */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import type { APIService, APIServiceCondition } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';

@@ -1,6 +1,6 @@
 /** ControllerRevisions: earlier templates of stateful sets and daemon sets. Their data never changes. */
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { missing } from '../../field-error.ts';
 import type { ControllerRevision } from '../../object.ts';
 import { controllerOf } from '../../owner.ts';

@@ -1,6 +1,6 @@
 /** DaemonSets: one pod on every eligible node. */
 import { ageColumn, integer, labelsText, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import { percentOf } from '../../int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';

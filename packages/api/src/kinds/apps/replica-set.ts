@@ -9,9 +9,9 @@ import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
-import { scaleSubresource } from '../autoscaling/scale-part.ts';
+import { scaleSubresource } from '../../write/scale.ts';
 import { replicaCountErrors } from './replica-counts.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 

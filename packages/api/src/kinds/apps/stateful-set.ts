@@ -1,6 +1,6 @@
 /** StatefulSets: pods with stable names and their own claims. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid } from '../../field-error.ts';
 import { percentOf } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
@@ -19,7 +19,7 @@ import {
 } from '../../validation/checks.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { validateClaimSpec } from '../../volume/claim-spec.ts';
-import { scaleSubresource } from '../autoscaling/scale-part.ts';
+import { scaleSubresource } from '../../write/scale.ts';
 import { replicaCountErrors } from './replica-counts.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 

@@ -1,5 +1,5 @@
 /** Reviews that identify a user. The server answers them and never stores them. */
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type { SelfSubjectReview, TokenReview } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 

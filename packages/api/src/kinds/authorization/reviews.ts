@@ -1,5 +1,5 @@
 /** Reviews that ask what a user may do. The server answers them and never stores them. */
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type {
   LocalSubjectAccessReview,
   SelfSubjectAccessReview,

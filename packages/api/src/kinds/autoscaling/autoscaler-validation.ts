@@ -1,7 +1,7 @@
 /** The rules of HorizontalPodAutoscalers: what is scaled, by which metrics, how fast. */
 import type { autoscalingV2 } from '../../object.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
-import { parseQuantity } from '../../quantity.ts';
+import { parseQuantity } from '../../units/quantity.ts';
 import { each, formatted, knownValue, nonNegative } from '../../validation/checks.ts';
 import { dnsLabelProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { containerResourceErrors } from '../../validation/resource-names.ts';

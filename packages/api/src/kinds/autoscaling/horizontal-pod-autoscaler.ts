@@ -4,7 +4,7 @@
  */
 import type { autoscalingV2 } from '../../object.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';

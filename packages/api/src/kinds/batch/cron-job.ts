@@ -1,7 +1,7 @@
 /** CronJobs: jobs that run on a schedule. */
-import { age } from '../../duration.ts';
+import { age } from '../../units/duration.ts';
 import { ageColumn, integer, joined, nameColumn, none, text, wide } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import type { CronJob } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

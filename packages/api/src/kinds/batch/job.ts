@@ -1,7 +1,8 @@
 /** Jobs: pods that do a piece of work and end. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
-import { humanDuration } from '../../duration.ts';
+import { askedPropagation } from '../../write/deletion.ts';
+import { defineKind } from '../../registration/define-kind.ts';
+import { humanDuration } from '../../units/duration.ts';
 import type { Job } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
@@ -10,7 +11,6 @@ import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultJobSpec, withSelector } from './job-defaults.ts';
 import { holds, validateJobStatus } from './job-status.ts';
 import { validateJob, validateJobUpdate } from './job-validation.ts';
-import { askedPropagation } from '../../write/delete-options.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 
 /** In the order in which kubectl looks for them. */

@@ -1,15 +1,34 @@
 /** CertificateSigningRequests: somebody asks a signer for a certificate. The server writes the requester's name; the client can't. */
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
-import { humanDuration } from '../../duration.ts';
+import { metadataFromOld } from '../../object-rules.ts';
+import type { Part, PartRules } from '../../resource.ts';
+import { validateMetadataUpdate } from '../../validation/metadata.ts';
+import { defineKind } from '../../registration/define-kind.ts';
+import { humanDuration } from '../../units/duration.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
 import type { CertificateSigningRequest } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, repeated } from '../../validation/checks.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
-import { approvalPart } from './approval-part.ts';
-import { conditionOf, signedStatus, statusErrors } from './request-status.ts';
+import { conditionOf, datedConditions, signedStatus, statusErrors } from './request-status.ts';
 import { requestProblem } from './signing-request.ts';
+
+const metadataRules = { namespaced: false, nameRule: () => [], takesPlainFinalizers: false };
+
+const approvalRules: PartRules = {
+  keeps: [['spec'], ['status', 'certificate']],
+  prepare(object: CertificateSigningRequest, old: CertificateSigningRequest, now) {
+    const { conditions } = datedConditions(object, old, now).status ?? {};
+    return { ...metadataFromOld(object, old), spec: old.spec, status: { ...old.status, conditions } };
+  },
+  validate: (object: CertificateSigningRequest, old: CertificateSigningRequest) => [
+    ...statusErrors(object, old, 'approval'),
+    ...validateMetadataUpdate(object.metadata, old.metadata, metadataRules),
+  ],
+};
+
+/** The `approval` subresource updates only the conditions. */
+const approvalPart: Part = { view: (stored) => stored, merged: (sent) => sent, rules: approvalRules };
 
 const usages: readonly string[] = [
   'any',

@@ -7,7 +7,7 @@ import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { forbidden, invalid } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export const leases = defineKind<Lease>({

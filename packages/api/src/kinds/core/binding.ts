@@ -1,5 +1,5 @@
 /** Bindings: which node a pod is to run on. Such an order is carried out and never stored. */
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type { Binding } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 

@@ -1,6 +1,6 @@
 /** The health of the control plane's components. The server checks it on request, and stores nothing. */
 import { nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type { ComponentStatus } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 

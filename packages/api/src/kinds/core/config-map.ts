@@ -5,7 +5,7 @@ import { ageColumn, integer, nameColumn } from '../../columns.ts';
 import { forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { invalidAll } from '../../validation/metadata.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { configKeyProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
 /** The most bytes of all values of a config map or secret together. */

@@ -1,6 +1,6 @@
 /** Endpoints: the addresses behind a service, in the form that existed before EndpointSlices. */
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, missing } from '../../field-error.ts';
 import type { EndpointAddress, EndpointSubset, Endpoints } from '../../object.ts';
 import { protocols } from '../../pod/validate-container.ts';

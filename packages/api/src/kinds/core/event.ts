@@ -2,10 +2,10 @@
 import type { Event } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { integer, nameColumn, text, wide } from '../../columns.ts';
-import { age } from '../../duration.ts';
+import { age } from '../../units/duration.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { fromEventsV1, toEventsV1 } from './event-versions.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';

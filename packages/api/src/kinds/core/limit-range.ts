@@ -1,10 +1,10 @@
 /** LimitRanges: how small and how large containers, pods and claims of a namespace may be. */
 import { entryOf } from '../../object-rules.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
 import type { LimitRange, LimitRangeItem, ResourceList } from '../../object.ts';
-import { compareQuantities, parseQuantity } from '../../quantity.ts';
+import { compareQuantities, parseQuantity } from '../../units/quantity.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';

@@ -1,12 +1,25 @@
 /** Namespaces. One that is deleted stays, Terminating, until its `spec.finalizers` are gone; only the finalize endpoint removes them. */
-import type { Namespace } from '../../object.ts';
+import type { KubeObject, Namespace } from '../../object.ts';
+import type { Part } from '../../resource.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
-import { finalizePart } from './finalize-part.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
 import { finalizerErrors } from '../../validation/metadata.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
+
+type Finalizable = KubeObject & { readonly spec?: { readonly finalizers?: readonly string[] } };
+
+/** The `finalize` subresource updates only `spec.finalizers`. */
+const finalizePart: Part = {
+  view: (stored) => stored,
+  merged: (sent, stored) => {
+    const { finalizers } = (sent as Finalizable).spec ?? {};
+    const { spec } = stored as Finalizable;
+    return { ...stored, spec: { ...spec, finalizers } } as KubeObject;
+  },
+  rules: 'none',
+};
 
 /** Holds a namespace until it is empty. */
 export const namespaceFinalizer = 'kubernetes';

@@ -11,7 +11,7 @@ import { parseRange, rangeErrors } from '../../validation/addresses.ts';
 import { each, oneOf, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { proxySubresource } from './connections.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { amountErrors } from '../../validation/resource-names.ts';
 

@@ -1,11 +1,11 @@
 /** PersistentVolumeClaims: storage that a pod asks for. */
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { forbidden, invalid } from '../../field-error.ts';
 import type { PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { compareQuantities, parseQuantity, quantityUnits } from '../../quantity.ts';
+import { compareQuantities, parseQuantity, quantityUnits } from '../../units/quantity.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';

@@ -1,11 +1,11 @@
 /** PersistentVolumes: storage that claims can have. */
 import { normalize } from 'node:path/posix';
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec, SecretReference } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { staysInside } from '../../pod/paths.ts';
+import { staysInside } from '../../validation/paths.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { modelOf } from '../../schema/model-of.ts';

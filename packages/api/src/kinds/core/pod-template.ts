@@ -1,6 +1,6 @@
 /** PodTemplates: templates kept for others to use. */
 import { joined, labelsText, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type { PodTemplate } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { defaultPodTemplate } from '../../pod/pod-defaults.ts';

@@ -2,7 +2,7 @@
 import type { Pod, PodStatus } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { defaultPodOnly, defaultPodSpec } from '../../pod/pod-defaults.ts';
-import { isFinished } from '../../pod/phase.ts';
+import { isFinished } from '../../pod/lifecycle.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import { withSelectedLabels } from '../../pod/label-keys.ts';
@@ -16,7 +16,7 @@ import { connection, proxySubresource } from './connections.ts';
 import { ephemeralContainersPart } from './ephemeral-containers-part.ts';
 import { resizePart } from './resize-part.ts';
 import type { Part, Subresource } from '../../resource.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { fixedAnnotationErrors } from '../../pod/annotations.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { hostNameWarnings } from '../../validation/warnings.ts';

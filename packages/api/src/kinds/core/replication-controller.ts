@@ -1,6 +1,6 @@
 /** ReplicationControllers: the predecessor of ReplicaSets. Their selectors have no expressions. */
 import { ageColumn, integer, joined, labelsText, nameColumn, text, wide } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
@@ -11,7 +11,7 @@ import { matchesLabels, requirementsOfMap } from '../../selector/label-selector.
 import { nonNegative } from '../../validation/checks.ts';
 import { replicaCountErrors } from '../apps/replica-counts.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
-import { scaleSubresource } from '../autoscaling/scale-part.ts';
+import { scaleSubresource } from '../../write/scale.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 
 function validateController({ spec }: ReplicationController): readonly FieldError[] {

@@ -1,6 +1,6 @@
 /** ResourceQuotas: how much a namespace may hold. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type {
   ResourceList,

@@ -1,13 +1,13 @@
 /** Secrets: confidential settings. */
 import type { Secret, StringMap } from '../../object.ts';
-import { parseJson } from '../../parse-json.ts';
+import { parseJson } from '../../schema/parse-json.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dataMaxBytes, sealedErrors } from './config-map.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { configKeyProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
 const accountAnnotation = 'kubernetes.io/service-account.name';

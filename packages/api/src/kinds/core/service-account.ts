@@ -2,7 +2,7 @@
 import type { ServiceAccount } from '../../object.ts';
 import { tokenRequestModel } from '../../request-bodies.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export const serviceAccounts = defineKind<ServiceAccount>({

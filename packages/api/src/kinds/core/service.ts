@@ -6,7 +6,7 @@ import type { Column } from '../../kind.ts';
 import { defaultService, defaultServiceStatus, prepareServiceUpdate, withSameAddresses } from './service-defaults.ts';
 import { validateService, validateServiceStatus, validateServiceUpdate } from './service-validation.ts';
 import { proxySubresource } from './connections.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
 

@@ -11,7 +11,7 @@ import { endpointIpErrors, ipErrors } from '../../validation/addresses.ts';
 import { each, knownValue, oneOf, optionalFormatted, repeated } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { isIP } from 'node:net';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 
 const endpointsMax = 1000;

@@ -1,6 +1,6 @@
 /** FlowSchemas: which requests share a priority level, and how they are told apart. */
 import { ageColumn, integer, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

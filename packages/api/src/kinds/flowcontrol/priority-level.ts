@@ -1,6 +1,6 @@
 /** PriorityLevelConfigurations: how many requests of a kind are worked on at a time, and how the others wait. */
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Cell, Column } from '../../kind.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';

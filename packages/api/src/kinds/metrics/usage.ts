@@ -1,6 +1,6 @@
 /** The present usage of nodes and pods. The server asks the kubelets for it at each request, and stores nothing. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import type { NodeMetrics, PodMetrics } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 

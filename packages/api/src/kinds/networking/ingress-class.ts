@@ -1,6 +1,6 @@
 /** IngressClasses: which controller serves which ingresses. */
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, missing, tooLong } from '../../field-error.ts';
 import type { IngressClass, IngressClassParametersReference } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

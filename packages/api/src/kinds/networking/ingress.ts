@@ -1,7 +1,7 @@
 /** Ingresses: HTTP from outside, by host and path, to services. */
 import { isIP } from 'node:net';
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend, IngressRule } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

@@ -1,6 +1,6 @@
 /** NetworkPolicies: which pods may reach which. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
 import type { IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

@@ -1,7 +1,7 @@
 /** IPAddresses and ServiceCIDRs: which addresses services may have, and which are taken. */
 import { shortIpv6 } from '@flotilla/base';
 import { ageColumn, nameColumn, none, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { IPAddress, ServiceCIDR } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';

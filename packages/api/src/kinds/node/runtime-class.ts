@@ -1,6 +1,6 @@
 /** RuntimeClasses: they choose the runtime of a pod's containers. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate } from '../../field-error.ts';
 import type { RuntimeClass } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';

@@ -1,6 +1,6 @@
 /** PodDisruptionBudgets: how many of some pods may be evicted at a time. */
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { IntOrString, PodDisruptionBudget } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

@@ -1,5 +1,5 @@
 /** RoleBindings and ClusterRoleBindings: who has a role. */
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
 import type { ClusterRoleBinding, RoleBinding } from '../../object.ts';

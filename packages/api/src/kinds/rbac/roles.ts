@@ -1,5 +1,5 @@
 /** Roles and ClusterRoles: what may be done, in a namespace or everywhere. */
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
 import { invalid, missing } from '../../field-error.ts';
 import type { ClusterRole, Role } from '../../object.ts';

@@ -1,6 +1,6 @@
 /** ResourceClaims and their templates: pods ask for devices with them. DeviceClasses: what kinds of devices there are to ask for. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { changed, withOldMetadata } from '../../object-rules.ts';

@@ -1,6 +1,6 @@
 /** ResourceSlices: the devices that a driver has, and on which nodes. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { changed } from '../../object-rules.ts';

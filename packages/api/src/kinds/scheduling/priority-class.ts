@@ -1,6 +1,6 @@
 /** PriorityClasses: the priorities of pods. */
 import { ageColumn, boolean, integer, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden } from '../../field-error.ts';
 import type { PriorityClass } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';

@@ -1,6 +1,6 @@
 /** The kinds through which storage drivers and the cluster speak: drivers, their nodes, attachments and capacities. */
 import { ageColumn, boolean, integer, joined, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, forbidden, invalid, missing, tooLong } from '../../field-error.ts';
 import type {
   CSIDriver,
@@ -13,12 +13,11 @@ import type {
 import { deepEqual, withMetadata, withOldMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { each, knownValue, nonNegative, notEmpty, repeated, within } from '../../validation/checks.ts';
+import { each, knownValue, nonNegative, notEmpty, repeated, tokenLifeErrors, within } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { amountErrors } from '../../validation/resource-names.ts';
-import { tokenLifeErrors } from '../../validation/tokens.ts';
 import { driverNameErrors } from '../../volume/sources.ts';
 import { driverErrors, requiredParameterErrors } from './drivers.ts';
 

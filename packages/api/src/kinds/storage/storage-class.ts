@@ -1,6 +1,6 @@
 /** StorageClasses: how volumes are made for claims. */
 import { ageColumn, boolean, nameColumn, text } from '../../columns.ts';
-import { defineKind } from '../../define-kind.ts';
+import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, missing } from '../../field-error.ts';
 import type { StorageClass, TopologySelectorTerm } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';

@@ -1,6 +1,7 @@
 /** The match conditions: expressions that decide whether a webhook or a policy is asked about a request. */
-import { type Compiled, compileExpression, type MatchCondition, type Scope } from '@flotilla/api';
+import type { MatchCondition } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import { type Compiled, type Scope, compileExpression } from '@flotilla/cel';
 import type { Evaluation } from './expressions.ts';
 
 /** The highest cost of all conditions of one webhook or policy together. */

@@ -1,19 +1,14 @@
 /** Runs the expressions of admission for one request, and gets the answers that they need from the authorizer. */
 import {
-  authorizerValue,
-  type Compiled,
   type Decision,
-  isProgram,
   type Kind,
-  objectTouchesMax,
-  OpenQuestion,
-  type Program,
   type Question,
-  readAny,
+  OpenQuestion,
+  authorizerValue,
   resourceCheckValue,
-  type Value,
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import { type Compiled, type Program, type Value, isProgram, objectTouchesMax, readAny } from '@flotilla/cel';
 import { type User, accountUser } from '../../request/user.ts';
 import type { AdmissionAttributes, Allows } from '../plugin.ts';
 import { admissionRequest } from './request.ts';

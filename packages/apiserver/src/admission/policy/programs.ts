@@ -1,18 +1,14 @@
 /** Compiles the expressions of each version of a policy once, and runs them with a request and its parameters. */
 import {
-  type Compiled,
-  compileExpression,
+  type KubeObject,
+  type PolicyScope,
   conditionScope,
   conditionScopeWithParams,
-  type KubeObject,
   namespaces,
   policyScope,
-  type PolicyScope,
-  readAny,
   readNamespace,
-  type Scope,
-  type Value,
 } from '@flotilla/api';
+import { type Compiled, type Scope, type Value, compileExpression, readAny } from '@flotilla/cel';
 import { conditionsHold } from '../matching/conditions.ts';
 import { type Evaluation, evaluationOf } from '../matching/expressions.ts';
 import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';

@@ -1,6 +1,7 @@
 /** The file of `--authentication-config`: an AuthenticationConfiguration with providers of tokens, and what is open to clients without any. */
-import { type Program, type Value, claimsScope, readAny, readUser, userScope } from '@flotilla/api';
+import { claimsScope, readUser, userScope } from '@flotilla/api';
 import { type Schema, boolean, list, optional, record, text } from '@flotilla/base/schema';
+import { type Program, type Value, readAny } from '@flotilla/cel';
 import type { JWTPayload } from 'jose';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { evaluated, expression } from '../../config/expressions.ts';

@@ -1,0 +1,93 @@
+/** Defaults are values that clients could send: they have no unknown fields, and pass the schema that they stand in. */
+import { messageOf } from '@flotilla/base';
+import { type FieldError, fieldErrorText, invalid } from '../../field-error.ts';
+import { deepEqual, inOrder } from '../../object-rules.ts';
+import type { DefaultCheck } from '../rules/check-rules.ts';
+import { valueErrors } from '../value/check-value.ts';
+import { embeddedErrors, withDecodedMetadata } from '../value/embedded.ts';
+import { pruned } from '../value/pruned.ts';
+import { type JsonSchema, isEmbedded, metaFields } from '../schema/json-schema.ts';
+
+/** The place of a schema within the nearest object that has its own type and metadata. */
+interface Place {
+  readonly path: string;
+  /** The schema of that object. */
+  readonly root: JsonSchema;
+  /** That object with only one value, at this place. */
+  around(value: unknown): unknown;
+  readonly isInMeta: boolean;
+}
+
+const type = { apiVersion: 'validation/v1', kind: 'Validation' };
+
+function rootPlace(path: string, root: JsonSchema): Place {
+  const around = (value: unknown): unknown => ({ ...type, ...(value as object) });
+  return { path, root, around, isInMeta: false };
+}
+
+export function defaultErrors(schema: JsonSchema, path: string, checkRules: DefaultCheck): readonly FieldError[] {
+  const whole: JsonSchema = { ...schema, 'x-kubernetes-embedded-resource': true };
+  return errorsAt(whole, rootPlace(path, whole), checkRules);
+}
+
+function errorsAt(schema: JsonSchema, given: Place, checkRules: DefaultCheck): readonly FieldError[] {
+  const place = isEmbedded(schema) ? rootPlace(given.path, schema) : given;
+  const { path, around, isInMeta } = place;
+  const { items, properties = {} } = schema;
+  const own = Object.hasOwn(schema, 'default') ? errorsOf(schema, place, checkRules) : [];
+  const inItems = items
+    ? errorsAt(items, { ...place, path: `${path}.items`, around: (value) => around([value]) }, checkRules)
+    : [];
+  const inFields = Object.entries(properties).flatMap(([name, field]) =>
+    errorsAt(
+      field,
+      {
+        ...place,
+        path: `${path}.properties[${name}]`,
+        around: (value) => around({ [name]: value }),
+        isInMeta: isInMeta || (isEmbedded(schema) && metaFields.has(name)),
+      },
+      checkRules,
+    ),
+  );
+  return [...own, ...inItems, ...inFields];
+}
+
+const ignore = (): void => undefined;
+
+function errorsOf(
+  schema: JsonSchema,
+  { path, root, around, isInMeta }: Place,
+  checkRules: DefaultCheck,
+): readonly FieldError[] {
+  const value = inOrder(schema.default);
+  const at = `${path}.default`;
+  const ownErrors = (): readonly FieldError[] => {
+    const errors = valueErrors(value, schema, { path: at });
+    return errors.length > 0 ? errors : checkRules(schema, { path: at, isRoot: schema === root });
+  };
+  if (isInMeta) {
+    const problem = metaProblem(around(value), root);
+    if (problem !== undefined) return [invalid(at, value, `must result in valid metadata: ${problem}`)];
+    return ownErrors();
+  }
+  const isPruned = deepEqual(pruned(value, schema, { path: '', report: ignore }), value);
+  const unknown = isPruned ? [] : [invalid(at, value, 'must not have unknown fields')];
+  try {
+    withDecodedMetadata(value, schema, { path: at, report: ignore });
+  } catch (error) {
+    return [...unknown, invalid(at, value, messageOf(error))];
+  }
+  const embedded = embeddedErrors(value, schema, at);
+  return [...unknown, ...(embedded.length > 0 ? embedded : ownErrors())];
+}
+
+function metaProblem(object: unknown, root: JsonSchema): string | undefined {
+  try {
+    withDecodedMetadata(object, root, { path: '', report: ignore });
+  } catch (error) {
+    return messageOf(error);
+  }
+  const errors = embeddedErrors(object, root);
+  return errors.length === 0 ? undefined : errors.map(fieldErrorText).join(', ');
+}

@@ -1,0 +1,207 @@
+/** Addresses and their ranges: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`. */
+import { isIP } from 'node:net';
+import { shortIpv6 } from '@flotilla/base';
+import {
+  type CelType,
+  type CostModel,
+  type Functions,
+  type Opaque,
+  type Overload,
+  type Parameter,
+  type Value,
+  exactly,
+  failure,
+  is,
+  member,
+  nothing,
+  opaqueType,
+  parameters,
+  perCharacter,
+  plain,
+  scaled,
+  scan,
+  sizeOf,
+  sum,
+  types,
+} from '@flotilla/cel';
+import { parseRange } from '../../validation/addresses.ts';
+
+const { string } = parameters;
+
+interface Address {
+  readonly family: 4 | 6;
+  /** Most significant first. */
+  readonly bits: string;
+}
+
+interface Network extends Address {
+  readonly prefixLength: number;
+}
+
+const ipType = opaqueType<Address>('net.IP');
+const cidrType = opaqueType<Network>('net.CIDR');
+
+/** In the shortest form. */
+function addressText({ family, bits }: Address): string {
+  const width = family === 4 ? 8 : 16;
+  const groups = Array.from({ length: bits.length / width }, (_, index) =>
+    parseInt(bits.substr(index * width, width), 2),
+  );
+  if (family === 4) return groups.join('.');
+  return shortIpv6(groups.map((group) => group.toString(16)).join(':'));
+}
+
+const networkText = (network: Network): string => `${addressText(network)}/${network.prefixLength}`;
+const addressValue = (address: Address): Opaque => ipType.make(address, address.bits, address.bits.length / 8);
+const networkValue = (network: Network): Opaque =>
+  cidrType.make(network, networkText(network), Math.ceil(network.prefixLength / 8));
+
+const isMapped = ({ family, bits }: Address): boolean => family === 6 && /^0{80}1{16}/u.test(bits);
+
+function parseAddress(text: string): Value {
+  const range = parseRange(`${text}/0`);
+  const quoted = JSON.stringify(text);
+  if (text.includes('%') && isIP(text) !== 0) return failure(`IP address ${quoted} with zone value is not allowed`);
+  if (!range) {
+    const cause = `ParseAddr(${quoted}): unable to parse IP`;
+    return failure(`IP Address ${quoted} parse error during conversion from string: ${cause}`);
+  }
+  return isMapped(range) ? failure(`IPv4-mapped IPv6 address ${quoted} is not allowed`) : addressValue(range);
+}
+
+function parseNetwork(text: string): Value {
+  const range = /\/(?:0|[1-9]\d*)$/u.test(text) ? parseRange(text) : undefined;
+  const quoted = JSON.stringify(text);
+  const problem = 'network address parse error during conversion from string';
+  if (!range) {
+    const cause = text.includes('/') ? 'unable to parse IP' : "no '/'";
+    return failure(`${problem}: ${problem}: netip.ParsePrefix(${quoted}): ${cause}`);
+  }
+  if (isMapped(range)) return failure(`${problem}: IPv4-mapped IPv6 address ${quoted} is not allowed`);
+  return networkValue(range);
+}
+
+function lies(address: Address, cidr: string): boolean {
+  const range = parseRange(cidr);
+  return range?.family === address.family && address.bits.startsWith(range.bits.slice(0, range.prefixLength));
+}
+
+const liesInAny =
+  (...cidrs: readonly string[]) =>
+  (address: Address): boolean =>
+    cidrs.some((cidr) => lies(address, cidr));
+
+const isUnspecified = liesInAny('0.0.0.0/32', '::/128');
+const isLoopback = liesInAny('127.0.0.0/8', '::1/128');
+const isLinkLocalMulticast = liesInAny('224.0.0.0/24', 'ff02::/16');
+const isLinkLocalUnicast = liesInAny('169.254.0.0/16', 'fe80::/10');
+const isMulticast = liesInAny('224.0.0.0/4', 'ff00::/8', '255.255.255.255/32');
+const isGlobalUnicast = (address: Address): boolean =>
+  ![isUnspecified, isLoopback, isMulticast, isLinkLocalUnicast].some((test) => test(address));
+
+const covers = (outer: Network, { family, bits }: Address): boolean =>
+  outer.family === family && bits.startsWith(outer.bits.slice(0, outer.prefixLength));
+
+/** Bytes of the shorter and the longer addresses. */
+const addressSize = { min: 4, max: 16 };
+
+/** Compares the bytes of two addresses, `extra` times more than once, and reads the second one if it is a text. */
+function covering(isText: boolean, isNetwork: boolean): CostModel {
+  return {
+    estimate: ([, other]) => ({
+      cost: sum(
+        scaled(sum(addressSize, addressSize), perCharacter),
+        isNetwork ? sum(scaled(addressSize, perCharacter), exactly(1)) : nothing,
+        isText && other ? scaled(other.size, perCharacter) : nothing,
+      ),
+    }),
+    actual([network = null, other = null]) {
+      const size = sizeOf(network);
+      const again = isNetwork ? Math.ceil(size * perCharacter) + 1 : 0;
+      return Math.ceil(2 * size * perCharacter) + again + (isText ? Math.ceil(sizeOf(other) * perCharacter) : 0);
+    },
+  };
+}
+
+/** Whether a range covers an address or another range, which may be given as a text. */
+function coverFunction(inner: Parameter<Opaque>, parse: (text: string) => Value): readonly Overload[] {
+  const isNetwork = inner === cidrType;
+  const run = (outer: Opaque, value: Opaque): boolean => {
+    const network = cidrType.contentOf(outer);
+    if (!isNetwork) return covers(network, ipType.contentOf(value));
+    const other = cidrType.contentOf(value);
+    return network.prefixLength <= other.prefixLength && covers(network, other);
+  };
+  return [
+    member({
+      takes: [cidrType, string],
+      gives: types.bool,
+      cost: covering(true, isNetwork),
+      run([outer, text]) {
+        const value = parse(text);
+        return is(value, 'opaque') ? run(outer, value) : value;
+      },
+    }),
+    member({
+      takes: [cidrType, inner],
+      gives: types.bool,
+      cost: covering(false, isNetwork),
+      run: ([outer, value]) => run(outer, value),
+    }),
+  ];
+}
+
+const reading = scan({ of: 0 });
+const parsing = (gives: CelType, run: (text: string) => Value, cost = reading): readonly Overload[] => [
+  plain({ takes: [string], gives, cost, run: ([text]) => run(text) }),
+];
+const addressTest = (test: (address: Address) => boolean): readonly Overload[] => [
+  member({ takes: [ipType], gives: types.bool, run: ([value]) => test(ipType.contentOf(value)) }),
+];
+
+function isCanonical(text: string): Value {
+  const value = parseAddress(text);
+  return ipType.accepts(value) ? addressText(ipType.contentOf(value)) === text : value;
+}
+
+function masked(network: Network): Opaque {
+  const { bits, prefixLength } = network;
+  return networkValue({ ...network, bits: bits.slice(0, prefixLength).padEnd(bits.length, '0') });
+}
+
+export const addressFunctions: Functions = new Map([
+  [
+    'ip',
+    [
+      ...parsing(ipType.type, parseAddress),
+      member({ takes: [cidrType], gives: ipType.type, run: ([value]) => addressValue(cidrType.contentOf(value)) }),
+    ],
+  ],
+  ['isIP', parsing(types.bool, (text) => ipType.accepts(parseAddress(text)))],
+  ['ip.isCanonical', parsing(types.bool, isCanonical, scan({ of: 0, times: 2 }))],
+  ['family', [member({ takes: [ipType], gives: types.int, run: ([value]) => BigInt(ipType.contentOf(value).family) })]],
+  ['isUnspecified', addressTest(isUnspecified)],
+  ['isLoopback', addressTest(isLoopback)],
+  ['isLinkLocalMulticast', addressTest(isLinkLocalMulticast)],
+  ['isLinkLocalUnicast', addressTest(isLinkLocalUnicast)],
+  ['isGlobalUnicast', addressTest(isGlobalUnicast)],
+  ['cidr', parsing(cidrType.type, parseNetwork)],
+  ['isCIDR', parsing(types.bool, (text) => cidrType.accepts(parseNetwork(text)))],
+  ['containsIP', coverFunction(ipType, parseAddress)],
+  ['containsCIDR', coverFunction(cidrType, parseNetwork)],
+  [
+    'masked',
+    [member({ takes: [cidrType], gives: cidrType.type, run: ([value]) => masked(cidrType.contentOf(value)) })],
+  ],
+  [
+    'prefixLength',
+    [member({ takes: [cidrType], gives: types.int, run: ([value]) => BigInt(cidrType.contentOf(value).prefixLength) })],
+  ],
+  [
+    'string',
+    [
+      plain({ takes: [ipType], gives: types.string, run: ([value]) => addressText(ipType.contentOf(value)) }),
+      plain({ takes: [cidrType], gives: types.string, run: ([value]) => networkText(cidrType.contentOf(value)) }),
+    ],
+  ],
+]);

@@ -1,0 +1,116 @@
+/** Named formats of texts: `format.dns1123Label().validate(self.name)` is an optional list of what is wrong. */
+import {
+  type CostModel,
+  type Functions,
+  is,
+  listOf,
+  member,
+  none,
+  one,
+  opaqueType,
+  optionalOf,
+  parameters,
+  parseTimestamp,
+  perCharacter,
+  plain,
+  scaled,
+  sizeOf,
+  types,
+} from '@flotilla/cel';
+import {
+  dns1035LabelProblems,
+  dnsLabelProblems,
+  dnsSubdomainProblems,
+  labelValueProblems,
+  qualifiedNameProblems,
+} from '../../validation/names.ts';
+import { isUrl } from './urls.ts';
+
+const { string } = parameters;
+
+interface Format {
+  readonly problems: (text: string) => readonly string[];
+  /** Characters of the pattern that the format stands for: what a test costs. */
+  readonly patternSize: number;
+}
+
+const formatType = opaqueType<Format>('kubernetes.NamedFormat');
+
+const unless =
+  (message: string, test: (text: string) => boolean) =>
+  (text: string): readonly string[] =>
+    test(text) ? [] : [message];
+
+/** Names that are not complete yet may end with a hyphen. */
+const asPrefix =
+  (problems: Format['problems']): Format['problems'] =>
+  (text) =>
+    problems(text.replace(/.-$/su, 'a'));
+
+const uuid = /^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/iu;
+const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/u;
+const isTime = (text: string): boolean => is(parseTimestamp(text.toUpperCase()), 'timestamp');
+
+const formats: Readonly<Record<string, Format>> = {
+  dns1123Label: { problems: dnsLabelProblems, patternSize: 30 },
+  dns1123Subdomain: { problems: dnsSubdomainProblems, patternSize: 60 },
+  dns1035Label: { problems: dns1035LabelProblems, patternSize: 30 },
+  qualifiedName: { problems: qualifiedNameProblems, patternSize: 60 },
+  dns1123LabelPrefix: { problems: asPrefix(dnsLabelProblems), patternSize: 30 },
+  dns1123SubdomainPrefix: { problems: asPrefix(dnsSubdomainProblems), patternSize: 60 },
+  dns1035LabelPrefix: { problems: asPrefix(dns1035LabelProblems), patternSize: 30 },
+  labelValue: { problems: labelValueProblems, patternSize: 40 },
+  uri: { problems: unless('invalid URI', isUrl), patternSize: 1103 },
+  uuid: { problems: unless('does not match the UUID format', (text) => uuid.test(text)), patternSize: 82 },
+  byte: { problems: unless('invalid base64', (text) => text !== '' && base64.test(text)), patternSize: 84 },
+  date: { problems: unless('invalid date', (text) => isTime(`${text}T00:00:00Z`)), patternSize: 77 },
+  datetime: { problems: unless('invalid datetime', isTime), patternSize: 77 },
+};
+
+/** When the format is not known yet, the estimate assumes a pattern of this size. */
+const estimatedPatternSize = 128;
+const perPatternCharacter = 0.25;
+
+const validating: CostModel = {
+  estimate: ([, text]) => ({
+    cost: scaled(scaled(text?.size ?? { min: 0, max: 0 }, perCharacter), estimatedPatternSize * perPatternCharacter),
+  }),
+  actual([format = null, text = null]) {
+    const size = formatType.accepts(format) ? formatType.contentOf(format).patternSize : 0;
+    return Math.ceil((1 + sizeOf(text)) * perCharacter) * Math.ceil(size * perPatternCharacter);
+  },
+};
+
+const named = new Map(Object.entries(formats).map(([name, format]) => [name, formatType.make(format, name)]));
+
+export const formatFunctions: Functions = new Map([
+  ...Array.from(
+    named,
+    ([name, format]) => [`format.${name}`, [plain({ takes: [], gives: formatType.type, run: () => format })]] as const,
+  ),
+  [
+    'format.named',
+    [
+      plain({
+        takes: [string],
+        gives: types.optional(formatType.type),
+        cost: one,
+        run: ([name]) => optionalOf(named.get(name)),
+      }),
+    ],
+  ],
+  [
+    'validate',
+    [
+      member({
+        takes: [formatType, string],
+        gives: types.optional(types.list(types.string)),
+        cost: validating,
+        run([format, text]) {
+          const problems = formatType.contentOf(format).problems(text);
+          return problems.length === 0 ? none : optionalOf(listOf(problems));
+        },
+      }),
+    ],
+  ],
+]);

@@ -1,0 +1,132 @@
+/** Kubernetes' quantities: `quantity('1Gi').isGreaterThan(quantity('500M'))`. */
+import { OperatingError } from '@flotilla/base';
+import {
+  type CelType,
+  type Functions,
+  type Opaque,
+  type Overload,
+  type Value,
+  failure,
+  inInt64,
+  member,
+  opaqueType,
+  parameters,
+  plain,
+  scan,
+  types,
+} from '@flotilla/cel';
+import {
+  addQuantities,
+  compareQuantities,
+  parseQuantity,
+  type Quantity,
+  subtractQuantities,
+} from '../../units/quantity.ts';
+
+const { int, string } = parameters;
+
+const quantity = opaqueType<Quantity>('kubernetes.Quantity');
+const nanosPerUnit = 1_000_000_000n;
+
+export const quantityOf = (value: Quantity): Opaque => quantity.make(value, value.nanos);
+
+function parse(text: string): Value {
+  try {
+    return quantityOf(parseQuantity(text));
+  } catch (error) {
+    if (error instanceof OperatingError) return failure(error.message);
+    throw error;
+  }
+}
+
+/** Whole units, if there is no fraction and they fit. */
+function wholeUnits({ nanos }: Quantity): bigint | undefined {
+  const units = nanos / nanosPerUnit;
+  return nanos % nanosPerUnit === 0n && inInt64(units) ? units : undefined;
+}
+
+type Join = (a: Quantity, b: Quantity) => Quantity;
+
+const join = (run: Join): readonly Overload[] => [
+  member({
+    takes: [quantity, quantity],
+    gives: quantity.type,
+    run: ([a, b]) => quantityOf(run(quantity.contentOf(a), quantity.contentOf(b))),
+  }),
+  member({
+    takes: [quantity, int],
+    gives: quantity.type,
+    run: ([a, b]) => quantityOf(run(quantity.contentOf(a), { nanos: b * nanosPerUnit, notation: 'exponent' })),
+  }),
+];
+
+const compared = (gives: CelType, run: (sign: -1 | 0 | 1) => Value): readonly Overload[] => [
+  member({
+    takes: [quantity, quantity],
+    gives,
+    run: ([a, b]) => run(compareQuantities(quantity.contentOf(a), quantity.contentOf(b))),
+  }),
+];
+
+const reading = scan({ of: 0 });
+const cannotConvert = failure('cannot convert value to integer');
+
+export const quantityFunctions: Functions = new Map([
+  ['quantity', [plain({ takes: [string], gives: quantity.type, cost: reading, run: ([text]) => parse(text) })]],
+  [
+    'isQuantity',
+    [
+      plain({
+        takes: [string],
+        gives: types.bool,
+        cost: reading,
+        run: ([text]) => quantity.accepts(parse(text)),
+      }),
+    ],
+  ],
+  [
+    'sign',
+    [
+      plain({
+        takes: [quantity],
+        gives: types.int,
+        run: ([value]) => BigInt(compareQuantities(quantity.contentOf(value), parseQuantity(0))),
+      }),
+    ],
+  ],
+  ['isGreaterThan', compared(types.bool, (sign) => sign > 0)],
+  ['isLessThan', compared(types.bool, (sign) => sign < 0)],
+  ['compareTo', compared(types.int, BigInt)],
+  [
+    'asApproximateFloat',
+    [
+      member({
+        takes: [quantity],
+        gives: types.double,
+        run: ([value]) => Number(quantity.contentOf(value).nanos) / Number(nanosPerUnit),
+      }),
+    ],
+  ],
+  [
+    'asInteger',
+    [
+      member({
+        takes: [quantity],
+        gives: types.int,
+        run: ([value]) => wholeUnits(quantity.contentOf(value)) ?? cannotConvert,
+      }),
+    ],
+  ],
+  [
+    'isInteger',
+    [
+      member({
+        takes: [quantity],
+        gives: types.bool,
+        run: ([value]) => wholeUnits(quantity.contentOf(value)) !== undefined,
+      }),
+    ],
+  ],
+  ['add', join(addQuantities)],
+  ['sub', join(subtractQuantities)],
+]);

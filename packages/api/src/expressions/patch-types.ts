@@ -1,0 +1,87 @@
+/** Types with which an expression writes a change: `JSONPatch{op: 'add', …}`, and `Object.spec{…}` for any place of an object. */
+import {
+  type CelType,
+  type Functions,
+  type Made,
+  type Value,
+  durationText,
+  is,
+  parameters,
+  plain,
+  scan,
+  sizeOfFirst,
+  timestampText,
+  types,
+} from '@flotilla/cel';
+
+const { string } = parameters;
+
+export const jsonPatchType = types.object(
+  'JSONPatch',
+  new Map([
+    ['op', types.string],
+    ['path', types.string],
+    ['from', types.string],
+    ['value', types.dyn],
+  ]),
+);
+export const wholeObjectType = types.object('Object');
+
+const anyField: types.Fields = { get: () => types.dyn };
+
+export function patchType(name: string): CelType | undefined {
+  if (name === jsonPatchType.name) return jsonPatchType;
+  return name === 'Object' || name.startsWith('Object.') ? types.object(name, anyField) : undefined;
+}
+
+/** A key as a part of a JSON patch's path. */
+export const patchFunctions: Functions = new Map([
+  [
+    'jsonpatch.escapeKey',
+    [
+      plain({
+        takes: [string],
+        gives: types.string,
+        cost: scan({ of: 0, result: sizeOfFirst }),
+        run: ([key]) => key.replaceAll('~', '~0').replaceAll('/', '~1'),
+      }),
+    ],
+  ],
+]);
+
+function jsonOfMade({ typeName, fields }: Made, isPatch: boolean): unknown {
+  return Object.fromEntries(
+    Array.from(fields, ([name, value]) => {
+      const isNamedWrongly = !isPatch && is(value, 'made') && value.typeName !== `${typeName}.${name}`;
+      if (isNamedWrongly) {
+        const wanted = JSON.stringify(`${typeName}.${name}`);
+        const text = `unexpected type name ${JSON.stringify(value.typeName)}, expected ${wanted}`;
+        throw new Error(`type mismatch: ${text}, which matches field name path from root Object type`);
+      }
+      return [name, jsonOf(value)] as const;
+    }),
+  );
+}
+
+/** A value as it stands in JSON. @throws Error for one that has no place there. */
+export function jsonOf(value: Value): unknown {
+  if (typeof value === 'bigint') return Number(value);
+  if (typeof value !== 'object' || value === null) return value;
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
+  switch (value.kind) {
+    case 'uint':
+      return Number(value.value);
+    case 'timestamp':
+      return timestampText(value);
+    case 'duration':
+      return durationText(value);
+    case 'list':
+      return Array.from({ length: value.size }, (_, index) => jsonOf(value.at(index)));
+    case 'map':
+      return Object.fromEntries(value.keys().map((key) => [String(jsonOf(key)), jsonOf(value.get(key) ?? null)]));
+    case 'made':
+      return jsonOfMade(value, value.typeName === jsonPatchType.name);
+    default:
+      throw new Error(`a value of type ${value.kind} could not be written as JSON`);
+  }
+}

@@ -1,0 +1,17 @@
+/** When a pod is finished, and when its containers restart. */
+import type { Container, Pod } from '../object.ts';
+
+/** Whether the pod has finished. It will never run again. */
+export function isFinished({ status }: Pick<Pod, 'status'>): boolean {
+  return status?.phase === 'Succeeded' || status?.phase === 'Failed';
+}
+
+/** Whether an exited container is restarted. Precedence: its restart rules, its restart policy, the pod's policy. */
+export function restartsAfter({ spec }: Pod, container: Container, exitCode: number): boolean {
+  const { restartPolicyRules = [], restartPolicy = spec.restartPolicy } = container;
+  const isNamed = restartPolicyRules.some(({ exitCodes }) => {
+    const isListed = exitCodes?.values?.includes(exitCode) === true;
+    return exitCodes?.operator === 'In' ? isListed : !isListed;
+  });
+  return isNamed || (restartPolicy === 'OnFailure' ? exitCode !== 0 : restartPolicy !== 'Never');
+}

@@ -1,0 +1,82 @@
+/**
+ * Finds kinds by what a request or an object names. `KindRegistry` is a plain value; `LiveKinds` holds the one that is
+ * in force, and replaces it when a custom resource comes or goes. Everything that is derived from the kinds is computed
+ * again when the value is replaced.
+ */
+import type { GroupVersionKind, GroupVersionResource, Kind } from '../kind.ts';
+
+export interface KindRegistry {
+  /** Every served version of every resource. */
+  readonly kinds: readonly Kind[];
+  byResource(resource: GroupVersionResource): Kind | undefined;
+  byKind(kind: GroupVersionKind): Kind | undefined;
+  /** Finds a kind by `apiVersion` and `kind`, as they stand in an object. */
+  byType(type: { readonly apiVersion: string; readonly kind: string }): Kind | undefined;
+}
+
+/** Throws on two kinds that would share a URL or a type. */
+export function kindRegistry(rows: readonly Kind[]): KindRegistry {
+  const byResource = new Map<string, Kind>();
+  const byType = new Map<string, Kind>();
+  for (const row of rows) {
+    put(byResource, `${row.apiVersion} ${row.plural}`, row);
+    put(byType, `${row.apiVersion} ${row.kind}`, row);
+  }
+  return {
+    kinds: rows,
+    byResource: ({ group, version, resource }) => byResource.get(`${apiVersionOf({ group, version })} ${resource}`),
+    byKind: ({ group, version, kind }) => byType.get(`${apiVersionOf({ group, version })} ${kind}`),
+    byType: ({ apiVersion, kind }) => byType.get(`${apiVersion} ${kind}`),
+  };
+}
+
+function put(map: Map<string, Kind>, key: string, row: Kind): void {
+  if (map.has(key)) throw new Error(`two kinds are registered as ${key}`);
+  map.set(key, row);
+}
+
+/** `apps/v1`, or `v1` for the core group. */
+export function apiVersionOf({ group, version }: { readonly group: string; readonly version: string }): string {
+  return group === '' ? version : `${group}/${version}`;
+}
+
+/** The inverse of `apiVersionOf`. */
+export function parseApiVersion(apiVersion: string): { readonly group: string; readonly version: string } {
+  const slash = apiVersion.indexOf('/');
+  if (slash < 0) return { group: '', version: apiVersion };
+  return { group: apiVersion.slice(0, slash), version: apiVersion.slice(slash + 1) };
+}
+
+/** The registry that is in force. */
+export interface LiveKinds {
+  readonly current: KindRegistry;
+  replace(registry: KindRegistry): void;
+  /** Calls the listener after each change. */
+  onReplace(listener: () => void): void;
+}
+
+export function liveKinds(first: KindRegistry): LiveKinds {
+  let current = first;
+  const listeners: (() => void)[] = [];
+  return {
+    get current() {
+      return current;
+    },
+    replace(registry) {
+      current = registry;
+      for (const listener of listeners) listener();
+    },
+    onReplace(listener) {
+      listeners.push(listener);
+    },
+  };
+}
+
+/** A value that follows from the kinds, made when it is first asked for and again when they have changed. */
+export function derivedFromKinds<T>(kinds: LiveKinds, derive: (registry: KindRegistry) => T): () => T {
+  let derived: { readonly from: KindRegistry; readonly value: T } | undefined;
+  return () => {
+    if (derived?.from !== kinds.current) derived = { from: kinds.current, value: derive(kinds.current) };
+    return derived.value;
+  };
+}

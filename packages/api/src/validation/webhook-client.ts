@@ -1,0 +1,69 @@
+/** How a webhook is reached: at a URL, or at a service of the cluster. */
+import { type FieldError, invalid, missing } from '../field-error.ts';
+import type { admissionregistrationV1 as v1 } from '../object.ts';
+import { notEmpty } from './checks.ts';
+import { dnsSubdomainProblems, portNumberProblems } from './names.ts';
+
+const form = '; desired format: https://host[/path]';
+
+/** The message of Go's parser for a host that it cannot read. */
+function hostProblem(authority: string): string {
+  const [character] = /[ \\^`{|}]/u.exec(authority) ?? [];
+  return character === undefined ? 'invalid host' : `invalid character ${JSON.stringify(character)} in host name`;
+}
+
+function urlErrors(text: string, path: string): readonly FieldError[] {
+  // `URL` alone would take `https:///a` for a host named `a`, and refuse a text without a scheme, which Go reads as a path.
+  const [, scheme = '', authority = ''] = /^(?:([a-z][a-z\d+.-]*):)?(?:\/\/([^/?#]*))?/iu.exec(text) ?? [];
+  const absolute = authority === '' ? `https://host/${text}` : `https:${text.slice(text.indexOf('//'))}`;
+  if (!URL.canParse(absolute))
+    return [missing(path, `url must be a valid URL: parse ${JSON.stringify(text)}: ${hostProblem(authority)}${form}`)];
+  const { username, password, hash, search } = new URL(absolute);
+  const notPermitted = (what: string): string => `${what} not permitted in the URL`;
+  return [
+    ...(scheme.toLowerCase() === 'https'
+      ? []
+      : [invalid(path, scheme, `'https' is the only allowed URL scheme${form}`)]),
+    ...(authority === '' ? [invalid(path, '', `host must be specified${form}`)] : []),
+    ...(username + password === '' ? [] : [invalid(path, username, notPermitted('user information is'))]),
+    ...(hash === '' ? [] : [invalid(path, hash.slice(1), notPermitted('fragments are'))]),
+    ...(search === '' ? [] : [invalid(path, search.slice(1), notPermitted('query parameters are'))]),
+  ];
+}
+
+function urlPathErrors(urlPath: string, path: string): readonly FieldError[] {
+  if (urlPath === '' || urlPath === '/') return [];
+  if (urlPath === '//') return [invalid(path, urlPath, 'segment[0] may not be empty')];
+  const segments = urlPath.slice(1).replace(/\/$/u, '').split('/');
+  return [
+    ...(urlPath.startsWith('/') ? [] : [invalid(path, urlPath, "must start with a '/'")]),
+    ...segments.flatMap((segment, index) => {
+      if (segment === '') return [invalid(path, urlPath, `segment[${index}] may not be empty`)];
+      return dnsSubdomainProblems(segment).map((problem) => invalid(path, urlPath, `segment[${index}]: ${problem}`));
+    }),
+  ];
+}
+
+function serviceErrors({ name, namespace, path: urlPath = '', port = 443 }: v1.ServiceReference, path: string) {
+  return [
+    ...notEmpty(`${path}.name`, name),
+    ...notEmpty(`${path}.namespace`, namespace),
+    ...portNumberProblems(port).map((problem) => invalid(`${path}.port`, port, `port is not valid: ${problem}`)),
+    ...urlPathErrors(urlPath, `${path}.path`),
+  ];
+}
+
+export function defaultClient(client: v1.WebhookClientConfig): v1.WebhookClientConfig {
+  const { service } = client;
+  return service ? { ...client, service: { ...service, port: service.port ?? 443 } } : client;
+}
+
+export function clientErrors({ url, service }: v1.WebhookClientConfig, path: string): readonly FieldError[] {
+  if ((url === undefined) === (service === undefined)) {
+    return [missing(path, 'exactly one of url or service is required')];
+  }
+  return [
+    ...(url === undefined ? [] : urlErrors(url, `${path}.url`)),
+    ...(service ? serviceErrors(service, `${path}.service`) : []),
+  ];
+}

@@ -1,0 +1,69 @@
+/** `scale`: the replicas of an object that has them, in one shape for all kinds. */
+import { ageColumn, integer, nameColumn } from '../columns.ts';
+import type { KubeObject, LabelSelector, ReplicationController, Scale } from '../object.ts';
+import type { Part, Subresource } from '../resource.ts';
+import { modelOf } from '../schema/model-of.ts';
+import { labelSelectorText, requirementsOf } from '../selector/label-selector.ts';
+
+/** The part that Deployments and ReplicaSets share. */
+type Scalable = KubeObject & {
+  readonly spec: { readonly replicas?: number; readonly selector?: LabelSelector };
+  readonly status?: { readonly replicas?: number };
+};
+
+function scaleOf(object: KubeObject): Scale {
+  const { metadata, spec, status } = object as Scalable;
+  const { name, namespace, uid, resourceVersion, creationTimestamp } = metadata;
+  // The selector of a ReplicationController is a plain map of labels.
+  const selector =
+    object.kind === 'ReplicationController'
+      ? { matchLabels: (object as ReplicationController).spec.selector }
+      : spec.selector;
+  return {
+    apiVersion: 'autoscaling/v1',
+    kind: 'Scale',
+    metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
+    spec: { replicas: spec.replicas ?? 0 },
+    status: { replicas: status?.replicas ?? 0, selector: labelSelectorText(requirementsOf(selector)) },
+  };
+}
+
+/** @param steps the path at which the object has its replicas. */
+export function appliedReplicas(steps: readonly string[]): (configuration: unknown) => object {
+  return (configuration) => {
+    const replicas = (configuration as Partial<Scale>).spec?.replicas;
+    if (typeof replicas !== 'number') return {};
+    return steps.reduceRight<unknown>((inner, step) => ({ [step]: inner }), replicas) as object;
+  };
+}
+
+const scalePart: Part = {
+  view: scaleOf,
+  appliedFields: appliedReplicas(['spec', 'replicas']),
+  merged: (sent, stored) => {
+    const { spec } = stored as Scalable;
+    return { ...stored, spec: { ...spec, replicas: (sent as Scale).spec.replicas ?? 0 } } as KubeObject;
+  },
+  rules: 'object',
+};
+
+/** The row of every resource that has replicas. */
+export const scaleSubresource: Subresource = {
+  name: 'scale',
+  responseKind: { group: 'autoscaling', version: 'v1', kind: 'Scale' },
+  verbs: ['get', 'patch', 'update'],
+  model: modelOf('autoscaling/v1', 'Scale'),
+  columns: [
+    nameColumn,
+    integer<Scale>(
+      { name: 'Desired', description: 'The number of replicas that is asked for.' },
+      ({ spec }) => spec.replicas ?? 0,
+    ),
+    integer<Scale>(
+      { name: 'Available', description: 'The number of replicas that exist.' },
+      ({ status }) => status?.replicas ?? 0,
+    ),
+    ageColumn,
+  ],
+  part: scalePart,
+};

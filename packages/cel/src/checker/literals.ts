@@ -1,0 +1,100 @@
+/** Finds errors of literals that types don't show: an invalid duration, an invalid pattern, a list with elements of several types. */
+import { piecesOf, wrongType } from '../functions/format-clauses.ts';
+import { compilePattern } from '../functions/pattern.ts';
+import { type Expression, type ListLiteral, type MapLiteral, partsOf } from '../syntax/expression.ts';
+import type { Issue } from '../syntax/issue.ts';
+import { parseDuration, parseTimestamp } from '../values/time.ts';
+import { is } from '../values/value.ts';
+import type { Checked } from './check.ts';
+import { type CelType, dyn, optionalValue, sameType, typeText } from '../types/type.ts';
+
+/** Function → whether a literal is a valid first argument. */
+const literalTests = new Map<string, (text: string) => boolean>([
+  ['duration', (text) => parseDuration(text) !== undefined],
+  ['timestamp', (text) => is(parseTimestamp(text), 'timestamp')],
+  ['matches', (text) => !('message' in compilePattern(text))],
+]);
+
+function textIssue(node: Expression, { calls }: Checked): readonly Issue[] {
+  if (node.kind !== 'call') return [];
+  const name = calls.get(node)?.name ?? '';
+  const [text] = node.args;
+  if (text?.kind !== 'literal' || typeof text.value !== 'string') return [];
+  const isRight = literalTests.get(name)?.(text.value) ?? true;
+  return isRight ? [] : [{ at: text.at, message: `invalid ${name} argument` }];
+}
+
+/** The first element that is of another type than the first one. */
+function oddOne(nodes: readonly (readonly [Expression, CelType])[]): readonly Issue[] {
+  const [, expected] = nodes[0] ?? [];
+  const odd = expected && nodes.find(([, type]) => !sameType(expected, type));
+  if (!odd) return [];
+  const [{ at }, actual] = odd;
+  return [{ at, message: `expected type '${typeText(expected)}' but found '${typeText(actual)}'` }];
+}
+
+function mixtureIssues(node: ListLiteral | MapLiteral, { types }: Checked): readonly Issue[] {
+  const typeOf = (part: Expression, isOptional: boolean): readonly [Expression, CelType] => {
+    const type = types.get(part) ?? dyn;
+    return [part, isOptional ? (optionalValue(type) ?? type) : type];
+  };
+  if (node.kind === 'list') return oddOne(node.elements.map(({ value, isOptional }) => typeOf(value, isOptional)));
+  const keys = node.entries.map(({ key }) => typeOf(key, false));
+  return [...oddOne(keys), ...oddOne(node.entries.map(({ value, isOptional }) => typeOf(value, isOptional)))];
+}
+
+/** Clause of a format text → the types that it can write. A value of type `dyn` is checked when the expression runs. */
+const writable: Readonly<Record<string, readonly CelType['kind'][]>> = {
+  s: ['string', 'bool', 'bytes', 'int', 'uint', 'double', 'null', 'type', 'duration', 'timestamp', 'list', 'map'],
+  d: ['int', 'uint'],
+  f: ['double', 'string'],
+  e: ['double', 'string'],
+  b: ['int', 'uint', 'bool'],
+  x: ['int', 'uint', 'string', 'bytes'],
+  X: ['int', 'uint', 'string', 'bytes'],
+  o: ['int', 'uint'],
+};
+
+/** The part of a literal that the clause can't write. `s` also writes the elements of lists and maps. */
+function unwritable(letter: string, node: Expression, types: Checked['types']): Expression | undefined {
+  const { kind } = types.get(node) ?? dyn;
+  if (kind !== 'dyn' && !writable[letter]?.includes(kind)) return node;
+  if (letter !== 's' || (node.kind !== 'list' && node.kind !== 'map')) return undefined;
+  return partsOf(node).find((part) => unwritable(letter, part, types) !== undefined);
+}
+
+/** The errors of a call of `format` whose text and list are both literals. */
+function formatIssues(node: Expression, checked: Checked): readonly Issue[] {
+  if (node.kind !== 'call' || checked.calls.get(node)?.name !== 'format') return [];
+  const [args] = node.args;
+  const text = node.target?.kind === 'literal' ? node.target.value : undefined;
+  if (typeof text !== 'string' || args?.kind !== 'list') return [];
+  let next = 0;
+  for (const piece of piecesOf(text)) {
+    if (typeof piece === 'string') continue;
+    const arg = args.elements[next];
+    if (!arg) return [{ at: node.at, message: `index ${next} out of range` }];
+    if ('problem' in piece) return [{ at: node.at, message: piece.problem }];
+    const wrong = unwritable(piece.letter, arg.value, checked.types);
+    const type = wrong && typeText(checked.types.get(wrong) ?? dyn);
+    if (wrong) return [{ at: wrong.at, message: wrongType(piece.letter, type?.replace(/\(.*/su, '') ?? '') }];
+    next++;
+  }
+  const given = args.elements.length;
+  if (given === next) return [];
+  const message = `too many arguments supplied to string.format (expected ${next}, got ${given})`;
+  return [{ at: node.at, message }];
+}
+
+export function literalIssues(checked: Checked): readonly Issue[] {
+  const issues: Issue[] = [];
+  const visit = (node: Expression, isFormatted: boolean): void => {
+    issues.push(...textIssue(node, checked), ...formatIssues(node, checked));
+    if (!isFormatted && (node.kind === 'list' || node.kind === 'map')) issues.push(...mixtureIssues(node, checked));
+    // The arguments of `format` may have different types.
+    const isFormat = isFormatted || checked.calls.get(node)?.name === 'format';
+    for (const part of partsOf(node)) visit(part, isFormat);
+  };
+  visit(checked.expression, false);
+  return issues;
+}

@@ -1,0 +1,84 @@
+/** How functions are declared: one table says what the checker accepts, what the evaluator does and what it costs. */
+import type { Meter } from '../cost/meter.ts';
+import { type CostModel, one } from '../cost/model.ts';
+import { is, type Value } from '../values/value.ts';
+import type { CelType } from '../types/type.ts';
+
+/** A parameter as the checker sees it, and as the function gets it. */
+export interface Parameter<T extends Value = Value> {
+  readonly type: CelType;
+  accepts(value: Value): value is T;
+}
+
+/** One way to call a function. */
+export interface Overload {
+  /** `a.f(b)`; the target is the first parameter. */
+  readonly isMember: boolean;
+  readonly parameters: readonly CelType[];
+  readonly result: CelType;
+  readonly cost: CostModel;
+  /** Charges the meter. No argument is a `Failure`. @returns undefined for arguments that are not of the parameters' types. */
+  readonly call: (args: readonly Value[], meter: Meter) => Value | undefined;
+}
+
+/** Name → overloads. A namespace is part of the name: `sets.contains`. */
+export type Functions = ReadonlyMap<string, readonly Overload[]>;
+
+type Accepted<P extends readonly Parameter[]> = {
+  readonly [K in keyof P]: P[K] extends Parameter<infer T> ? T : never;
+};
+
+function areAccepted<P extends readonly Parameter[]>(
+  values: readonly Value[],
+  parameters: P,
+): values is Accepted<P> & readonly Value[] {
+  return parameters.every((parameter, index) => parameter.accepts(values[index] ?? null));
+}
+
+export interface Declaration<P extends readonly Parameter[]> {
+  readonly takes: P;
+  readonly gives: CelType;
+  /** Default: 1. */
+  readonly cost?: CostModel;
+  readonly run: (args: Accepted<P>, meter: Meter) => Value;
+}
+
+function declare<const P extends readonly Parameter[]>(
+  isMember: boolean,
+  { takes, gives, cost = one, run }: Declaration<P>,
+): Overload {
+  return {
+    isMember,
+    parameters: takes.map(({ type }) => type),
+    result: gives,
+    cost,
+    call(args, meter) {
+      if (!areAccepted(args, takes)) return undefined;
+      meter.charge(cost.actual(args));
+      // Some functions cost one unit and read a whole text, such as `size`.
+      for (const value of args) if (typeof value === 'string') meter.touchText(value.length);
+      const result = run(args, meter);
+      if (cost.ofResult && !is(result, 'failure')) meter.charge(cost.ofResult(result));
+      return result;
+    },
+  };
+}
+
+/** Called as `f(a, b)`. */
+export function plain<const P extends readonly Parameter[]>(declaration: Declaration<P>): Overload {
+  return declare(false, declaration);
+}
+
+/** Called as `a.f(b)`. */
+export function member<const P extends readonly Parameter[]>(declaration: Declaration<P>): Overload {
+  return declare(true, declaration);
+}
+
+/** A function of several libraries has the overloads of all. */
+export function joinFunctions(...libraries: readonly Functions[]): Functions {
+  const joined = new Map<string, readonly Overload[]>();
+  for (const library of libraries) {
+    for (const [name, overloads] of library) joined.set(name, [...(joined.get(name) ?? []), ...overloads]);
+  }
+  return joined;
+}

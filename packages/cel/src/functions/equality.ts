@@ -1,0 +1,119 @@
+/** Equality and order of values. */
+import { isDeepStrictEqual } from 'node:util';
+import { isRecord } from '@flotilla/base';
+import type { Meter } from '../cost/meter.ts';
+import { compareNumbers, numeric, type Sign, signOf } from '../values/number.ts';
+import {
+  elementsOf,
+  type Failure,
+  failure,
+  is,
+  type JsonList,
+  type List,
+  type Made,
+  noOverload,
+  type Value,
+  type ValueMap,
+} from '../values/value.ts';
+
+/** The identity of a list's item: its value in a set, the values of its key fields in a list with keys. */
+export function identityOf(item: unknown, identity: JsonList['identity']): string {
+  if (typeof identity === 'string') return JSON.stringify(item);
+  return JSON.stringify(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
+}
+
+const itemsOf = (list: List): readonly unknown[] => list.json?.items ?? [];
+
+/** A set, or a list with keys, equals one with the same items in another order. */
+function equalInAnyOrder({ items, read, identity }: JsonList, other: List, meter: Meter): boolean {
+  const own = new Map(items.map((item) => [identityOf(item, identity), item]));
+  if (!other.json) {
+    const known = Array.from(own.values(), read);
+    return Array.from(elementsOf(other)).every((value) => known.some((item) => equal(item, value, meter)));
+  }
+  const { read: readOther } = other.json;
+  return itemsOf(other).every((item) => {
+    const key = identityOf(item, identity);
+    return own.has(key) && (identity === 'set' || equal(read(own.get(key)), readOther(item), meter));
+  });
+}
+
+function equalLists(a: List, b: List, meter: Meter): boolean {
+  if (a.size !== b.size) return false;
+  if (a.json && a.json.items === b.json?.items) return true;
+  meter.touch(a.size);
+  if (a.json && a.json.identity !== 'order') return equalInAnyOrder(a.json, b, meter);
+  for (let index = 0; index < a.size; index++) {
+    if (!equal(a.at(index), b.at(index), meter)) return false;
+  }
+  return true;
+}
+
+/** Compares the JSON of fields that expressions can't see. */
+function equalHidden(a: ValueMap, b: ValueMap, seen: ReadonlySet<Value>): boolean {
+  if (!a.json || !b.json) return true;
+  const other = b.json;
+  const hidden = Object.entries(a.json).filter(([name]) => !seen.has(name));
+  return hidden.every(([name, value]) => !Object.hasOwn(other, name) || isDeepStrictEqual(value, other[name]));
+}
+
+function equalMaps(a: ValueMap, b: ValueMap, meter: Meter): boolean {
+  if (a.size !== b.size) return false;
+  const keys = a.keys();
+  meter.touch(a.size);
+  const isEqual = keys.every((key) => {
+    const [own, other] = [a.get(key), b.get(key)];
+    if (own === undefined || other === undefined) return own === other;
+    return equal(own, other, meter);
+  });
+  return isEqual && equalHidden(a, b, new Set(keys));
+}
+
+function equalMade(a: Made, b: Made, meter: Meter): boolean {
+  if (a.typeName !== b.typeName || a.fields.size !== b.fields.size) return false;
+  return Array.from(a.fields).every(([name, value]) => {
+    const other = b.fields.get(name);
+    return other !== undefined && equal(value, other, meter);
+  });
+}
+
+/** Values of different kinds are different, except numbers. */
+export function equal(a: Value, b: Value, meter: Meter): boolean {
+  if (a === b) return true;
+  if (typeof a === 'string' || a === null || b === null) return false;
+  const [x, y] = [numeric(a), numeric(b)];
+  if (x !== undefined || y !== undefined) return x !== undefined && y !== undefined && compareNumbers(x, y) === 0;
+  if (a instanceof Uint8Array) return b instanceof Uint8Array && Buffer.compare(a, b) === 0;
+  if (is(a, 'list')) return is(b, 'list') && equalLists(a, b, meter);
+  if (is(a, 'map')) return is(b, 'map') && equalMaps(a, b, meter);
+  if (is(a, 'timestamp')) return is(b, 'timestamp') && a.nanos === b.nanos;
+  if (is(a, 'duration')) return is(b, 'duration') && a.nanos === b.nanos;
+  if (is(a, 'type')) return is(b, 'type') && a.name === b.name;
+  if (is(a, 'opaque')) return is(b, 'opaque') && a.typeName === b.typeName && a.identity === b.identity;
+  if (is(a, 'made')) return is(b, 'made') && equalMade(a, b, meter);
+  if (!is(a, 'optional') || !is(b, 'optional')) return false;
+  return a.value !== undefined && b.value !== undefined ? equal(a.value, b.value, meter) : a.value === b.value;
+}
+
+/** Compares by code points, like the bytes in UTF-8: a surrogate is greater than every other code unit. */
+function compareTexts(a: string, b: string): Sign {
+  const length = Math.min(a.length, b.length);
+  const rank = (text: string, index: number): number => {
+    const unit = text.charCodeAt(index);
+    return unit >> 11 === 0x1b ? unit + 0x10000 : unit;
+  };
+  let index = 0;
+  while (index < length && a.charCodeAt(index) === b.charCodeAt(index)) index++;
+  return signOf(index < length ? rank(a, index) - rank(b, index) : a.length - b.length);
+}
+
+export function compare(a: Value, b: Value): Sign | Failure {
+  const [x, y] = [numeric(a), numeric(b)];
+  if (x !== undefined && y !== undefined) return compareNumbers(x, y) ?? failure('NaN values cannot be ordered');
+  if (typeof a === 'string' && typeof b === 'string') return compareTexts(a, b);
+  if (typeof a === 'boolean' && typeof b === 'boolean') return signOf(Number(a) - Number(b));
+  if (a instanceof Uint8Array && b instanceof Uint8Array) return signOf(Buffer.compare(a, b));
+  if (is(a, 'timestamp') && is(b, 'timestamp')) return signOf(a.nanos - b.nanos);
+  if (is(a, 'duration') && is(b, 'duration')) return signOf(a.nanos - b.nanos);
+  return noOverload;
+}

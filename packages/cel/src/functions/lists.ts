@@ -1,0 +1,323 @@
+/** Functions of lists and sets: Kubernetes' own, and those of cel-go's extensions that Kubernetes takes in. */
+import type { Meter } from '../cost/meter.ts';
+import {
+  comparingAll,
+  comparingDistinct,
+  comparingSets,
+  type CostModel,
+  filling,
+  flattening,
+  literalNumber,
+  reading,
+  sizeOfFirst,
+} from '../cost/model.ts';
+import { exactly, unbounded } from '../cost/range.ts';
+import { mapInsert } from '../syntax/macros.ts';
+import { type Functions, member, type Overload, type Parameter, plain } from './declaration.ts';
+import * as types from '../types/type.ts';
+import { compare, equal } from './equality.ts';
+import { growingMap, isGrowingMap } from '../values/map.ts';
+import { int as inRange, uint as inUnsignedRange } from '../values/number.ts';
+import { durationOf } from '../values/time.ts';
+import {
+  elementsOf,
+  failure,
+  type Failure,
+  is,
+  type List,
+  listOf,
+  noOverload,
+  typeNameOf,
+  type Value,
+  type ValueMap,
+} from '../values/value.ts';
+import {
+  any,
+  double,
+  duration,
+  dyn,
+  int,
+  list,
+  listOf as listOfType,
+  map,
+  ordered,
+  other,
+  uint,
+} from './parameters.ts';
+
+/** The element that stands first, or last, in the order of all. */
+function extreme(name: 'min' | 'max', elements: List): Value {
+  let found: Value | undefined;
+  for (const element of elementsOf(elements)) {
+    const sign = found === undefined ? 0 : compare(found, element);
+    if (typeof sign !== 'number') return sign;
+    if (found === undefined || sign === (name === 'min' ? 1 : -1)) found = element;
+  }
+  return found ?? failure(`${name} called on empty list`);
+}
+
+function isSorted(elements: List): Value {
+  for (let index = 1; index < elements.size; index++) {
+    const sign = compare(elements.at(index - 1), elements.at(index));
+    if (typeof sign !== 'number') return sign;
+    if (sign > 0) return false;
+  }
+  return true;
+}
+
+function summing<T extends Value>(item: Parameter<T>, zero: T, add: (a: T, b: T) => T | Failure): Overload {
+  return member({
+    takes: [listOfType(item)],
+    gives: item.type,
+    cost: reading,
+    run([elements]) {
+      let total = zero;
+      for (const element of elementsOf(elements)) {
+        if (!item.accepts(element)) return noOverload;
+        const next = add(total, element);
+        if (!item.accepts(next)) return next;
+        total = next;
+      }
+      return total;
+    },
+  });
+}
+
+/** The same for lists of each type that has an order. */
+const forOrdered = (declare: (item: Parameter) => Overload): readonly Overload[] => ordered.map(declare);
+
+const extremes = (name: 'min' | 'max'): readonly Overload[] =>
+  forOrdered((item) =>
+    member({
+      takes: [listOfType(item)],
+      gives: item.type,
+      cost: reading,
+      run: ([elements]) => extreme(name, elements),
+    }),
+  );
+
+function position(find: (isItem: (index: number) => boolean, size: number) => number): readonly Overload[] {
+  return [
+    member({
+      takes: [list, any],
+      gives: types.int,
+      cost: reading,
+      run: ([elements, item], meter) => BigInt(find((index) => equal(elements.at(index), item, meter), elements.size)),
+    }),
+  ];
+}
+
+function first(isItem: (index: number) => boolean, size: number): number {
+  for (let index = 0; index < size; index++) if (isItem(index)) return index;
+  return -1;
+}
+
+function last(isItem: (index: number) => boolean, size: number): number {
+  for (let index = size - 1; index >= 0; index--) if (isItem(index)) return index;
+  return -1;
+}
+
+function slice(elements: List, start: bigint, end: bigint): List | Failure {
+  const wrong = (detail: string): Failure => failure(`cannot slice(${start}, ${end}), ${detail}`);
+  if (start < 0n || end < 0n) return wrong('negative indexes not supported');
+  if (start > end) return wrong('start index must be less than or equal to end index');
+  if (end > BigInt(elements.size)) return wrong(`list is length ${elements.size}`);
+  return listOf(Array.from({ length: Number(end - start) }, (_, index) => elements.at(Number(start) + index)));
+}
+
+function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
+  meter.touch(elements.size);
+  const flat: Value[] = [];
+  for (const element of elementsOf(elements)) {
+    if (depth === 0n || !is(element, 'list')) flat.push(element);
+    else for (const inner of flatten(element, depth - 1n, meter)) flat.push(inner);
+  }
+  return flat;
+}
+
+/** The elements in the order of their keys. */
+function sortBy(elements: List, keys: List): Value {
+  if (elements.size !== keys.size) return failure('lists of elements and keys differ in size');
+  const names = new Set(Array.from(elementsOf(keys), typeNameOf));
+  if (names.size > 1) return failure('list elements must have the same type');
+  const pairs = Array.from(elementsOf(elements), (element, index) => [keys.at(index), element] as const);
+  return listOf(pairs.toSorted(([a], [b]) => Number(compare(a, b))).map(([, element]) => element));
+}
+
+function distinct(elements: List, meter: Meter): List {
+  const kept: Value[] = [];
+  for (const element of elementsOf(elements)) {
+    meter.touch(kept.length);
+    if (!kept.some((known) => equal(element, known, meter))) kept.push(element);
+  }
+  return listOf(kept);
+}
+
+/** Longer ranges are refused. */
+const maxRange = 1_000_000n;
+
+function range(size: bigint, meter: Meter): Value {
+  if (size < 0n) return failure(`lists.range: size must be non-negative, got ${size}`);
+  if (size > maxRange) return failure(`lists.range: size ${size} exceeds maximum allowed (${maxRange})`);
+  meter.touch(Number(size));
+  return listOf(Array.from({ length: Number(size) }, (_, index) => BigInt(index)));
+}
+
+function containsAll(elements: List, wanted: List, meter: Meter): boolean {
+  meter.touch(elements.size * wanted.size);
+  const known = Array.from(elementsOf(elements));
+  return Array.from(elementsOf(wanted)).every((item) => known.some((element) => equal(element, item, meter)));
+}
+
+function setFunction(cost: CostModel, run: (a: List, b: List, meter: Meter) => boolean): readonly Overload[] {
+  return [plain({ takes: [list, list], gives: types.bool, cost, run: ([a, b], meter) => run(a, b, meter) })];
+}
+
+function insert(entries: ValueMap, pairs: Iterable<readonly [Value, Value]>): Value {
+  const target = isGrowingMap(entries) ? entries : growingMap();
+  for (const [key, value] of pairs) {
+    const wrong = target.insert(key, value);
+    if (wrong) return wrong;
+  }
+  return target;
+}
+
+function* pairsOf(entries: ValueMap): Generator<readonly [Value, Value]> {
+  for (const key of entries.keys()) yield [key, entries.get(key) ?? null];
+}
+
+/** Elements that are no lists stay as they are, where the type of the list allows them. */
+const nested: Parameter<List> = { ...list, type: types.list(list.type) };
+
+const sliced = filling(([elements, start, end]) => {
+  const size = literalNumber(end, elements?.size.max ?? unbounded) - literalNumber(start, 0);
+  return exactly(Math.max(0, size));
+});
+
+export const listFunctions: Functions = new Map([
+  [
+    'isSorted',
+    forOrdered((item) =>
+      member({ takes: [listOfType(item)], gives: types.bool, cost: reading, run: ([elements]) => isSorted(elements) }),
+    ),
+  ],
+  [
+    'sum',
+    [
+      summing(int, 0n, (a, b) => inRange(a + b)),
+      summing(uint, { kind: 'uint', value: 0n }, (a, b) => inUnsignedRange(a.value + b.value)),
+      summing(double, 0, (a, b) => a + b),
+      summing(duration, { kind: 'duration', nanos: 0n }, (a, b) => durationOf(a.nanos + b.nanos)),
+    ],
+  ],
+  ['min', extremes('min')],
+  ['max', extremes('max')],
+  ['indexOf', position(first)],
+  ['lastIndexOf', position(last)],
+  [
+    'slice',
+    [
+      member({
+        takes: [list, int, int],
+        gives: list.type,
+        cost: sliced,
+        run: ([elements, start, end]) => slice(elements, start, end),
+      }),
+    ],
+  ],
+  [
+    'flatten',
+    [
+      member({
+        takes: [nested],
+        gives: list.type,
+        cost: flattening,
+        run: ([elements], meter) => listOf(flatten(elements, 1n, meter)),
+      }),
+      member({
+        takes: [listOfType(dyn), int],
+        gives: types.list(types.dyn),
+        cost: flattening,
+        run: ([elements, depth], meter) =>
+          depth < 0n ? failure('level must be non-negative') : listOf(flatten(elements, depth, meter)),
+      }),
+    ],
+  ],
+  [
+    'sort',
+    forOrdered((item) =>
+      member({
+        takes: [listOfType(item)],
+        gives: types.list(item.type),
+        cost: comparingAll(0),
+        run: ([elements]) => sortBy(elements, elements),
+      }),
+    ),
+  ],
+  [
+    '@sortByAssociatedKeys',
+    forOrdered((key) =>
+      member({
+        takes: [list, listOfType(key)],
+        gives: list.type,
+        cost: comparingAll(1),
+        run: ([elements, keys]) => sortBy(elements, keys),
+      }),
+    ),
+  ],
+  [
+    'lists.range',
+    [
+      plain({
+        takes: [int],
+        gives: types.list(types.int),
+        cost: filling(([size]) => exactly(literalNumber(size, unbounded))),
+        run: ([size], meter) => range(size, meter),
+      }),
+    ],
+  ],
+  [
+    'reverse',
+    [
+      member({
+        takes: [list],
+        gives: list.type,
+        cost: filling(sizeOfFirst),
+        run: ([elements]) => listOf(Array.from(elementsOf(elements)).toReversed()),
+      }),
+    ],
+  ],
+  [
+    'distinct',
+    [
+      member({
+        takes: [list],
+        gives: list.type,
+        cost: comparingDistinct,
+        run: ([elements], meter) => distinct(elements, meter),
+      }),
+    ],
+  ],
+  ['sets.contains', setFunction(comparingSets(1), containsAll)],
+  [
+    'sets.equivalent',
+    setFunction(comparingSets(2), (a, b, meter) => containsAll(a, b, meter) && containsAll(b, a, meter)),
+  ],
+  [
+    'sets.intersects',
+    setFunction(comparingSets(1), (a, b, meter) =>
+      Array.from(elementsOf(a)).some((item) => containsAll(b, listOf([item]), meter)),
+    ),
+  ],
+  [
+    mapInsert,
+    [
+      plain({
+        takes: [map, any, other],
+        gives: map.type,
+        run: ([entries, key, value]) => insert(entries, [[key, value]]),
+      }),
+      plain({ takes: [map, map], gives: map.type, run: ([entries, more]) => insert(entries, pairsOf(more)) }),
+    ],
+  ],
+]);

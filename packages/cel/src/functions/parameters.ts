@@ -1,0 +1,78 @@
+/** The parameter types of functions. */
+import type { Parameter } from './declaration.ts';
+import * as types from '../types/type.ts';
+import {
+  type Duration,
+  is,
+  kindOf,
+  type List,
+  type Opaque,
+  type Optional,
+  type Timestamp,
+  type Uint,
+  type Value,
+  type ValueMap,
+} from '../values/value.ts';
+
+export const bool: Parameter<boolean> = { type: types.bool, accepts: (value) => typeof value === 'boolean' };
+export const int: Parameter<bigint> = { type: types.int, accepts: (value) => typeof value === 'bigint' };
+export const uint: Parameter<Uint> = { type: types.uint, accepts: (value) => is(value, 'uint') };
+export const double: Parameter<number> = { type: types.double, accepts: (value) => typeof value === 'number' };
+export const string: Parameter<string> = { type: types.string, accepts: (value) => typeof value === 'string' };
+export const bytes: Parameter<Uint8Array> = { type: types.bytes, accepts: (value) => value instanceof Uint8Array };
+export const timestamp: Parameter<Timestamp> = { type: types.timestamp, accepts: (value) => is(value, 'timestamp') };
+export const duration: Parameter<Duration> = { type: types.duration, accepts: (value) => is(value, 'duration') };
+
+const typeA = types.parameter('A');
+const typeB = types.parameter('B');
+
+/** A value of any type; all parameters `any` of one function have the same type. */
+export const any: Parameter = { type: typeA, accepts: (value): value is Value => value !== undefined };
+export const other: Parameter = { type: typeB, accepts: (value): value is Value => value !== undefined };
+export const dyn: Parameter = { type: types.dyn, accepts: (value): value is Value => value !== undefined };
+
+export const list: Parameter<List> = { type: types.list(typeA), accepts: (value) => is(value, 'list') };
+export const map: Parameter<ValueMap> = { type: types.map(typeA, typeB), accepts: (value) => is(value, 'map') };
+export const optional: Parameter<Optional> = {
+  type: types.optional(typeA),
+  accepts: (value) => is(value, 'optional'),
+};
+
+/** Only the first element is looked at, as in cel-go; functions look at the others themselves. */
+export function listOf(item: Parameter): Parameter<List> {
+  return {
+    type: types.list(item.type),
+    accepts: (value): value is List => is(value, 'list') && (value.size === 0 || item.accepts(value.at(0))),
+  };
+}
+
+/** Types whose values have an order. */
+export const ordered: readonly Parameter[] = [int, uint, double, bool, duration, timestamp, string, bytes];
+
+/** A type of Kubernetes' own libraries, whose values hold a `T`. */
+export interface OpaqueType<T> extends Parameter<Opaque> {
+  readonly name: string;
+  make(content: T, identity: unknown, size?: number): Opaque;
+  /** The `T` that a value holds. @param value one that the parameter accepts. */
+  contentOf(value: Opaque): T;
+}
+
+export function opaqueType<T>(name: string): OpaqueType<T> {
+  // The map from values to contents gives a content its type without a cast.
+  const contents = new WeakMap<Opaque, T>();
+  return {
+    name,
+    type: types.opaque(name),
+    accepts: (value): value is Opaque => is(value, 'opaque') && value.typeName === name,
+    make(content, identity, size) {
+      const value: Opaque = { kind: 'opaque', typeName: name, identity, ...(size !== undefined && { size }) };
+      contents.set(value, content);
+      return value;
+    },
+    contentOf(value) {
+      const content = contents.get(value);
+      if (content === undefined) throw new TypeError(`not a ${name}: ${kindOf(value)}`);
+      return content;
+    },
+  };
+}

@@ -1,0 +1,105 @@
+/** Looks for texts and patterns in texts. Places count code points. */
+import { stopsNearMatch } from '../regex/weight.ts';
+import type { Meter } from '../cost/meter.ts';
+import { type CostModel, finding, matching, reading, scan, searching } from '../cost/model.ts';
+import { type Functions, member, type Overload, plain } from './declaration.ts';
+import * as types from '../types/type.ts';
+import { pointOf, unitOf } from '../values/code-points.ts';
+import { failure, type Failure, is, type List, listOf, textSize, type Value } from '../values/value.ts';
+import { int, string } from './parameters.ts';
+import { patternFor } from './pattern.ts';
+
+/** From which unit on, and in which direction. */
+type Find = (text: string, part: string, unit: number) => number;
+const forwards: Find = (text, part, unit) => text.indexOf(part, unit);
+const backwards: Find = (text, part, unit) => text.lastIndexOf(part, unit);
+
+function indexFrom(find: Find, [text, part, offset]: readonly [string, string, bigint]): Value {
+  if (offset < 0n) return failure(`index out of range: ${offset}`);
+  const size = BigInt(textSize(text));
+  if (part === '') return offset > size ? size : offset;
+  return offset >= size ? -1n : pointOf(text, find(text, part, unitOf(text, offset)));
+}
+
+const indexFunction = (find: Find, whole: (text: string, part: string) => number): readonly Overload[] => [
+  member({
+    takes: [string, string],
+    gives: types.int,
+    cost: reading,
+    run: ([text, part]) => pointOf(text, whole(text, part)),
+  }),
+  member({ takes: [string, string, int], gives: types.int, cost: reading, run: (args) => indexFrom(find, args) }),
+];
+
+const test = (cost: CostModel, run: (text: string, part: string) => boolean): readonly Overload[] => [
+  member({ takes: [string, string], gives: types.bool, cost, run: ([text, part]) => run(text, part) }),
+];
+
+function matches([text, pattern]: readonly [string, string], meter: Meter): Value {
+  const ready = patternFor(pattern, text, meter);
+  return 'message' in ready ? ready : ready.test(text);
+}
+
+/** The first `limit` places where the pattern fits; all of them, if that is negative. */
+function findAll([text, pattern, limit]: readonly [string, string, bigint], meter: Meter): List | Failure {
+  const ready = patternFor(pattern, text, meter);
+  if ('message' in ready) return failure(`Illegal regex: ${ready.message}`);
+  const found: string[] = [];
+  const matcher = ready.matcher(text);
+  const size = ready.programSize();
+  meter.touchText(pattern.length);
+  const readAheadMax = limit !== 1n && stopsNearMatch(pattern) ? size : Infinity;
+  let lastEnd = -1;
+  while ((limit < 0n || BigInt(found.length) < limit) && matcher.find()) {
+    // The text is counted once. The characters that a search has read behind its match are read again by the next search.
+    if (found.length > 0) meter.touchText(Math.min(text.length - matcher.start(), readAheadMax) * size);
+    meter.touch(1);
+    // As in Go, an empty match right behind another match does not count.
+    if (matcher.end() !== lastEnd) found.push(matcher.group() ?? '');
+    lastEnd = matcher.end();
+  }
+  return listOf(found);
+}
+
+const texts = types.list(types.string);
+
+export const searchFunctions: Functions = new Map([
+  ['contains', test(searching, (text, part) => text.includes(part))],
+  ['startsWith', test(scan({ of: 1 }), (text, part) => text.startsWith(part))],
+  ['endsWith', test(scan({ of: 1 }), (text, part) => text.endsWith(part))],
+  [
+    'matches',
+    [plain, member].map((declare) =>
+      declare({ takes: [string, string], gives: types.bool, cost: matching, run: matches }),
+    ),
+  ],
+  [
+    'find',
+    [
+      member({
+        takes: [string, string],
+        gives: types.string,
+        cost: finding,
+        run([text, pattern], meter) {
+          const found = findAll([text, pattern, 1n], meter);
+          if (!is(found, 'list')) return found;
+          return found.size === 0 ? '' : found.at(0);
+        },
+      }),
+    ],
+  ],
+  [
+    'findAll',
+    [
+      member({
+        takes: [string, string],
+        gives: texts,
+        cost: finding,
+        run: ([text, pattern], meter) => findAll([text, pattern, -1n], meter),
+      }),
+      member({ takes: [string, string, int], gives: texts, cost: finding, run: findAll }),
+    ],
+  ],
+  ['indexOf', indexFunction(forwards, (text, part) => text.indexOf(part))],
+  ['lastIndexOf', indexFunction(backwards, (text, part) => text.lastIndexOf(part))],
+]);

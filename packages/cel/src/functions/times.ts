@@ -1,0 +1,79 @@
+/** The parts of times and durations. */
+import { type Functions, member, type Overload } from './declaration.ts';
+import * as types from '../types/type.ts';
+import { localMs } from '../values/time.ts';
+import { failure, type Failure, type Timestamp, type Value } from '../values/value.ts';
+import { duration, string, timestamp } from './parameters.ts';
+
+/** The formatters of recently used time zones: to make one takes longer than to use it. */
+const zones = new Map<string, Intl.DateTimeFormat>();
+const maxZones = 100;
+/** The cost of finding the offset of a time zone, counted in touched elements. */
+const zoneWork = 100;
+
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  const known = zones.get(timeZone) ?? new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+  if (zones.size >= maxZones) zones.clear();
+  zones.set(timeZone, known);
+  return known;
+}
+
+/** Minutes east of UTC at that time, for a time zone (`Europe/Berlin`) or an offset (`-08:00`, `2:30`). */
+function offsetOf(zone: string, { nanos }: Timestamp): number | Failure {
+  const [, sign = '', hours = '', minutes = ''] = /^([+-]?)(\d+):(\d+)$/u.exec(zone) ?? [];
+  if (Number(minutes) > 59) return failure(`timezone offset minutes out of range [0, 59]: ${zone}`);
+  if (hours !== '') return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
+  if (zone === '' || zone === 'UTC') return 0;
+  try {
+    const name =
+      formatOf(zone)
+        .formatToParts(Number(nanos / 1_000_000n))
+        .find(({ type }) => type === 'timeZoneName')?.value ?? '';
+    const [, east, hour = '0', minute = '0'] = /([+-])(\d+):(\d+)/u.exec(name) ?? [];
+    return (east === '-' ? -1 : 1) * (Number(hour) * 60 + Number(minute));
+  } catch (error) {
+    if (error instanceof RangeError) return failure(`unknown time zone ${zone}`);
+    throw error;
+  }
+}
+
+const dayMs = 86_400_000;
+
+function dayOfYear(date: Date): number {
+  const start = new Date(date);
+  start.setUTCMonth(0, 1);
+  return Math.round((date.getTime() - start.getTime()) / dayMs);
+}
+
+/** A part of the local time, in UTC or in the time zone of the second argument. */
+function part(read: (date: Date) => number): readonly Overload[] {
+  const at = (time: Timestamp, offset: number | Failure): Value =>
+    typeof offset === 'number' ? BigInt(read(new Date(localMs(time, offset)))) : offset;
+  return [
+    member({ takes: [timestamp], gives: types.int, run: ([time]) => at(time, 0) }),
+    member({
+      takes: [timestamp, string],
+      gives: types.int,
+      run([time, zone], meter) {
+        meter.touch(zoneWork);
+        return at(time, offsetOf(zone, time));
+      },
+    }),
+  ];
+}
+
+const whole = (nanosPerUnit: bigint): Overload =>
+  member({ takes: [duration], gives: types.int, run: ([{ nanos }]) => nanos / nanosPerUnit });
+
+export const times: Functions = new Map([
+  ['getFullYear', part((date) => date.getUTCFullYear())],
+  ['getMonth', part((date) => date.getUTCMonth())],
+  ['getDayOfYear', part(dayOfYear)],
+  ['getDayOfMonth', part((date) => date.getUTCDate() - 1)],
+  ['getDate', part((date) => date.getUTCDate())],
+  ['getDayOfWeek', part((date) => date.getUTCDay())],
+  ['getHours', [...part((date) => date.getUTCHours()), whole(3_600_000_000_000n)]],
+  ['getMinutes', [...part((date) => date.getUTCMinutes()), whole(60_000_000_000n)]],
+  ['getSeconds', [...part((date) => date.getUTCSeconds()), whole(1_000_000_000n)]],
+  ['getMilliseconds', [...part((date) => date.getUTCMilliseconds()), whole(1_000_000n)]],
+]);

@@ -1,0 +1,56 @@
+/** The Common Expression Language (CEL), with Kubernetes' cost model and error messages. */
+export type { Scope } from './checker/check.ts';
+export { objectTouchesMax } from './cost/meter.ts';
+export { type Environment, type Extensions, createEnvironment } from './environment.ts';
+export {
+  type Compiled,
+  type Evaluated,
+  type Program,
+  type Variables,
+  compileExpression,
+  isProgram,
+} from './program.ts';
+export { writtenPatterns } from './syntax/literal-patterns.ts';
+export { isKeyword } from './syntax/parser.ts';
+export * as types from './types/type.ts';
+export { type CelType, typeText } from './types/type.ts';
+
+// Types and values from OpenAPI schemas and JSON.
+export { type Declared, declaredSchema } from './schema/declared.ts';
+export { type SchemaWords, withObjectFields } from './schema/keywords.ts';
+export { readerOf } from './schema/read.ts';
+export { unescapeName } from './values/field-name.ts';
+export { type Read, readAny } from './values/json.ts';
+
+// RE2 regular expressions, which the `pattern` keyword of a schema also uses.
+export { matchSteps, matchesPattern, patternProblem } from './regex/pattern.ts';
+export { patternWeight } from './regex/weight.ts';
+
+// For writing function libraries.
+export { type CostModel, constant, listCost, objectCost, one, perCharacter, scan, sizeOfFirst } from './cost/model.ts';
+export { type Range, exactly, nothing, scaled, sum } from './cost/range.ts';
+export {
+  type Functions,
+  type Overload,
+  type Parameter,
+  joinFunctions,
+  member,
+  plain,
+} from './functions/declaration.ts';
+export * as parameters from './functions/parameters.ts';
+export { opaqueType } from './functions/parameters.ts';
+export { mapOf } from './values/map.ts';
+export { type Sign, inInt64, signOf } from './values/number.ts';
+export { durationText, parseTimestamp, timestampText } from './values/time.ts';
+export {
+  type Made,
+  type Opaque,
+  type Value,
+  type ValueMap,
+  failure,
+  is,
+  listOf,
+  none,
+  optionalOf,
+  sizeOf,
+} from './values/value.ts';

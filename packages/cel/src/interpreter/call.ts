@@ -1,0 +1,159 @@
+/** Calls of functions and operators. */
+import { startMeter } from '../cost/meter.ts';
+import { compilePattern } from '../functions/pattern.ts';
+import { type Call, type Expression, operators } from '../syntax/expression.ts';
+import { patternFunctions } from '../syntax/literal-patterns.ts';
+import type { CheckedCall } from '../checker/check.ts';
+import type { Overload } from '../functions/declaration.ts';
+import { equal } from '../functions/equality.ts';
+import { elementsOf, failure, type Failure, is, noOverload, typeNameOf, type Value } from '../values/value.ts';
+import { planIndex } from './path.ts';
+import {
+  constantStep,
+  type Frame,
+  type Locals,
+  pathStep,
+  type Planner,
+  PlanProblem,
+  resolveOf,
+  type Run,
+  type Step,
+} from './step.ts';
+
+/** Functions of one constant are worked out when the expression is planned. */
+const foldable = new Set(['bool', 'bytes', 'double', 'dyn', 'duration', 'int', 'string', 'timestamp', 'type', 'uint']);
+
+/** `true` decides an `or`, and `false` an `and`, even if the other operand fails. */
+function planLogic(ending: boolean, [left, right]: readonly Run[]): Step {
+  return {
+    run(frame) {
+      const first = left?.(frame) ?? noOverload;
+      if (first === ending) return ending;
+      const second = right?.(frame) ?? noOverload;
+      if (second === ending) return ending;
+      const odd = [first, second].find((value) => value !== !ending);
+      if (odd === undefined) return !ending;
+      return is(odd, 'failure') ? odd : noOverload;
+    },
+  };
+}
+
+function planConditional([condition, isTrue, isFalse]: readonly Step[]): Step {
+  if (!condition || !isTrue || !isFalse) return constantStep(noOverload);
+  const [first, second] = [resolveOf(isTrue), resolveOf(isFalse)];
+  return pathStep((frame) => {
+    const value = condition.run(frame);
+    if (typeof value !== 'boolean') return is(value, 'failure') ? value : noOverload;
+    return value ? first(frame) : second(frame);
+  }, 0);
+}
+
+/** `a.or(b)` and `a.orValue(b)`: the second one is asked for only if the first one has nothing. */
+function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step {
+  return {
+    run(frame) {
+      const first = left?.(frame) ?? noOverload;
+      if (is(first, 'failure')) return first;
+      if (!is(first, 'optional')) return noOverload;
+      if (first.value === undefined) return right?.(frame) ?? noOverload;
+      return isValue ? first.value : first;
+    },
+  };
+}
+
+/** `x in [1, 2]` with a literal list costs only as much as `x`. */
+function planMembership(item: Run, items: readonly Value[]): Step {
+  if (items.length === 0) return constantStep(false);
+  return {
+    run(frame) {
+      const value = item(frame);
+      return is(value, 'failure') ? value : items.some((known) => equal(value, known, frame.meter));
+    },
+  };
+}
+
+function mismatch(name: string, args: readonly Value[]): Failure {
+  const isOperator = /^[_!@-]/u.test(name);
+  return isOperator ? noOverload : failure(`no such overload: ${name}(${args.map(typeNameOf).join(', ')})`);
+}
+
+function invoke(name: string, overloads: readonly Overload[], args: readonly Value[], frame: Frame): Value {
+  for (const { call } of overloads) {
+    const result = call(args, frame.meter);
+    if (result !== undefined) return result;
+  }
+  return mismatch(name, args);
+}
+
+/** A literal pattern is compiled when the expression is planned. */
+function checkPattern(name: string, pattern: Value | undefined): void {
+  if (!patternFunctions.includes(name) || typeof pattern !== 'string') return;
+  const ready = compilePattern(pattern);
+  if ('message' in ready) throw new PlanProblem(ready.message);
+}
+
+function planFunction({ name, overloads }: CheckedCall, steps: readonly Step[]): Step {
+  checkPattern(name, steps[1]?.constant);
+  const runs = steps.map(({ run }) => run);
+  const step: Step = {
+    run(frame) {
+      const args: Value[] = [];
+      let failed: Failure | undefined;
+      for (const run of runs) {
+        const value = run(frame);
+        if (is(value, 'failure')) failed ??= value;
+        args.push(value);
+      }
+      return failed ?? invoke(name, overloads, args, frame);
+    },
+  };
+  const isConstant = foldable.has(name) && steps.length === 1 && steps[0]?.constant !== undefined;
+  if (!isConstant) return step;
+  const value = step.run({ variable: () => undefined, slots: [], meter: startMeter() });
+  if (is(value, 'failure')) throw new PlanProblem(value.message);
+  return constantStep(value);
+}
+
+function isPrimitive(value: Value): boolean {
+  return value !== null && (typeof value !== 'object' || is(value, 'uint'));
+}
+
+export function planCall(node: Call, planner: Planner, locals: Locals): Step {
+  const plan = (part: Expression): Step => planner.plan(part, locals);
+  const call = planner.checked.calls.get(node);
+  const steps = (call?.args ?? node.args).map(plan);
+  const runs = steps.map(({ run }) => run);
+  const [first, second] = steps;
+  switch (call?.name ?? node.name) {
+    case operators.and:
+      return planLogic(false, runs);
+    case operators.or:
+      return planLogic(true, runs);
+    case operators.conditional:
+      return planConditional(steps);
+    case operators.notStrictlyFalse:
+      return {
+        run(frame) {
+          const value = first?.run(frame);
+          frame.meter.charge(1);
+          return value !== false;
+        },
+      };
+    case operators.index:
+      return first && second ? planIndex(first, second, false) : constantStep(noOverload);
+    case operators.optionalIndex:
+    case operators.optionalSelect:
+      return first && second ? planIndex(first, second, true) : constantStep(noOverload);
+    case 'or':
+      return planAlternative(false, runs);
+    case 'orValue':
+      return planAlternative(true, runs);
+    default:
+  }
+  const items = call?.name === operators.in ? second?.constant : undefined;
+  if (first && is(items, 'list')) {
+    const known = Array.from(elementsOf(items));
+    if (known.every(isPrimitive)) return planMembership(first.run, known);
+  }
+  return call ? planFunction(call, steps) : constantStep(noOverload);
+}

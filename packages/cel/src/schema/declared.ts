@@ -1,0 +1,111 @@
+/**
+ * The declaration that expressions get from a schema: the type of a value, its largest size, and how its JSON is read. Where the schema
+ * sets no bound, the size follows from the largest request.
+ */
+import type { DeclaredSize } from '../checker/estimate.ts';
+import * as types from '../types/type.ts';
+import { namesInExpressions } from '../values/field-name.ts';
+import { entryWords, isObjectOfItsOwn, type SchemaWords, withObjectFields } from './keywords.ts';
+
+const maxRequestBytes = 3 * 1024 * 1024;
+const maxTextSize = maxRequestBytes - 2;
+
+export interface Declared {
+  readonly type: types.CelType;
+  readonly size: DeclaredSize;
+  /** The length of the shortest JSON of a value. */
+  readonly minBytes: number;
+  /** The declaration of a list's elements or a map's values. */
+  readonly items?: Declared;
+  /** The field's name in expressions → its declaration. */
+  readonly fields?: ReadonlyMap<string, Declared>;
+}
+
+const scalar = (type: types.CelType, minBytes: number, max = 0): Declared => ({ type, size: { max }, minBytes });
+
+const longestOf = (values: readonly unknown[]): number =>
+  Math.max(0, ...values.map((value) => (typeof value === 'string' ? Buffer.byteLength(value) : 0)));
+
+function declaredText(schema: SchemaWords): Declared {
+  const { format, maxLength, enum: values = [] } = schema;
+  switch (format) {
+    case 'byte':
+      return scalar(types.bytes, 2, maxLength ?? maxTextSize);
+    case 'duration':
+      return scalar(types.duration, 3, 32);
+    case 'date':
+      return scalar(types.timestamp, 12, 12);
+    case 'date-time':
+      return scalar(types.timestamp, 21, 32);
+    default: {
+      // A character may take four bytes, and Kubernetes counts each byte as one character.
+      const bounded = maxLength === undefined ? undefined : maxLength * 4;
+      return scalar(types.string, 2, bounded ?? (values.length > 0 ? longestOf(values) : maxTextSize));
+    }
+  }
+}
+
+/** @param name of the type, if it is an object: types within it are named after their place */
+function declaredList(schema: SchemaWords, name: string): Declared | undefined {
+  const items = schema.items && declaredIn(schema.items, `${name}.@idx`);
+  if (!items) return undefined;
+  const max = schema.maxItems ?? Math.trunc(maxTextSize / (items.minBytes + 1));
+  return { type: types.list(items.type), size: { max, items: items.size }, minBytes: 2, items };
+}
+
+function declaredMap(schema: SchemaWords, values: SchemaWords, name: string): Declared | undefined {
+  const items = declaredIn(values, `${name}.@elem`);
+  if (!items) return undefined;
+  const max = schema.maxProperties ?? Math.trunc(maxTextSize / (items.minBytes + 6));
+  const size: DeclaredSize = { max, items: items.size, keys: { max: 0 } };
+  return { type: types.map(types.string, items.type), size, minBytes: 2, items };
+}
+
+function declaredObject({ properties = {}, required = [] }: SchemaWords, name: string): Declared {
+  const fields = new Map<string, Declared>();
+  let minBytes = 2;
+  for (const [key, schema] of Object.entries(properties)) {
+    const names = namesInExpressions(key);
+    const declared = declaredIn(schema, `${name}.${names[0] ?? key}`);
+    if (!declared) continue;
+    for (const one of names) fields.set(one, declared);
+    const isThere = required.includes(key) && schema.default === undefined;
+    if (isThere) minBytes += Buffer.byteLength(key) + declared.minBytes + 4;
+  }
+  const typesOfFields = new Map(Array.from(fields, ([key, { type }]) => [key, type] as const));
+  const sizes = new Map(Array.from(fields, ([key, { size }]) => [key, size] as const));
+  return { type: types.object(name, typesOfFields), size: { max: 0, fields: sizes }, minBytes, fields };
+}
+
+function declaredIn(schema: SchemaWords, name: string): Declared | undefined {
+  return declaredSchema(schema, { name, isObjectOfItsOwn: isObjectOfItsOwn(schema) });
+}
+
+/** @returns undefined for a value that expressions can't see, such as one of no declared type */
+export function declaredSchema(
+  schema: SchemaWords,
+  { name, isObjectOfItsOwn: isWhole }: { readonly name: string; readonly isObjectOfItsOwn: boolean },
+): Declared | undefined {
+  if (schema['x-kubernetes-int-or-string'] === true) {
+    return scalar(types.dyn, 1, schema.maxLength === undefined ? maxTextSize : schema.maxLength * 4);
+  }
+  const values = entryWords(schema);
+  switch (schema.type) {
+    case 'array':
+      return declaredList(schema, name);
+    case 'object':
+      return values
+        ? declaredMap(schema, values, name)
+        : declaredObject(isWhole ? withObjectFields(schema) : schema, name);
+    case 'string':
+      return declaredText(schema);
+    case 'boolean':
+      return scalar(types.bool, 4);
+    case 'number':
+      return scalar(types.double, 1);
+    case 'integer':
+      return scalar(types.int, 1);
+    default:
+      return undefined;
+  }
+}

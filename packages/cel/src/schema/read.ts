@@ -1,0 +1,100 @@
+/** Reads JSON as the values that its schema declares. */
+import { isRecord } from '@flotilla/base';
+import { jsonList, jsonMap, jsonObject, type Read } from '../values/json.ts';
+import { parseDuration, parseTimestamp } from '../values/time.ts';
+import { type Duration, failure, type Failure, type JsonList, type Value } from '../values/value.ts';
+import { entryWords, isObjectOfItsOwn, type SchemaWords, withObjectFields } from './keywords.ts';
+
+const unlike = (expected: string): Failure => failure(`invalid data, expected ${expected}`);
+
+const unitNanos: readonly (readonly [RegExp, bigint])[] = [
+  [/^(?:ns|nano.*)$/iu, 1n],
+  [/^(?:us|µs|micro.*)$/iu, 1000n],
+  [/^(?:ms|milli.*)$/iu, 1_000_000n],
+  [/^(?:s|sec.*)$/iu, 1_000_000_000n],
+  [/^(?:m|min.*)$/iu, 60_000_000_000n],
+  [/^(?:h|hr|hour.*)$/iu, 3_600_000_000_000n],
+  [/^(?:d|day.*)$/iu, 86_400_000_000_000n],
+  [/^(?:w|wk|week.*)$/iu, 604_800_000_000_000n],
+];
+
+/** Schemas accept more forms than expressions do, such as `2 weeks 3 days`. */
+function parseFreeDuration(text: string): Duration | undefined {
+  const parts = Array.from(text.matchAll(/(?<!\d)(\d+)\s*([A-Za-zµ]+)/gu), ([, count = '', unit = '']) => {
+    const scale = unitNanos.find(([pattern]) => pattern.test(unit))?.[1];
+    return scale === undefined ? undefined : BigInt(count) * scale;
+  }).filter((nanos) => nanos !== undefined);
+  return parts.length === 0 ? undefined : { kind: 'duration', nanos: parts.reduce((sum, nanos) => sum + nanos, 0n) };
+}
+
+/** Times without a zone count as UTC. */
+const readTime = (text: string): Value =>
+  parseTimestamp(text) ?? parseTimestamp(`${text}Z`) ?? failure(`Invalid date-time formatted string ${text}`);
+
+const formats: Readonly<Record<string, (text: string) => Value>> = {
+  byte: (text) => Buffer.from(text, 'base64'),
+  date: (text) => parseTimestamp(`${text}T00:00:00Z`) ?? failure(`Invalid date formatted string ${text}`),
+  'date-time': readTime,
+  duration: (text) => parseDuration(text) ?? parseFreeDuration(text) ?? failure(`Invalid duration ${text}`),
+};
+
+function readerOfText({ format = '' }: SchemaWords): Read {
+  const read = Object.hasOwn(formats, format) ? formats[format] : undefined;
+  return (json) => (typeof json === 'string' ? (read?.(json) ?? json) : unlike('string'));
+}
+
+function readerOfList(schema: SchemaWords): Read {
+  const read = schema.items ? readerOf(schema.items) : () => unlike('Items with a non-empty Schema');
+  const keys = schema['x-kubernetes-list-map-keys'];
+  const identities: Readonly<Record<string, JsonList['identity']>> = { set: 'set', map: keys ?? [] };
+  const identity = identities[schema['x-kubernetes-list-type'] ?? ''] ?? 'order';
+  return (json) => (Array.isArray(json) ? jsonList(json, read, identity) : unlike('an array'));
+}
+
+function readerOfObject(schema: SchemaWords): Read {
+  const values = entryWords(schema);
+  if (values && !schema.properties) {
+    const read = readerOf(values);
+    return (json) => (isRecord(json) ? jsonMap(json, read) : unlike('a map'));
+  }
+  const { properties = {} } = isObjectOfItsOwn(schema) ? withObjectFields(schema) : schema;
+  const fields = new Map(Object.entries(properties).map(([name, field]) => [name, readerOf(field)] as const));
+  return (json) => (isRecord(json) ? jsonObject(json, fields) : unlike('a map'));
+}
+
+function readerOfNumber(json: unknown): Value {
+  return typeof json === 'number' ? json : unlike('float');
+}
+
+function readerOfInteger(json: unknown): Value {
+  return typeof json === 'number' && Number.isInteger(json) ? BigInt(json) : unlike('int');
+}
+
+function readerOfType(schema: SchemaWords): Read {
+  if (schema['x-kubernetes-int-or-string'] === true) {
+    return (json) => (typeof json === 'string' ? json : readerOfInteger(json));
+  }
+  switch (schema.type) {
+    case 'object':
+      return readerOfObject(schema);
+    case 'array':
+      return readerOfList(schema);
+    case 'string':
+      return readerOfText(schema);
+    case 'number':
+      return readerOfNumber;
+    case 'integer':
+      return readerOfInteger;
+    case 'boolean':
+      return (json) => (typeof json === 'boolean' ? json : unlike('bool'));
+    default:
+      return () => failure(`invalid type, got ${schema.type ?? ''}`);
+  }
+}
+
+/** The reader of a whole object is that of its schema `withObjectFields`. */
+export function readerOf(schema: SchemaWords): Read {
+  const read = readerOfType(schema);
+  const ofNull = schema.nullable === true ? null : failure('invalid data, got null for schema with nullable=false');
+  return (json) => (json === null || json === undefined ? ofNull : read(json));
+}

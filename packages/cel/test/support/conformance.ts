@@ -1,0 +1,32 @@
+/** Runs files of cases from cel-spec (tests/simple/testdata). A line is `SOURCE => EXPECTED`; `!` stands for an error. */
+import { readFileSync } from 'node:fs';
+import { type Compiled, type Program, type Scope, compileExpression, isProgram } from '@flotilla/cel';
+
+export const linesOf = (file: URL): readonly string[] =>
+  readFileSync(file, 'utf8')
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('# '));
+
+export function program(compiled: Compiled): Program {
+  if (!isProgram(compiled)) throw new Error(compiled.problem);
+  return compiled;
+}
+
+export function valueOf(source: string, scope: Scope): unknown {
+  return program(compileExpression(source, scope)).evaluate(() => undefined).value;
+}
+
+function fails(source: string, scope: Scope): boolean {
+  const compiled = compileExpression(source, scope);
+  if (!isProgram(compiled)) return true;
+  const { value } = compiled.evaluate(() => undefined);
+  return typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'failure';
+}
+
+export function failingCases(file: URL, scope: Scope): readonly string[] {
+  return linesOf(file).filter((line) => {
+    const [source = '', expected = 'true'] = line.split(' => ');
+    if (expected === '!') return !fails(source, scope);
+    return valueOf(`dyn(${source}) == dyn(${expected}) && type(${source}) == type(${expected})`, scope) !== true;
+  });
+}
