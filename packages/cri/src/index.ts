@@ -28,7 +28,6 @@ export type {
   SecurityProfile,
 } from './cri.ts';
 export { formatEntries, type LogStream, parseEntry } from './logs/cri-log.ts';
-export { closedLogFiles, closedLogPath, removeLog } from './logs/log-files.ts';
 export {
   defaultOutputLimits,
   OutputCollector,
@@ -36,7 +35,7 @@ export {
   type OutputLimits,
 } from './logs/output-collector.ts';
 export { type LogRequest, readLog } from './logs/read-log.ts';
-export { watchDirectory } from './logs/watch-directory.ts';
+export { closedLogFiles, closedLogPath, removeLog, watchDirectory } from './logs/log-files.ts';
 export type { FileOwners, NodeRuntime, RuntimeNotice } from './node-runtime.ts';
 export { type SpdySession, spdySession, SpdyStream } from './spdy/session.ts';
 export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';

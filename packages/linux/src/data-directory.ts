@@ -2,10 +2,11 @@
  * The kubelet's directory belongs to one node of one cluster: the processes and addresses of another node must not be
  * mistaken for ours.
  */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, isRecord } from '@flotilla/base';
-import { readJson, writeJson } from './atomic-file.ts';
+import { OperatingError } from '@flotilla/base';
+import { isRecord, readJson, writeJson } from './atomic-file.ts';
+import { type ProcessIdentity, identify, isRunning } from './process-table.ts';
 
 export interface DirectoryOwner {
   readonly clusterId: string;
@@ -29,4 +30,38 @@ export function claimDirectory(directory: string, owner: DirectoryOwner): void {
 
 function isOwner(value: unknown): value is DirectoryOwner {
   return isRecord(value) && typeof value['clusterId'] === 'string' && typeof value['nodeName'] === 'string';
+}
+
+/**
+ * Allows only one kubelet on a data directory. The lock names its process, so the lock of a dead process is ignored.
+ */
+interface DirectoryLock {
+  release(): void;
+}
+
+/** Directories locked by this very process, which its identity alone would not tell apart. */
+const heldHere = new Set<string>();
+
+/** @throws OperatingError `DATA_DIR_IN_USE` */
+export function lockDirectory(directory: string): DirectoryLock {
+  mkdirSync(directory, { recursive: true, mode: 0o711 });
+  const path = join(directory, 'lock.json');
+  const holder = readJson(path, isIdentity);
+  if (heldHere.has(path) || (holder && holder.pid !== process.pid && isRunning(holder))) {
+    throw new OperatingError(
+      'DATA_DIR_IN_USE',
+      `the kubelet with process id ${holder?.pid ?? process.pid} uses ${directory}; stop it, or give this one a data directory of its own`,
+    );
+  }
+  writeJson(path, identify(process.pid));
+  heldHere.add(path);
+  return {
+    release() {
+      if (heldHere.delete(path)) rmSync(path, { force: true });
+    },
+  };
+}
+
+function isIdentity(value: unknown): value is ProcessIdentity {
+  return isRecord(value) && typeof value['pid'] === 'number' && typeof value['startTime'] === 'string';
 }

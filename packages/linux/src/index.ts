@@ -1,6 +1,5 @@
 /** Linux primitives: processes, signals, user namespaces, mounts, files that survive a kill. */
-export { claimDirectory, type DirectoryOwner } from './data-directory.ts';
-export { lockDirectory } from './directory-lock.ts';
+export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
 export { readJson, writeAtomically, writeJson } from './atomic-file.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
@@ -25,12 +24,12 @@ export { removeTree } from './remove-tree.ts';
 export { exitCodeOfSignal, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { missingPackages, toolEnvironment } from './tools.ts';
-export { userName } from './user-name.ts';
 export {
+  type UserNamespace,
   isRootOfMachine,
   newUserNamespaceArgs,
   subordinateIdsRemedy,
-  type UserNamespace,
+  userName,
   userNamespaceOf,
 } from './user-namespace.ts';
 export { wildcardListeners } from './wildcard-listeners.ts';

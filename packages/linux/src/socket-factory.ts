@@ -6,30 +6,10 @@
 import { Socket as DatagramSocket, type SocketType } from 'node:dgram';
 import { Server, Socket } from 'node:net';
 import { type DialTarget, type NetworkAccess, OperatingError } from '@flotilla/base';
-import { spawn, type ChildProcess } from '@flotilla/base/child-process';
+import { type ChildProcess, readScript, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
-/** A paused socket reads nothing: the first bytes of a server that speaks first stay for whoever gets the socket. */
-const program = `
-const net = require('net');
-process.once('disconnect', () => process.exit());
-const fail = (id) => ({ code, message }) => process.send({ id, code, message });
-process.on('message', ({ id, what, host, port, type }) => {
-  if (what === 'datagrams') {
-    const socket = require('dgram').createSocket(type).once('error', fail(id));
-    socket.bind(port, host, () => process.send({ id }, socket, () => socket.close()));
-    return;
-  }
-  if (what === 'listener') {
-    const server = net.createServer().listen({ host, port }, () => process.send({ id }, server, () => server.close()));
-    server.once('error', fail(id));
-    return;
-  }
-  const socket = net.connect({ host, port, noDelay: true });
-  socket.pause();
-  socket.once('connect', () => process.send({ id }, socket));
-  socket.once('error', fail(id));
-});`;
+const program = readScript(new URL('./socket-factory.cjs', import.meta.url));
 
 type Answer = { readonly id: number } & (
   | { readonly code?: never }

@@ -3,9 +3,10 @@
  * other users exist only if /etc/subuid and /etc/subgid give that user a range, and the package uidmap is installed.
  */
 import { readFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { codeOf } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 import type { ProcessIdentity } from './process-table.ts';
-import { userName } from './user-name.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface UserNamespace {
@@ -69,4 +70,14 @@ export function subordinateIdsRemedy(): string {
     `install the package uidmap, and give ${user} a range in /etc/subuid and /etc/subgid: ` +
     `sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 ${user}`
   );
+}
+
+/** The user's number stands in for a user without a name, as under `docker run --user 1234`. */
+export function userName(): string {
+  try {
+    return userInfo().username;
+  } catch (error) {
+    if (codeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
+    return String(process.getuid?.());
+  }
 }

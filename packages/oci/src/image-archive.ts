@@ -5,26 +5,25 @@
 import { createHash } from 'node:crypto';
 import { createWriteStream, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { type Clock, OperatingError, messageOf } from '@flotilla/base';
+import { identifyChild, isRecord, removeTree } from '@flotilla/linux';
 import { extract } from 'tar-stream';
-import { type Clock, OperatingError, isRecord, messageOf } from '@flotilla/base';
-import { identifyChild, removeTree } from '@flotilla/linux';
-import { readArchive } from './decompress.ts';
+import { feed, readArchive } from './layer-streams.ts';
 import { draftPath } from './drafts.ts';
-import { feed } from './feed.ts';
 import { parseImageConfig } from './image-config.ts';
 import { formatImageName, parseImageName } from './image-name.ts';
-import { storedImage, type ImageRecord, type ImageStore } from './image-store.ts';
+import { type ImageRecord, type ImageStore, storedImage } from './image-store.ts';
 import {
+  type Descriptor,
+  type Manifest,
+  type Platform,
   choosePlatform,
   digestOf,
   parseJson,
   parseManifest,
   unusable,
-  type Descriptor,
-  type Manifest,
-  type Platform,
 } from './manifest.ts';
 
 export interface LoadOptions {

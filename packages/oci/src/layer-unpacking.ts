@@ -9,16 +9,15 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { dirname, join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { codeOf, sleep, type Clock } from '@flotilla/base';
+import { type Clock, codeOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
-import { readJson, removeTree, toolEnvironment, type UserNamespace, writeJson } from '@flotilla/linux';
+import { type UserNamespace, readJson, removeTree, toolEnvironment, writeJson } from '@flotilla/linux';
 import { extract, pack } from 'tar-stream';
-import { readArchive } from './decompress.ts';
+import { feed, readArchive } from './layer-streams.ts';
 import { draftPath, draftPollMs, isBeingMade } from './drafts.ts';
-import { feed } from './feed.ts';
-import { isSummary, layerSummary, type ImageStore, type StoredImage } from './image-store.ts';
+import { type ImageStore, type StoredImage, isSummary, layerSummary } from './image-store.ts';
 import type { Accounts } from './image-user.ts';
-import { additionsTo, ancestorsOf, readEntries, type LayerAdditions, type LayerEntries } from './layer-entries.ts';
+import { type LayerAdditions, type LayerEntries, additionsTo, ancestorsOf, readEntries } from './layer-entries.ts';
 import { unusable } from './manifest.ts';
 
 /** Below a layer's directory. */

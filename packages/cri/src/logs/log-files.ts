@@ -2,8 +2,9 @@
  * The files of one container's log: the current `0.log`, and rotated ones such as `0.log.20261120-230822.123`, named by
  * the time of rotation. Their names in order are their order in time, even when the clock of the machine was set back.
  */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { codeOf } from '@flotilla/base';
 
 /** Paths of the closed files, oldest first. */
 export function closedLogFiles(logPath: string): string[] {
@@ -26,4 +27,26 @@ export function closedLogPath(logPath: string, wallMs: number): string {
 
 export function removeLog(logPath: string): void {
   for (const path of [logPath, ...closedLogFiles(logPath)]) rmSync(path, { force: true });
+}
+
+/** Notifications of changes in a directory. The system may have no watches left, so the caller must also poll. */
+export interface DirectoryWatch {
+  /** False when the system could not provide a watch. */
+  readonly works: boolean;
+  close(): void;
+}
+
+const noWatch: DirectoryWatch = { works: false, close: () => undefined };
+
+export function watchDirectory(directory: string, changed: (file: string | null) => void): DirectoryWatch {
+  try {
+    const watcher = watch(directory, { persistent: false }, (_event, file) => changed(file));
+    // The directory may go before its watcher.
+    watcher.on('error', () => watcher.close());
+    return { works: true, close: () => watcher.close() };
+  } catch (error) {
+    // The system's limit of watches (ENOSPC, EMFILE), or a directory that is already gone.
+    if (codeOf(error) === undefined) throw error;
+    return noWatch;
+  }
 }

@@ -27,11 +27,10 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { type Clock, type Logger, type Timer, assert, codeOf, isRecord } from '@flotilla/base';
-import { readJson, writeJson } from '@flotilla/linux';
-import { watchDirectory, type DirectoryWatch } from './watch-directory.ts';
-import { closedLogFiles, closedLogPath } from './log-files.ts';
-import { entryOverheadBytes, formatEntries, logTime, type LogStream } from './cri-log.ts';
+import { type Clock, type Logger, type Timer, assert, codeOf } from '@flotilla/base';
+import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { type LogStream, entryOverheadBytes, formatEntries, logTime } from './cri-log.ts';
+import { type DirectoryWatch, closedLogFiles, closedLogPath, watchDirectory } from './log-files.ts';
 
 export interface OutputLimits {
   /** A log that grew past this is renamed and a new one begun, bytes. */

@@ -2,12 +2,11 @@
  * Serves a container's log as `kubectl logs` asks for it: the tail, since a time, with times, up to a size, and following what is
  * added (over rotations) until the container ends.
  */
-import { open, stat, type FileHandle } from 'node:fs/promises';
+import { type FileHandle, open, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { codeOf, type Clock } from '@flotilla/base';
-import { parseEntry, type LogEntry, type LogStream } from './cri-log.ts';
-import { closedLogFiles } from './log-files.ts';
-import { watchDirectory } from './watch-directory.ts';
+import { type Clock, codeOf } from '@flotilla/base';
+import { type LogEntry, type LogStream, parseEntry } from './cri-log.ts';
+import { closedLogFiles, watchDirectory } from './log-files.ts';
 
 export interface LogRequest {
   readonly follow: boolean;

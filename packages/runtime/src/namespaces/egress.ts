@@ -5,6 +5,7 @@
  */
 import type { Server } from 'node:net';
 import { type EndStep, type IpFamily, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
+import { readScript } from '@flotilla/base/child-process';
 import { type TransparentDatagrams, openTransparentDatagrams, openTransparentListener } from './transparent-sockets.ts';
 import type { ClusterNamespaces } from './cluster-namespaces.ts';
 
@@ -23,10 +24,6 @@ export interface Egress {
   readonly datagrams: TransparentDatagrams;
 }
 
-/** The mark that leads a packet to the sockets, and the routing table that does it. */
-const mark = 1;
-const routes = 100;
-
 /**
  * The words of the tools for a family, and the ranges that never leave. In the machine's network these would mean its loopback or its links:
  * `::/64` holds `::1` and `::ffff:127.0.0.1`, to which a pod can send by a raw socket.
@@ -36,31 +33,7 @@ const families = {
   IPv6: { words: ['ip6', '-6', '[::1]'], staying: ['::/64', 'fe80::/10', 'ff00::/8'] },
 } as const;
 
-/**
- * A bridge must not filter its frames like packets: they would pass these rules too early, and the socket that was chosen for them is forgotten. A
- * kept world has the rules and routes of its earlier owner, which are replaced.
- */
-const script = `set -e
-ip=$1 family=$2 loopback=$3 tcp=$4 udp=$5 staying=$6
-shift 6
-nft -f - <<END
-add table $ip way-out
-delete table $ip way-out
-table $ip way-out {
-  chain leaving {
-    type filter hook prerouting priority mangle;
-    $ip daddr { $staying } accept
-    meta l4proto tcp tproxy to $loopback:$tcp meta mark set ${mark} accept
-    meta l4proto udp tproxy to $loopback:$udp meta mark set ${mark} accept
-  }
-}
-END
-bridged=/proc/sys/net/bridge/bridge-nf-call-$ip"tables"
-if [ -e $bridged ]; then echo 0 > $bridged; fi
-if [ -z "$(ip $family rule list table ${routes})" ]; then ip $family rule add fwmark ${mark} lookup ${routes}; fi
-# A table that never had a route cannot be flushed.
-{ echo route replace local default dev lo table ${routes}; echo route flush table ${routes}
-  for range; do echo route replace local "$range" dev lo table ${routes}; done; } | ip $family -batch -`;
+const script = readScript(new URL('./egress.sh', import.meta.url));
 
 /** @throws OperatingError `EGRESS_FAILED` with what is missing */
 export async function openEgress(

@@ -3,6 +3,7 @@
  * world's own network joins them, and each has a route to the pods of every other. The world's own network is their way out.
  */
 import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
+import { readScript } from '@flotilla/base/child-process';
 import type { NodeIpv6 } from '@flotilla/network';
 import type { OwnedNamespaces } from './cluster-namespaces.ts';
 import { nodeNetworkName } from './cluster-namespaces.ts';
@@ -26,28 +27,7 @@ export interface NodeNetworksOptions {
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string } | undefined;
 }
 
-/**
- * A proxy in userspace listens at the addresses of services. For IPv6 the route to them is not enough: binding must be allowed too.
- *
- * Arguments: commands for `ip` in the world's own network; for each node the name of its network, and its commands.
- */
-const script = `set -e
-printf "%s" "$1" | ip -batch -
-shift
-number=0
-while [ $# -gt 0 ]; do
-  number=$((number + 1))
-  ip netns add "$1"
-  ip link add "node$number" master nodes up type veth peer name eth0 netns "$1"
-  nsenter --net="/run/netns/$1" sh -ec '
-printf "%s" "$1" | ip -batch -
-echo 1 > /proc/sys/net/ipv4/ip_forward
-if [ -e /proc/sys/net/ipv6 ]; then
-  echo 1 > /proc/sys/net/ipv6/conf/all/forwarding
-  echo 1 > /proc/sys/net/ipv6/ip_nonlocal_bind
-fi' sh "$2"
-  shift 2
-done`;
+const script = readScript(new URL('./node-networks.sh', import.meta.url));
 
 export function createNodeNetworks(namespaces: OwnedNamespaces, options: NodeNetworksOptions): Promise<void> {
   const { nodes, gateway, serviceCidr, ipv6 } = options;

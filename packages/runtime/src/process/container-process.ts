@@ -8,8 +8,8 @@
  */
 import { closeSync, fchmodSync, mkdirSync, openSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Writable } from 'node:stream';
-import { OperatingError, assert, messageOf, sleep, type Clock, type Logger, type Timer } from '@flotilla/base';
+import { Readable, type Writable } from 'node:stream';
+import { type Clock, type Logger, OperatingError, type Timer, assert, messageOf, sleep } from '@flotilla/base';
 import { spawnConfirmed } from '@flotilla/base/child-process';
 import {
   type LinuxContainerResources,
@@ -19,20 +19,19 @@ import {
   type OutputLimits,
 } from '@flotilla/cri';
 import {
+  type ProcessIdentity,
   exitCodeOfSignal,
   identifyChild,
   isRunning,
   killMarked,
   parseSignal,
-  type ProcessIdentity,
 } from '@flotilla/linux';
-import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import type { ContainerCgroup } from './container-cgroup.ts';
+import { type ContainerInput, openContainerInput, writeToContainer } from './container-input.ts';
+import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import { markerVariable } from './environment.ts';
-import { openContainerInput, writeToContainer, type ContainerInput } from './container-input.ts';
 import type { Command, ContainerPlace, Isolation, Program } from './isolation.ts';
 import { watchMemory } from './memory-limit.ts';
-import { programBegan } from './start-report.ts';
 
 export interface ContainerSurroundings {
   readonly clock: Clock;
@@ -387,4 +386,20 @@ function mebibytes(bytes: number): number {
 function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerExit {
   const exitCode = signal === null ? (code ?? 0) : exitCodeOfSignal(signal);
   return { exitCode, reason: exitCode === 0 ? 'Completed' : 'Error', message: '' };
+}
+
+/** More than any message that explains something. */
+const reportMaxBytes = 64 << 10;
+
+/** Resolves when the program begins. @throws OperatingError `INVALID_CONTAINER` with the report of what went wrong */
+async function programBegan(report: Readable | Writable | null | undefined): Promise<void> {
+  assert(report instanceof Readable, 'file descriptor 3 is a pipe');
+  let text = '';
+  for await (const chunk of report as AsyncIterable<Buffer>) {
+    text += chunk.toString();
+    // Leaving the loop closes the pipe, which processes of the container's own hold open as long as they run.
+    if (text.endsWith('\0')) return;
+    if (text.length > reportMaxBytes) break;
+  }
+  throw new OperatingError('INVALID_CONTAINER', text.trim() || 'the container was ended before its program began');
 }

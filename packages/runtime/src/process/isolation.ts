@@ -6,7 +6,6 @@ import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
 import type { ProcessIdentity } from '@flotilla/linux';
 import type { ContainerCgroup } from './container-cgroup.ts';
 import type { SandboxRecord } from './container-record.ts';
-import type { Launch } from './launch.ts';
 
 export interface Isolation {
   /** CRI's `runtime_name`. */
@@ -77,4 +76,12 @@ export interface Program {
    * the program begins, or what went wrong. Undefined: the spawn itself tells.
    */
   readonly reportsStart?: true;
+}
+
+/** As `child_process.spawn` takes it. With a user or a group, the process has no groups beside it. */
+export interface Launch {
+  readonly cwd: string;
+  readonly env: NodeJS.ProcessEnv;
+  readonly uid?: number;
+  readonly gid?: number;
 }

@@ -2,12 +2,12 @@
 import { chownSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import type { ContainerConfig } from '@flotilla/cri';
 import { adjustOomScore, readBootId, signalGroup } from '@flotilla/linux';
 import type { AddressPool } from './address-pool.ts';
 import { prepareRoot, prepareWorkingDirectory } from './container-directory.ts';
 import { processEnvironment } from './environment.ts';
-import type { Command, ContainerPlace, Isolation, Program } from './isolation.ts';
-import { launchUser, type Launch } from './launch.ts';
+import type { Command, ContainerPlace, Isolation, Launch, Program } from './isolation.ts';
 import { onTerminal, terminalType } from './terminal.ts';
 
 export interface MachineOptions {
@@ -86,4 +86,18 @@ function launchOf(place: ContainerPlace): Launch {
 function mountedCommand(place: ContainerPlace, command: string): string {
   const inside = place.config.mounts.some((mount) => command.startsWith(`${mount.container_path}/`));
   return inside ? join(rootOf(place), command) : command;
+}
+
+/** @throws OperatingError `INVALID_CONTAINER` when this kubelet can't start processes of that user */
+function launchUser({ linux }: ContainerConfig): Pick<Launch, 'uid' | 'gid'> {
+  const uid = linux?.security_context?.run_as_user?.value;
+  const gid = linux?.security_context?.run_as_group?.value;
+  const [ownUser, ownGroup] = [process.getuid?.(), process.getgid?.()];
+  if (ownUser === 0) return { ...(uid !== undefined && { uid }), ...(gid !== undefined && { gid }) };
+  if ((uid ?? ownUser) === ownUser && (gid ?? ownGroup) === ownGroup) return {};
+  const wanted = `user ${uid ?? ownUser} and group ${gid ?? ownGroup}`;
+  throw new OperatingError(
+    'INVALID_CONTAINER',
+    `a kubelet that runs as user ${ownUser} and group ${ownGroup} cannot run a container as ${wanted}`,
+  );
 }

@@ -1,31 +1,31 @@
 /** Containers in namespaces of a world: each pod has a network with an address, each container files, processes and a host name. */
 import { existsSync, realpathSync } from 'node:fs';
-import { containerCgroup } from '../process/container-cgroup.ts';
-import type { ContainerPlace, Isolation } from '../process/isolation.ts';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { ContainerConfig, Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
 import {
+  type UserNamespace,
   initOfNamespace,
   mountOf,
   sendSignal,
   signalGroup,
   subordinateIdsRemedy,
-  type UserNamespace,
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
-import { firstProgram, followsMachine, notedExitCode, programBeside } from './container/container-program.ts';
-import { keepImage } from './container/image-root.ts';
-import { prepareImageVolumes } from './container/image-volumes.ts';
-import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
-import type { PodLinks } from './pod/pod-links.ts';
-import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod/pod-processes.ts';
-import { pathsToCover } from './container/private-paths.ts';
 import {
   type ClusterNamespaces,
   enterContainer,
   enterNamespaces,
   podNetwork,
 } from '../namespaces/cluster-namespaces.ts';
+import { containerCgroup } from '../process/container-cgroup.ts';
+import type { ContainerPlace, Isolation } from '../process/isolation.ts';
+import { firstProgram, followsMachine, notedExitCode, programBeside } from './container/container-program.ts';
+import { keepImage } from './container/image-root.ts';
+import { prepareImageVolumes } from './container/image-volumes.ts';
+import { pathsToCover } from './container/machine-files.ts';
+import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
+import type { PodLinks } from './pod/pod-links.ts';
+import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod/pod-processes.ts';
 
 export interface IsolationOptions {
   readonly namespaces: ClusterNamespaces;

@@ -2,28 +2,34 @@
  * The sandbox runtime: pods with a network, files, processes and a host name of their own, for every user of a Linux machine, without a
  * container engine. Containers run the machine's own programs. The pods end with their world, whose owner is the caller.
  */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
-import type { NodeRuntime, OutputLimits } from '@flotilla/cri';
-import { claimDirectory, type DirectoryOwner, lockDirectory, userNamespaceOf } from '@flotilla/linux';
+import type { NodeRuntime, OutputLimits, RuntimeService, StreamingService } from '@flotilla/cri';
+import {
+  type DirectoryOwner,
+  claimDirectory,
+  createSocketFactory,
+  lockDirectory,
+  userNamespaceOf,
+} from '@flotilla/linux';
 import { type CniSettings, type NodeIpv6, openCni } from '@flotilla/network';
-import { createImages, imageDirectoryFor, openImageLibrary, type RegistrySettings } from '@flotilla/oci';
+import { type RegistrySettings, createImages, imageDirectoryFor, openImageLibrary } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
 import { groupFields, ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
+import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
+import { createToldNotices } from '../notice-queue.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
 import { controllersBelow } from '../process/container-cgroup.ts';
 import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
 import { processStats } from '../process/process-stats.ts';
 import { processStreaming } from '../process/process-streaming.ts';
+import { hasProgram } from './container/machine-files.ts';
+import { makeStarter } from './container/starter.ts';
 import { sandboxIsolation } from './isolation.ts';
-import { podDialer } from './pod/pod-dialer.ts';
 import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod/pod-links.ts';
 import { openNodeNetwork } from './pod/pod-network.ts';
-import { hasProgram } from './container/machine-programs.ts';
-import { makeStarter } from './container/starter.ts';
-import { createToldNotices } from '../notice-queue.ts';
-import type { ClusterNamespaces } from '../namespaces/cluster-namespaces.ts';
 
 export interface SandboxRuntimeOptions {
   readonly namespaces: ClusterNamespaces;
@@ -125,5 +131,26 @@ function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
   return {
     router: ipAddressIn(podCidr, 1),
     addressFor: (address) => ipAddressIn(podCidr, 1 + (ipv4Number(address) ?? router) - router),
+  };
+}
+
+/** Connects to pods from within their own network, where their programs may listen on the loopback address alone. */
+function podDialer(namespaces: ClusterNamespaces, containers: RuntimeService): StreamingService['dialPod'] {
+  return async ({ pod_sandbox_id: id, port }, options) => {
+    const { status } = await containers.podSandboxStatus({ pod_sandbox_id: id });
+    const { ip } = status.network;
+    // A program that listens at the pod's own address can be reached without a process in the pod's network.
+    // If that fails, the second attempt reports its own error.
+    const [direct] = await Promise.allSettled([namespaces.access.dial({ host: ip, port }, options)]);
+    if (direct.status === 'fulfilled') return direct.value;
+    const own = podNetwork(namespaces, id);
+    const inside = createSocketFactory(
+      enterNamespaces({ ...namespaces, network: existsSync(own) ? own : namespaces.network }),
+    );
+    try {
+      return await inside.dial({ host: 'localhost', port }, options);
+    } finally {
+      inside.close();
+    }
   };
 }

@@ -2,19 +2,22 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { readScript } from '@flotilla/base/child-process';
 import type { Mount } from '@flotilla/cri';
 import { readJson, toolEnvironment } from '@flotilla/linux';
 import { markerVariable } from '../../process/environment.ts';
 import type { Command, ContainerPlace, Program } from '../../process/isolation.ts';
 import { onTerminal, terminalType } from '../../process/terminal.ts';
 import { defaultPath, prepareMachineRoot, readOnlyBind, type RootPlace } from './container-root.ts';
-import { completeImage, imageOf, mountImage, prepareImageRoot, type KeptImage } from './image-root.ts';
+import { imageOf, mountImage, prepareImageRoot, type KeptImage } from './image-root.ts';
 import { mountImageVolumes } from './image-volumes.ts';
 import { sharesIpc } from '../pod/pod-ipc.ts';
 import { rightsOf } from './capabilities.ts';
 import { begin } from './starter.ts';
 import { prepareSubPathPins } from './sub-path-pins.ts';
-import { mountVolumes } from './volume-mounts.ts';
+
+const findProgram = readScript(new URL('./find-program.sh', import.meta.url));
+const mountVolumes = readScript(new URL('./mount-volumes.sh', import.meta.url));
 
 /**
  * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would
@@ -53,22 +56,9 @@ mount -a -T "$table"
 ${follows ? 'mount --make-rprivate "$root"' : ''}
 ${image ? mountImage(image) : ''}cd "$root"
 pivot_root . old
-${completeImage}${mountVolumes}umount -l /old
+${mountVolumes}umount -l /old
 mount -o remount,bind,ro,nodev /
 ${isReadOnly ? 'mount -o remount,bind,ro,nodev /image\n' : ''}`;
-
-/** Arguments: directory, PATH, and the program's words. */
-const findProgram = `directory=$1 search=$2:
-shift 2
-cd "$directory"
-case $1 in */*) found=$1 search= ;; *) found= ;; esac
-while [ -n "$search" ]; do
-  found=\${search%%:*}/$1
-  search=\${search#*:}
-  if [ -f "$found" ] && [ -x "$found" ]; then search=; fi
-done
-if ! { [ -f "$found" ] && [ -x "$found" ]; }; then echo "there is no program \\"$1\\" in the container" >&2; exit 127; fi
-`;
 
 export interface Doorway {
   /** The arguments of `nsenter` that lead to the pod's network in the world, or to the container's first program. */

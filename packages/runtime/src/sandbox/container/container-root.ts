@@ -61,7 +61,7 @@ export function isSeenByContainers(path: string): boolean {
 }
 
 export interface RootPlace extends ContainerPlace {
-  /** Files and directories among the machine's programs that the container sees as empty (`private-paths.ts`). */
+  /** Files and directories among the machine's programs that the container sees as empty (`machine-files.ts`). */
   readonly covered: readonly string[];
 }
 

@@ -7,8 +7,8 @@
  */
 import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { isRecord } from '@flotilla/base';
-import { readJson, writeJson } from '@flotilla/linux';
+import { readScript } from '@flotilla/base/child-process';
+import { isRecord, readJson, writeJson } from '@flotilla/linux';
 import { type PreparedImage, whiteoutsName } from '@flotilla/oci';
 import type { ContainerPlace } from '../../process/isolation.ts';
 import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot, type RootPlace } from './container-root.ts';
@@ -57,62 +57,15 @@ export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImag
   return root;
 }
 
-/**
- * Shell text that makes `$root/image`, before that root is entered. Where the kernel has no overlays for us, or the disk can't carry them,
- * the layers are copied, each over those below. What a layer hides or replaces is removed first, as far as it is found in the copy without
- * following a link, which could lead out of it.
- */
+const mountScript = readScript(new URL('./mount-image.sh', import.meta.url));
+
+/** A script fragment that mounts the image at `$root/image`, before that root is entered. */
 export function mountImage(image: KeptImage): string {
   const layers = [...image.layers.keys()];
   // An image may have no layers, but an overlay needs at least one.
   const lower = [...layers].reverse().join(':') || 'root/image';
-  const options = `nodev,userxattr,lowerdir=${lower},upperdir=upper,workdir=work`;
-  return `cd "$root/.."
-export LIBMOUNT_FORCE_MOUNT2=always
-if ! { ${image.canOverlay} && mount -t overlay -o ${options} overlay root/image 2>/dev/null; }; then
-  mkdir copy
-  for layer in ${[...layers, 'upper'].join(' ')}; do
-    (cd "$layer/" && find . ! -type d -print0 && cat ../${whiteoutsName} 2>/dev/null || :) | sort -zu > replaced
-    (cd copy && find . -print0) | sort -z > present
-    comm -z -12 replaced present | (cd copy && xargs -0 -r rm -rf --)
-    tar --create --file=- --xattrs --directory="$layer/" . |
-      tar --extract --file=- --xattrs --xattrs-include='*' --preserve-permissions --directory=copy
-  done
-  find copy -type c -exec sh -c 'for file; do [ "$(stat -c %t,%T "$file")" != 0,0 ] || rm "$file"; done' sh {} +
-  mount -o bind,nodev copy root/image
-fi
-`;
+  return `layers='${layers.join(' ')}' lower=${lower} can_overlay=${image.canOverlay} whiteouts=${whiteoutsName}\n${mountScript}`;
 }
-
-/**
- * Shell text for after that: what the image shares with the rest, and the function \`inside\`, which sets $target to where a path of the
- * container is. Links of the image lead to nothing but the image.
- */
-export const completeImage = `mount --rbind /proc /image/proc
-mount --rbind /dev /image/dev
-inside() {
-  target=/image rest=$1 links=0
-  while [ -n "$rest" ]; do
-    part=\${rest%%/*}
-    case $rest in */*) rest=\${rest#*/} ;; *) rest= ;; esac
-    case $part in
-    '' | .) ;;
-    ..) [ "$target" = /image ] || target=\${target%/*} ;;
-    *)
-      if [ -L "$target/$part" ]; then
-        links=$((links + 1))
-        [ "$links" -le 40 ] || { echo "too many links on the way to $1" >&2; exit 1; }
-        link=$(readlink "$target/$part")
-        case $link in /*) target=/image ;; esac
-        rest=$link/$rest
-      else
-        target=$target/$part
-      fi
-      ;;
-    esac
-  done
-}
-`;
 
 function imagePath(directory: string): string {
   return join(directory, 'image.json');

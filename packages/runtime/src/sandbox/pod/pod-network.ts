@@ -2,6 +2,7 @@
  * The network of a node in a world: a pod has a network namespace and a link of its own, and the node routes between the links. There is
  * no bridge, so that all traffic between pods passes the node's routing.
  */
+import { readScript } from '@flotilla/base/child-process';
 import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLink {
@@ -19,35 +20,7 @@ const nodeScript = `set -e
 echo 1 > /proc/sys/net/ipv4/ip_forward
 if [ -n "$2" ]; then echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; fi`;
 
-/**
- * As containerd does, pods may listen on ports below 1024 whatever user they run as. The node has its address of IPv6 on each link, because a
- * neighbour answers for the addresses of the link alone.
- */
-const podScript = `set -e
-id=$1 address=$2 node=$3 link=$4 address6=$5 node6=$6
-trap '[ $? = 0 ] || ip netns delete "$id"' EXIT
-ip netns add "$id"
-ip link add "$link" up type veth peer name eth0 netns "$id"
-ip route add "$address/32" dev "$link" src "$node"
-nsenter --net="/run/netns/$id" sh -ec '
-echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
-ip -batch - <<END
-link set lo up
-link set eth0 up
-address add $1/32 dev eth0
-route add $2 dev eth0
-route add default via $2
-END' sh "$address" "$node"
-if [ -z "$address6" ]; then exit; fi
-ip -batch - <<END
-address add $node6/128 dev $link nodad
-route add $address6/128 dev $link
-END
-nsenter --net="/run/netns/$id" ip -batch - <<END
-address add $address6/128 dev eth0 nodad
-route add $node6/128 dev eth0
-route add default via $node6
-END`;
+const podScript = readScript(new URL('./pod-network.sh', import.meta.url));
 
 /** @param ipv6Router present in a dual-stack cluster */
 export function openNodeNetwork(namespaces: ClusterNamespaces, router: string, ipv6Router = ''): Promise<void> {

@@ -1,9 +1,19 @@
-/**
- * Containers see the machine's /usr and /opt, and some people keep a home or a cluster's state there, as in `/usr/src/app`. Such paths are
- * covered in each container.
- */
-import { existsSync, realpathSync } from 'node:fs';
+/** The machine's programs that containers see. */
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
 import { defaultPath, isSeenByContainers } from './container-root.ts';
+
+export function hasProgram(program: string): boolean {
+  // Containers always have the Node that runs this process, wherever it is installed.
+  if (program === 'node') return true;
+  if (program.includes('/')) return isAbsolute(program) && isSeenByContainers(program) && isProgram(program);
+  return defaultPath.split(':').some((directory) => isProgram(join(directory, program)));
+}
+
+function isProgram(path: string): boolean {
+  const stat = statSync(path, { throwIfNoEntry: false });
+  return stat?.isFile() === true && (stat.mode & 0o111) !== 0;
+}
 
 /** Returns those of the paths that containers would see, without links, and none that lies below another. */
 export function pathsToCover(privatePaths: readonly string[]): readonly string[] {

@@ -1,5 +1,5 @@
 /** A layer is a tar archive: plain, gzip or zstd. The first bytes show which, because media types are often wrong. */
-import { openSync, readSync, closeSync, createReadStream } from 'node:fs';
+import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
 import { Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
 import { Decompress } from 'fzstd';
@@ -57,4 +57,26 @@ function firstBytes(path: string): string {
     closeSync(file);
   }
   return bytes.toString('hex');
+}
+
+/** Writes to streams of Node and of `tar-stream`, no faster than they read. */
+interface Sink {
+  readonly destroyed: boolean;
+  write(chunk: Buffer): boolean;
+  once(event: 'drain' | 'close', listener: () => void): unknown;
+  removeListener(event: 'drain' | 'close', listener: () => void): unknown;
+}
+
+/** Resolves when the stream accepts more data, or has closed. */
+export async function feed(stream: Sink, chunk: Buffer): Promise<void> {
+  if (stream.destroyed || stream.write(chunk)) return;
+  await new Promise<void>((resolve) => {
+    const settle = (): void => {
+      stream.removeListener('drain', settle);
+      stream.removeListener('close', settle);
+      resolve();
+    };
+    stream.once('drain', settle);
+    stream.once('close', settle);
+  });
 }

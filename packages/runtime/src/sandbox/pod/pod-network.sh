@@ -1,0 +1,28 @@
+# Creates a pod's network namespace and connects it to the node with a veth pair.
+# As under containerd, pods may listen on ports below 1024 whatever user they run as.
+# The node has its IPv6 address on each link, because neighbor discovery answers only for the addresses of that link.
+set -e
+id=$1 address=$2 node=$3 link=$4 address6=$5 node6=$6
+trap '[ $? = 0 ] || ip netns delete "$id"' EXIT
+ip netns add "$id"
+ip link add "$link" up type veth peer name eth0 netns "$id"
+ip route add "$address/32" dev "$link" src "$node"
+nsenter --net="/run/netns/$id" sh -ec '
+echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
+ip -batch - <<END
+link set lo up
+link set eth0 up
+address add $1/32 dev eth0
+route add $2 dev eth0
+route add default via $2
+END' sh "$address" "$node"
+if [ -z "$address6" ]; then exit; fi
+ip -batch - <<END
+address add $node6/128 dev $link nodad
+route add $address6/128 dev $link
+END
+nsenter --net="/run/netns/$id" ip -batch - <<END
+address add $address6/128 dev eth0 nodad
+route add $node6/128 dev eth0
+route add default via $node6
+END
