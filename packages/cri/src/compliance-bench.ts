@@ -12,26 +12,28 @@ export interface ComplianceOptions {
   register(sentence: string, run: () => Promise<void>): void;
   /** A fresh runtime and a directory for logs. */
   open(): Promise<OpenedRuntime>;
-  /** A command that runs this program text of `sh`. */
+  /** A command that runs this shell script. */
   shell(program: string): readonly string[];
   /** A command that listens on a port of its pod's address and sends `hello` to whoever connects. */
   greeter(port: number): readonly string[];
-  /** An ordinary user that containers can run as here; undefined where there is none but the runtime's own. */
+  /** A non-root uid that containers can run as. Undefined if there is only the runtime's own. */
   readonly otherUser: { readonly uid: number; readonly gid: number } | undefined;
-  /** Whether containers have files, processes and rights of their own. */
+  /** True if containers have their own file system, pids and capabilities. */
   readonly isolates: boolean;
   /** The image of containers, whose programs `shell` and `greeter` name. Default: none, and the machine's programs run. */
   readonly image?: string;
-  /** Largest file of a log. Default: 10 MiB. A runtime that does not write the logs itself may let one grow longer for a moment. */
+  /**
+   * Maximum size of a log file. Default: 10 MiB. A runtime that does not write the logs itself may exceed it briefly.
+   */
   readonly logFileMaxBytes?: number;
 }
 
 export interface OpenedRuntime {
   readonly node: NodeRuntime;
   readonly logDirectory: string;
-  /** Another runtime on what `node` left when it was closed. */
+  /** Opens another runtime on the state that `node` left when it was closed. */
   reopen(): Promise<NodeRuntime>;
-  /** Ends everything. */
+  /** Cleans up everything. */
   close(): Promise<void>;
 }
 
@@ -43,7 +45,7 @@ export interface Bench {
   runPod(): Promise<string>;
   create(sandboxId: string, program: string, more?: Partial<ContainerConfig>): Promise<string>;
   stateOf(containerId: string): Promise<ContainerState>;
-  /** Resolves when the container has ended. */
+  /** Resolves when the container has exited. */
   ended(containerId: string): Promise<void>;
 }
 

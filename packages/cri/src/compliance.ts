@@ -1,6 +1,6 @@
 /**
- * The duties of every implementation of `NodeRuntime`, as a suite that any test runner can run: `register` gets a sentence and
- * a function that throws when the sentence is false.
+ * The compliance suite for `NodeRuntime`, for any test runner: `register` gets each test's name and a function that
+ * throws if the test fails.
  */
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
 import { readFile, readdir, stat } from 'node:fs/promises';
@@ -305,7 +305,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
 
   sentence('a container that uses more memory than it may is ended, and says so', async (bench) => {
     const pod = await bench.runPod();
-    // A variable of the shell that doubles until somebody ends it.
+    // A shell variable that doubles until the process is killed.
     const program = 'x=0123456789; while :; do x=$x$x; done';
     const linux = { resources: { memory_limit_in_bytes: 64 * 2 ** 20 } };
     const greedy = await bench.create(pod, program, { linux });
@@ -341,7 +341,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 }
 
-/** Tests isolation, which only containers with files, processes and rights of their own have. */
+/** Tests for runtimes whose containers have their own file system, pids and capabilities. */
 function isolation(sentence: (words: string, run: (bench: Bench) => Promise<void>) => void): void {
   let attempts = 0;
   /** Containers of one pod have names and logs of their own, in whichever of its sandboxes they are. */

@@ -1,11 +1,11 @@
 /**
- * Images as CRI v1's ImageService has them, with the standard's own names. As in `cri.ts`, 64-bit counts that a `number` holds exactly
- * are numbers, and nanoseconds are `bigint`.
+ * CRI v1's ImageService, with the standard's names. As in `cri.ts`, 64-bit counts that fit a `number` are numbers, and
+ * nanoseconds are `bigint`.
  */
 import type { CallOptions, PodSandboxConfig } from './cri.ts';
 
 export interface ImageSpec {
-  /** The name in a pod's spec: `nginx`, `docker.io/library/nginx:1.29`, `…@sha256:…`; or the id of an image. */
+  /** An image reference (`nginx`, `docker.io/library/nginx:1.29`, `…@sha256:…`) or an image id. */
   readonly image: string;
 }
 
@@ -15,14 +15,14 @@ export interface Image {
   readonly repo_digests: readonly string[];
   /** Bytes. */
   readonly size: number;
-  /** The user that the image's containers run as unless the pod says otherwise: a number, or else a name. */
+  /** The image's default user: a uid, or else a name. */
   readonly uid?: { readonly value: number };
   readonly username: string;
-  /** Never removed to make room. */
+  /** Exempt from image garbage collection. */
   readonly pinned: boolean;
 }
 
-/** Credentials for a registry: a name and a password, or one of the tokens. */
+/** Registry credentials: a username and password, or a token. */
 export interface AuthConfig {
   readonly username?: string;
   readonly password?: string;
@@ -44,17 +44,17 @@ export interface ImageService {
   listImages(request: { readonly filter?: { readonly image?: ImageSpec } }): Promise<{
     readonly images: readonly Image[];
   }>;
-  /** `image` is absent when the node does not have it. */
+  /** `image` is absent if the image is not present on the node. */
   imageStatus(request: { readonly image: ImageSpec }): Promise<{ readonly image?: Image }>;
   /**
-   * Brings an image to the node; `image_ref` names it exactly, for `createContainer`.
+   * Pulls an image. `image_ref` identifies it exactly, for `createContainer`.
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
   pullImage(
     request: { readonly image: ImageSpec; readonly auth?: AuthConfig; readonly sandbox_config?: PodSandboxConfig },
     options?: CallOptions,
   ): Promise<{ readonly image_ref: string }>;
-  /** Succeeds when the node does not have the image. */
+  /** Succeeds if the image is not present. */
   removeImage(request: { readonly image: ImageSpec }): Promise<void>;
   imageFsInfo(): Promise<{ readonly image_filesystems: readonly FilesystemUsage[] }>;
 }

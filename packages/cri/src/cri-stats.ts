@@ -1,11 +1,14 @@
-/** The resources that containers use, as in the statistics of CRI v1's RuntimeService. Counters only rise while a container runs. */
+/**
+ * Container resource usage, as in the statistics of CRI v1's RuntimeService. Counters are monotonic while a container
+ * runs.
+ */
 import type { DirectoryUsage, NetworkInterfaceUsage } from '@flotilla/linux';
 import type { ContainerFilter, ContainerMetadata } from './cri.ts';
 
 export interface CpuUsage {
   /** Nanoseconds since the epoch. */
   readonly timestamp: bigint;
-  /** Processor time since the container's start. */
+  /** Cumulative CPU time since the container started. */
   readonly usage_core_nano_seconds: { readonly value: bigint };
 }
 
@@ -26,23 +29,23 @@ export interface ContainerStats {
   };
   readonly cpu: CpuUsage;
   readonly memory: MemoryUsage;
-  /** How many processes there are; 0 where the runtime does not count them. CRI has the sum of a pod. */
+  /** The number of processes; 0 if the runtime does not count them. CRI reports this per pod. */
   readonly process_count: { readonly value: number };
   /**
-   * The network of the pod, the same for all its containers; absent where pods share a network, and where it is not known. In CRI it
-   * belongs to the pod.
+   * The pod's network interfaces, the same for all its containers. Absent if unknown or if pods share a network. CRI
+   * reports this per pod.
    */
   readonly interfaces?: readonly NetworkInterfaceUsage[];
 }
 
 export interface StatsService {
-  /** Returns the statistics of running containers. The filter's `state` does not count. */
+  /** Returns the statistics of running containers. The filter's `state` is ignored. */
   listContainerStats(request: { readonly filter?: ContainerFilter }): Promise<{
     readonly stats: readonly ContainerStats[];
   }>;
   /**
-   * The room that a container's own files take on the disk, volumes aside. CRI has it in the statistics; it is a call of its own here because
-   * some runtimes have to look at every file.
+   * Disk usage of the container's writable layer. CRI includes it in the statistics; here it is a separate call,
+   * because some runtimes must walk every file.
    */
   writableLayer(request: { readonly container_id: string }): Promise<DirectoryUsage>;
 }

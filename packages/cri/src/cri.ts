@@ -1,10 +1,9 @@
 /**
- * The runtime seam: the part of CRI v1's RuntimeService that the kubelet needs, with the standard's own names. Field names are
- * the wire's, so that a gRPC client of containerd needs no mapping but enums and 64-bit numbers. Enum values are their names,
- * nanoseconds are `bigint`.
+ * The part of CRI v1's RuntimeService that the kubelet needs. Field names are the wire's, so that a gRPC client of
+ * containerd has to map only enums and 64-bit numbers. Enum values are their names, and nanoseconds are `bigint`.
  *
- * Contract (held by `runtimeCompliance`): stop and remove succeed when there is nothing left to do; removing ends first; a
- * container is EXITED only when none of its processes runs any more and its log is complete.
+ * Contract (tested by `runtimeCompliance`): stop and remove are idempotent; remove stops first; a container is EXITED
+ * only when all its processes have exited and its log is complete.
  */
 
 export interface KeyValue {
@@ -16,7 +15,7 @@ export interface PodSandboxMetadata {
   readonly name: string;
   readonly uid: string;
   readonly namespace: string;
-  /** Rises each time the sandbox of the same pod is made anew. */
+  /** Incremented each time the pod's sandbox is recreated. */
   readonly attempt: number;
 }
 
@@ -25,7 +24,7 @@ export type NamespaceMode = 'POD' | 'CONTAINER' | 'NODE' | 'TARGET';
 export interface NamespaceOption {
   /** `POD` or `NODE`. */
   readonly network?: NamespaceMode;
-  /** The processes that a container sees. `TARGET`: those of the container `target_id`. Default: its own. */
+  /** The PID namespace. `TARGET` means that of the container `target_id`. Default: the container's own. */
   readonly pid?: NamespaceMode;
   /** `POD` or `NODE`. */
   readonly ipc?: NamespaceMode;
@@ -38,7 +37,7 @@ export interface SecurityProfile {
   readonly localhost_ref: string;
 }
 
-/** A port that a container says it listens on; `host_port` 0 for one that the node does not pass on. */
+/** A container port. `host_port` is 0 if it is not exposed on the node. */
 export interface PortMapping {
   readonly protocol: 'TCP' | 'UDP' | 'SCTP';
   readonly container_port: number;
@@ -58,10 +57,13 @@ export interface PodSandboxConfig {
   readonly hostname: string;
   /** Directory of the logs of all containers of the pod; `log_path` of a container is relative to it. */
   readonly log_directory: string;
-  /** Absent: the runtime's own. */
+  /** Default: the runtime's own. */
   readonly dns_config?: DNSConfig;
   readonly port_mappings: readonly PortMapping[];
-  /** Not in CRI: the pod begins with more than one container. Default: a runtime may leave out what containers would share. */
+  /**
+   * Not in CRI: true if the pod starts with several containers. Otherwise a runtime may skip what containers would
+   * share.
+   */
   readonly has_several_containers?: boolean;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
@@ -99,7 +101,7 @@ export interface PodSandboxFilter {
 
 export interface ContainerMetadata {
   readonly name: string;
-  /** Rises with each restart within the pod. */
+  /** Incremented with each restart of the container. */
   readonly attempt: number;
 }
 
@@ -107,11 +109,14 @@ export interface Mount {
   readonly container_path: string;
   readonly host_path: string;
   readonly readonly: boolean;
-  /** Whether later mounts of the machine are seen in the container, and the other way round. Default: neither. */
+  /** Mount propagation between host and container. Default: private. */
   readonly propagation?: MountPropagation;
-  /** Not in CRI: `host_path` has no links and lies within a volume, where a container may replace it by a link at any moment. */
+  /**
+   * Not in CRI: `host_path` is a resolved path within a volume, which a container may replace with a symlink at any
+   * moment.
+   */
   readonly is_sub_path?: boolean;
-  /** In place of `host_path`: the files of an image that the node has, read-only. */
+  /** Instead of `host_path`: an image that is present on the node, mounted read-only. */
   readonly image?: { readonly image: string };
   /** A directory of that image. Default: the whole image. */
   readonly image_sub_path?: string;
@@ -122,18 +127,18 @@ export type MountPropagation = 'PROPAGATION_PRIVATE' | 'PROPAGATION_HOST_TO_CONT
 /** 0 or absent: no limit. */
 export interface LinuxContainerResources {
   readonly memory_limit_in_bytes?: number;
-  /** Microseconds of processor time in each period. */
+  /** CFS quota: microseconds of CPU time per period. */
   readonly cpu_quota?: number;
   readonly cpu_period?: number;
-  /** Weight among those that want more processor time than there is. */
+  /** Relative weight under CPU contention. */
   readonly cpu_shares?: number;
-  /** From -1000 to 1000: without memory, the kernel ends the highest first. It is set at the start, where that is permitted. */
+  /** From -1000 to 1000; the OOM killer picks the highest first. Set at the start, if permitted. */
   readonly oom_score_adj?: number;
 }
 
 export interface ContainerConfig {
   readonly metadata: ContainerMetadata;
-  /** `image` is what the runtime makes the container from, `user_specified_image` what the pod calls it. */
+  /** `image` is the resolved image; `user_specified_image` is the reference in the pod spec. */
   readonly image: { readonly image: string; readonly user_specified_image?: string };
   readonly command: readonly string[];
   readonly args: readonly string[];
@@ -144,41 +149,41 @@ export interface ContainerConfig {
   readonly annotations: Readonly<Record<string, string>>;
   /** Relative to the sandbox's `log_directory`. */
   readonly log_path: string;
-  /** Keeps its standard input open for those who attach. Default: it reads nothing. */
+  /** Keeps stdin open for attach. Default: false. */
   readonly stdin?: boolean;
-  /** The input ends when the first attached client leaves. */
+  /** Closes stdin when the first attached client disconnects. */
   readonly stdin_once?: boolean;
-  /** Runs on a terminal, which has one output: `stdout`. */
+  /** Allocates a terminal. All output then goes to `stdout`. */
   readonly tty?: boolean;
   readonly linux?: {
     readonly security_context?: {
-      /** Default: the user of the image, also beside `run_as_group`. */
+      /** Default: the image's user, even if `run_as_group` is set. */
       readonly run_as_user?: { readonly value: number };
       readonly run_as_group?: { readonly value: number };
-      /** Additional groups. */
+      /** Supplementary groups. */
       readonly supplemental_groups?: readonly number[];
-      /** All rights that the runtime can give, and all devices. */
+      /** Grants all capabilities that the runtime can give, and all devices. */
       readonly privileged?: boolean;
-      /** Added to the runtime's own set, and taken from it: `NET_ADMIN`, or `ALL`. */
+      /** Capabilities to add to and drop from the runtime's default set, e.g. `NET_ADMIN` or `ALL`. */
       readonly capabilities?: {
         readonly add_capabilities: readonly string[];
         readonly drop_capabilities: readonly string[];
       };
       /** Only volumes can be written to. */
       readonly readonly_rootfs?: boolean;
-      /** No program gives its processes more rights than their parent has. Default: as the runtime does by itself. */
+      /** Sets `no_new_privs`, which prevents privilege escalation. Default: depends on the runtime. */
       readonly no_new_privs?: boolean;
       /** Default: `Unconfined`. */
       readonly seccomp?: SecurityProfile;
       readonly apparmor?: SecurityProfile;
-      /** `/proc` is whole, and can be written to. */
+      /** Leaves `/proc` unmasked and writable. */
       readonly unmasked_proc?: boolean;
       /** Default: those of the sandbox. */
       readonly namespace_options?: NamespaceOption;
     };
     readonly resources?: LinuxContainerResources;
   };
-  /** The signal that asks the container to end, e.g. `SIGQUIT`. Default: `SIGTERM`. */
+  /** The stop signal, e.g. `SIGQUIT`. Default: `SIGTERM`. */
   readonly stop_signal?: string;
 }
 
@@ -202,7 +207,9 @@ export interface ContainerStatus extends Container {
   /** Nanoseconds since the epoch; 0 before the end. */
   readonly finished_at: bigint;
   readonly exit_code: number;
-  /** `Completed`, `Error`, `OOMKilled`, `StartError`, or `ContainerStatusUnknown` for a process that ended while nobody watched. */
+  /**
+   * `Completed`, `Error`, `OOMKilled`, `StartError`, or `ContainerStatusUnknown` for a process that exited unobserved.
+   */
   readonly reason: string;
   readonly message: string;
   /** Absolute. */
@@ -259,16 +266,16 @@ export interface RuntimeService {
   status(): Promise<{ readonly status: { readonly conditions: readonly RuntimeCondition[] } }>;
 
   /**
-   * `runtime_handler` names one of several ways to run pods; empty for the usual one.
+   * `runtime_handler` is the RuntimeClass's handler; empty for the default.
    * @throws OperatingError `RUNTIME_HANDLER_UNKNOWN`
    */
   runPodSandbox(request: {
     readonly config: PodSandboxConfig;
     readonly runtime_handler?: string;
   }): Promise<{ readonly pod_sandbox_id: string }>;
-  /** Ends all containers of the sandbox at once. */
+  /** Kills all containers of the sandbox, without a grace period. */
   stopPodSandbox(request: { readonly pod_sandbox_id: string }): Promise<void>;
-  /** Stops the sandbox and forgets it, its containers and its address. Logs stay. */
+  /** Stops and removes the sandbox and its containers, and frees its IP. Logs are kept. */
   removePodSandbox(request: { readonly pod_sandbox_id: string }): Promise<void>;
   /** @throws OperatingError `SANDBOX_NOT_FOUND` */
   podSandboxStatus(request: { readonly pod_sandbox_id: string }): Promise<{ readonly status: PodSandboxStatus }>;
@@ -284,9 +291,8 @@ export interface RuntimeService {
   /** @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_START_FAILED` (the container is then EXITED with code 128) */
   startContainer(request: { readonly container_id: string }): Promise<void>;
   /**
-   * Asks the container to end, and kills it after `timeout` seconds. A second call with a shorter timeout shortens the
-   * first.
-   * @throws OperatingError `CONTAINER_STOP_FAILED` when not even SIGKILL ends it
+   * Sends the stop signal, and kills the container after `timeout` seconds. A later call can shorten the timeout.
+   * @throws OperatingError `CONTAINER_STOP_FAILED` if it survives SIGKILL
    */
   stopContainer(
     request: { readonly container_id: string; readonly timeout: number },
@@ -298,19 +304,23 @@ export interface RuntimeService {
   }): Promise<{ readonly containers: readonly Container[] }>;
   /** @throws OperatingError `CONTAINER_NOT_FOUND` */
   containerStatus(request: { readonly container_id: string }): Promise<{ readonly status: ContainerStatus }>;
-  /** Gives a running container other limits. @throws OperatingError `CONTAINER_NOT_RUNNING`, `CONTAINER_NOT_FOUND`, `RUNTIME_FAILED` */
+  /**
+   * Updates the resource limits of a running container.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING`, `CONTAINER_NOT_FOUND`, `RUNTIME_FAILED`
+   */
   updateContainerResources(request: {
     readonly container_id: string;
     readonly linux: LinuxContainerResources;
   }): Promise<void>;
   /**
-   * Runs a command as the container's own: its user, groups, directory, environment and namespaces. `timeout` in seconds, 0 for none.
+   * Runs a command with the container's user, groups, working directory, environment and namespaces. `timeout` is in
+   * seconds, 0 for none.
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, `EXEC_FAILED`, `EXEC_TIMEOUT`
    */
   execSync(
     request: { readonly container_id: string; readonly cmd: readonly string[]; readonly timeout: number },
     options?: CallOptions,
   ): Promise<ExecSyncResponse>;
-  /** Events from now on, until the signal. A consumer that falls far behind misses some: list again from time to time. */
+  /** Streams events from now on, until the signal is aborted. A slow consumer may miss some, so relist periodically. */
   getContainerEvents(options: { readonly signal: AbortSignal }): AsyncIterable<ContainerEventResponse>;
 }

@@ -1,14 +1,12 @@
 /**
- * The seam between the kubelet and what runs its containers: processes of the machine, a sandbox of namespaces, or
- * containerd. The caller makes a runtime, gives it to `startKubelet`, and closes it after the kubelet; the kubelet
- * knows no runtime by name.
+ * The interface between the kubelet and its container runtime: process, sandbox or containerd. The caller creates a
+ * runtime, passes it to `startKubelet`, and closes it after the kubelet. The kubelet knows no runtime by name.
  *
  * `containers`, `images` and `stats` are CRI v1's services, so that a gRPC client of containerd fits as it is. This
- * file adds what CRI lacks: connections to pods, and notices for their owners. The contract is a suite,
- * `runtimeCompliance`; every runtime passes it.
+ * file adds what CRI lacks: connections to pods, and notices for pod events. Every runtime passes the
+ * `runtimeCompliance` suite.
  *
- * A runtime bounds the logs of its containers itself (5 files of 10 MiB each): a program that writes without end fills
- * no disk.
+ * A runtime rotates its containers' logs itself (5 files of 10 MiB each), so a chatty program cannot fill the disk.
  */
 import type { Dial } from '@flotilla/base';
 import type { PodSandboxMetadata, RuntimeService } from './cri.ts';
@@ -17,38 +15,41 @@ import type { StatsService } from './cri-stats.ts';
 import type { StreamingService } from './streaming.ts';
 
 export interface NodeRuntime {
-  /** Sandboxes of pods, and their containers. */
+  /** Pod sandboxes and their containers. */
   readonly containers: RuntimeService;
-  /** Undefined: containers run the machine's own programs, and an image is no more than a name. */
+  /** Undefined if containers run host programs and their image is only a name. */
   readonly images: ImageService | undefined;
   /**
-   * Whether the machine has this program for containers whose image is unavailable. A runtime with images that lacks
-   * this method runs no container without its image.
+   * True if the host has this program, as a fallback for a container whose image is unavailable. A runtime with images
+   * that omits this method has no such fallback.
    */
   hasProgram?(program: string): boolean;
-  /** A mount may name an image. Default: a pod with such a volume is refused. */
+  /** True if image volumes are supported. Default: a pod with one is rejected. */
   readonly mountsImages?: boolean;
   /**
-   * Containers are processes of the machine. They reach their volumes by links, and they have this user unless they name one.
-   * Default: volumes are mounted, and a container without an image begins as root.
+   * True if containers are plain host processes: their volumes are symlinks, and they run as this user unless they set
+   * one. Default: volumes are mounted, and a container without an image starts as root.
    */
   readonly plainProcesses?: { readonly user: number };
   readonly stats: StatsService;
   readonly streaming: StreamingService;
-  /** Undefined: containers have one user, to whom all files of the kubelet belong. */
+  /** Undefined if containers have only one uid, which owns all the kubelet's files. */
   readonly fileOwners: FileOwners | undefined;
   /**
-   * Each pod has every port number for itself. False: pods listen on the machine's ports, and the kubelet tells a pod's owner when a
-   * service already holds the port that a program of the pod will want.
+   * True if each pod has its own port space. Otherwise pods share the host's ports, and the kubelet records an event
+   * when a Service already holds a port that the pod declares.
    */
   readonly podsHaveOwnPorts: boolean;
-  /** Fields of pods that the runtime can't honour, e.g. `SecurityContext.privileged`; the kubelet tells the pods' owners. */
+  /** Pod fields that the runtime ignores, e.g. `SecurityContext.privileged`. The kubelet records an event for them. */
   readonly ignores: readonly string[];
-  /** Fields without which a pod must not run, e.g. `PodSpec.hostUsers`; the kubelet starts no container of such a pod. */
+  /**
+   * Unsupported pod fields that must not be ignored, e.g. `PodSpec.hostUsers`. The kubelet starts no container of such
+   * a pod.
+   */
   readonly rejects: readonly string[];
-  /** Connects to a pod, at its address or at one that it is served at, from where its network can be reached. */
+  /** Connects to a pod IP, or to an address that the pod is served at, from a network that can reach it. */
   readonly dial: Dial;
-  /** Yields facts for the owners of pods, each once; the kubelet makes events of them. Ends with the signal. */
+  /** Yields each notice once, until the signal is aborted. The kubelet records them as events. */
   notices(options: { readonly signal: AbortSignal }): AsyncIterable<RuntimeNotice>;
   /**
    * Closes the runtime. Its containers keep running, and a later runtime on the same directory adopts them. Idempotent.
@@ -56,13 +57,16 @@ export interface NodeRuntime {
   close(): Promise<void>;
 }
 
-/** Runs the programs that give files to the users and groups of containers. */
+/** Runs the programs that change the ownership of files to the containers' users and groups. */
 export interface FileOwners {
-  /** Runs a program as root of the containers' users, on the machine's files. @throws OperatingError `MOUNT_FAILED` */
+  /**
+   * Runs a program as root in the containers' user namespace, with the host's mounts.
+   * @throws OperatingError `MOUNT_FAILED`
+   */
   run(words: readonly string[]): Promise<void>;
 }
 
-/** A message about a pod: a feature that the runtime can't give it, or a problem that the runtime found, with advice. */
+/** A message about a pod: an unsupported feature, or a problem that the runtime found, with advice. */
 export interface RuntimeNotice {
   readonly pod: PodSandboxMetadata;
   readonly type: 'Normal' | 'Warning';

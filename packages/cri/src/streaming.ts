@@ -1,6 +1,6 @@
 /**
- * Connections into running pods. CRI answers such calls with the address of a server that speaks SPDY; here they are plain streams, and the
- * kubelet speaks the clients' protocols.
+ * Exec, attach and port forwarding. CRI answers these calls with the URL of a SPDY server; here they return plain
+ * streams, and the kubelet speaks the clients' protocols.
  */
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { CallOptions } from './cri.ts';
@@ -12,12 +12,12 @@ export interface TerminalSize {
 
 /** A program with a client connected to its streams. */
 export interface ConnectedProgram {
-  /** Undefined: it reads nothing. */
+  /** Undefined if the program has no stdin. */
   readonly stdin: Writable | undefined;
   readonly stdout: Readable;
-  /** Undefined on a terminal, which has one output. */
+  /** Undefined on a terminal, which has only one output. */
   readonly stderr: Readable | undefined;
-  /** Without effect unless it has a terminal. */
+  /** Does nothing without a terminal. */
   resize(size: TerminalSize): void;
   /** Resolves with its exit code, once all of its output is in the streams. Rejects with `EXEC_FAILED`. */
   readonly ended: Promise<number>;
@@ -27,7 +27,7 @@ export interface ConnectedProgram {
 
 export interface StreamingService {
   /**
-   * Runs a command as the container's own, like `execSync`.
+   * Runs a command in the container, like `execSync`.
    * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`
    */
   exec(request: {
@@ -37,10 +37,10 @@ export interface StreamingService {
     readonly stdin: boolean;
   }): Promise<ConnectedProgram>;
   /**
-   * Connects to the container's first program: to what it writes from now on, and to its standard input if the container's config has one.
+   * Attaches to the container's output from now on, and to its stdin if it has one.
    * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`
    */
   attach(request: { readonly container_id: string; readonly stdin: boolean }): Promise<ConnectedProgram>;
-  /** Connects to a port as a program of the pod would. Rejects with Node's own errors, e.g. code `ECONNREFUSED`. */
+  /** Connects to a port from inside the pod. Rejects with Node's own errors, e.g. `ECONNREFUSED`. */
   dialPod(request: { readonly pod_sandbox_id: string; readonly port: number }, options?: CallOptions): Promise<Duplex>;
 }

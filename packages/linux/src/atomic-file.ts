@@ -1,6 +1,6 @@
 /**
- * Small files that are either complete or absent, whenever the process is killed: they are written under another name
- * and renamed. They are not synced, because a crash of the machine also ends everything that they describe.
+ * Atomic writes of small files, by writing a temporary file and renaming it. They are not synced, because a machine
+ * crash also ends everything that they describe.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -10,14 +10,16 @@ export function writeJson(path: string, value: unknown): void {
   writeAtomically(path, JSON.stringify(value));
 }
 
-/** Only the owner may read the file. */
+/** Writes a file atomically, with mode 0600. */
 export function writeAtomically(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
   renameSync(`${path}.tmp`, path);
 }
 
-/** The file's content if `accept` recognises it; undefined when it is absent or damaged (by a crash of the machine). */
+/**
+ * Returns the parsed file if `accept` approves it, and undefined if it is missing or corrupt (after a machine crash).
+ */
 export function readJson<T>(path: string, accept: (value: unknown) => value is T): T | undefined {
   let text: string;
   try {

@@ -1,6 +1,6 @@
 /**
- * A _last will_ removes everything that a process has made on the machine, however the process ends. A shell waits at a
- * pipe whose other end only this process holds, and runs its script when the pipe closes.
+ * A cleanup hook removes what a process has created on the host, however the process exits. A shell blocks on a pipe
+ * whose other end only this process holds, and runs its script when the pipe closes.
  */
 import { once } from 'node:events';
 import { Socket } from 'node:net';
@@ -12,11 +12,11 @@ import { toolEnvironment } from './tools.ts';
 export interface CleanupHook {
   /** The script runs when no process holds this pipe any more. */
   readonly lifeline: Writable;
-  /** Runs the script now, and resolves at its end. Idempotent. */
+  /** Runs the script now, and resolves when it has finished. Idempotent. */
   execute(): Promise<void>;
 }
 
-/** The script finds `args` in $1, $2 and so on. */
+/** Runs a shell script when this process exits, even by `kill -9`, with `args` as $1, $2 and so on. */
 export function registerCleanupHook(script: string, args: readonly string[]): CleanupHook {
   // A service manager sends SIGTERM to all processes of a service at once.
   const child = spawn('sh', ['-c', `trap '' HUP INT TERM\nread -r line\n${script}`, 'sh', ...args], {

@@ -1,7 +1,4 @@
-/**
- * The kubelet's directory belongs to one node of one cluster: the processes and addresses of another node must not be
- * mistaken for ours.
- */
+/** Ownership and locking of a kubelet's data directory. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -13,7 +10,10 @@ export interface DirectoryOwner {
   readonly nodeName: string;
 }
 
-/** @throws OperatingError `DATA_DIR_FOREIGN` */
+/**
+ * Binds the directory to one node of one cluster, so that another node's processes and IPs are never mistaken for ours.
+ * @throws OperatingError `DATA_DIR_FOREIGN`
+ */
 export function claimDirectory(directory: string, owner: DirectoryOwner): void {
   mkdirSync(directory, { recursive: true, mode: 0o711 });
   const path = join(directory, 'owner.json');
@@ -32,9 +32,6 @@ function isOwner(value: unknown): value is DirectoryOwner {
   return isRecord(value) && typeof value['clusterId'] === 'string' && typeof value['nodeName'] === 'string';
 }
 
-/**
- * Allows only one kubelet on a data directory. The lock names its process, so the lock of a dead process is ignored.
- */
 interface DirectoryLock {
   release(): void;
 }
@@ -42,7 +39,10 @@ interface DirectoryLock {
 /** Directories locked by this very process, which its identity alone would not tell apart. */
 const heldHere = new Set<string>();
 
-/** @throws OperatingError `DATA_DIR_IN_USE` */
+/**
+ * Allows only one kubelet on the directory. The lock file names its process, so a stale lock is ignored.
+ * @throws OperatingError `DATA_DIR_IN_USE`
+ */
 export function lockDirectory(directory: string): DirectoryLock {
   mkdirSync(directory, { recursive: true, mode: 0o711 });
   const path = join(directory, 'lock.json');

@@ -1,4 +1,4 @@
-/** The room that a directory takes, as `du` counts it. Links are not followed, and what can't be read is not counted. */
+/** Disk usage of a directory, as `du` counts it. Symlinks are not followed, and unreadable files are not counted. */
 import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
@@ -15,14 +15,14 @@ export function addUsage(a: DirectoryUsage, b: DirectoryUsage): DirectoryUsage {
   return { bytes: a.bytes + b.bytes, inodes: a.inodes + b.inodes };
 }
 
-/** Bytes of a block in `stat`, whatever the file system's own blocks are. */
+/** The unit of `st_blocks`, whatever the file system's block size is. */
 const blockBytes = 512;
 
 export async function directoryUsageOf(path: string): Promise<DirectoryUsage> {
   try {
     return await walked(path);
   } catch (error) {
-    // Directories can be nested deeper than a path may be long. `du` goes there step by step.
+    // Directories can be nested deeper than PATH_MAX allows. `du` can handle that.
     if (codeOf(error) !== 'ENAMETOOLONG') throw error;
     return { bytes: await du(path, '--block-size=1'), inodes: await du(path, '--inodes') };
   }
@@ -46,7 +46,7 @@ async function walked(path: string): Promise<DirectoryUsage> {
   return total;
 }
 
-/** Files come and go meanwhile, and some belong to users that only a pod has. */
+/** Files come and go during the walk, and some belong to uids that exist only in a pod. */
 async function ifReadable<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;

@@ -1,4 +1,4 @@
-/** Linux primitives: processes, signals, user namespaces, mounts, files that survive a kill. */
+/** Linux primitives: processes, signals, user namespaces, mounts, atomic files. */
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
 export { readJson, writeAtomically, writeJson } from './atomic-file.ts';

@@ -3,16 +3,16 @@ import { readFileSync } from 'node:fs';
 import { isAbsolute, relative, sep } from 'node:path';
 
 export interface MachineMount {
-  /** The directory of the file system that is seen at `point`. */
+  /** The directory of the file system that is mounted at `point`. */
   readonly root: string;
   readonly point: string;
   readonly type: string;
   readonly options: readonly string[];
-  /** Later mounts below this one reach other mount namespaces. */
+  /** True for shared propagation: new submounts reach other mount namespaces. */
   readonly isShared: boolean;
 }
 
-/** Reads lines such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda rw`. */
+/** Parses /proc/self/mountinfo, with lines such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda rw`. */
 export function machineMounts(): readonly MachineMount[] {
   const lines = readFileSync('/proc/self/mountinfo', 'utf8').trim().split('\n');
   return lines.map((line) => {
@@ -23,19 +23,19 @@ export function machineMounts(): readonly MachineMount[] {
 }
 
 /**
- * The options of a path's mount that no user namespace may lift: a read-only view of the mount has to name them again. `nosuid` and `nodev` go
- * with every view anyway.
+ * The locked flags of a path's mount, which a user namespace cannot clear, so a read-only bind mount must repeat them.
+ * `nosuid` and `nodev` are always set anyway.
  */
 export function lockedOptions(path: string): readonly 'noexec'[] {
   return mountOf(path)?.options.includes('noexec') === true ? ['noexec'] : [];
 }
 
-/** The mount that holds a path without links. */
+/** The mount that contains a path. The path must have no symlinks. */
 export function mountOf(path: string): MachineMount | undefined {
   const holders = machineMounts().filter(
     ({ point }) => point === '/' || path === point || path.startsWith(`${point}/`),
   );
-  // When several mounts have one point, the last one is seen.
+  // Of several mounts on one mount point, the last is visible.
   return holders.sort((a, b) => a.point.length - b.point.length).at(-1);
 }
 
@@ -43,7 +43,7 @@ function unescapeField(field: string): string {
   return field.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
 }
 
-/** Also true for the directory itself. */
+/** True if `path` is `directory` or lies below it. */
 export function isBelow(path: string, directory: string): boolean {
   const way = relative(directory, path);
   return way !== '..' && !way.startsWith(`..${sep}`) && !isAbsolute(way);

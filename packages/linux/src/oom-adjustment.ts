@@ -1,11 +1,11 @@
-/** Sets `oom_score_adj` of processes on Linux. Everybody may raise it; to lower it takes `CAP_SYS_RESOURCE`. */
+/** Sets `oom_score_adj` on Linux. Anyone may raise it; lowering it needs `CAP_SYS_RESOURCE`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { codeOf } from '@flotilla/base';
 
-/** The score may not be lowered, the process has ended, or the system has no such file. */
+/** Lowering is not permitted, the process has exited, or the system has no such file. */
 const harmless: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'ENOENT', 'ESRCH', 'EROFS']);
 
-/** Children inherit the score. A process that has just begun may have some already, so those get it too. */
+/** Sets the score of a process, and of any children that it has forked already. Later children inherit it. */
 export function adjustOomScore(pid: number, score: number): void {
   try {
     writeFileSync(`/proc/${pid}/oom_score_adj`, String(score), { flag: 'r+' });

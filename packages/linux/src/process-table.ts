@@ -20,7 +20,7 @@ interface ProcessStat {
 
 const onLinux = process.platform === 'linux';
 
-/** Differs from one boot of the machine to the next. */
+/** An id that changes with each boot. */
 export function readBootId(): string {
   return onLinux ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim() : 'unknown';
 }
@@ -32,10 +32,7 @@ export function identify(pid: number): ProcessIdentity | undefined {
   return { pid, startTime: stat.startTime, bootId: readBootId() };
 }
 
-/**
- * Like {@link identify}, also for a child that ended but is not yet reaped: within the turn of its spawn a child always has an
- * identity.
- */
+/** Like {@link identify}, but also for a zombie, so it never fails in the turn in which the child was spawned. */
 export function identifyChild(pid: number): ProcessIdentity {
   const stat = onLinux ? readStat(pid) : readPortableStat(pid);
   return { pid, startTime: stat?.startTime ?? '', bootId: readBootId() };
@@ -47,8 +44,8 @@ export function isRunning(identity: ProcessIdentity): boolean {
 }
 
 /**
- * The first process of a container that `leader` has started in a world: a process of the world has two pids, one for
- * each PID namespace, and a process of a container has three. Undefined before there is one.
+ * The init process of the container that `leader` started, or undefined if there is none yet. A process in the cluster
+ * namespaces has two pids, one for each PID namespace, and a container's process has three.
  */
 export function initOfNamespace(leader: ProcessIdentity): number | undefined {
   for (let pid: number | undefined = leader.pid; pid !== undefined; pid = firstChild(pid)) {
@@ -58,7 +55,7 @@ export function initOfNamespace(leader: ProcessIdentity): number | undefined {
   return undefined;
 }
 
-/** Every process that descends from one. On Linux; elsewhere nothing is known. */
+/** All descendants of a process. Empty on systems other than Linux. */
 export function descendantsOf(pid: number): readonly number[] {
   return childrenOf(pid).flatMap((child) => [child, ...descendantsOf(child)]);
 }
@@ -76,13 +73,13 @@ export interface MarkedProcess {
   readonly identity: ProcessIdentity;
   /** The text after `NAME=` in its environment. */
   readonly marker: string;
-  /** It leads its session: the container's first process. */
+  /** True for a session leader: the container's first process. */
   readonly leader: boolean;
 }
 
 /**
- * All processes of this user whose environment holds `variable` with a value that starts with `prefix`. They are found wherever
- * they went: a new session or a dead parent does not hide them. Without /proc the list is empty.
+ * All processes of this user whose environment has `variable` with a value that starts with `prefix`, even if they were
+ * reparented or started a new session. Empty without /proc.
  */
 export function findMarked(variable: string, prefix: string): readonly MarkedProcess[] {
   if (!onLinux) return [];
@@ -106,7 +103,7 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
 /** Nanoseconds of one tick in /proc: 100 a second on every system that Node runs on. */
 const tickNs = 10_000_000n;
 
-/** Returns the present usage of a process, with the processor time of children that it waited for; undefined when it is gone. */
+/** Current resource usage of a process, including the CPU time of its reaped children. Undefined if it is gone. */
 export function processUsage(pid: number): { readonly cpuNs: bigint; readonly residentBytes: number } | undefined {
   const fields = readStatFields(pid);
   const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1];
@@ -115,7 +112,10 @@ export function processUsage(pid: number): { readonly cpuNs: bigint; readonly re
   return { cpuNs: ticks * tickNs, residentBytes: Number(resident) * 1024 };
 }
 
-/** The traffic of the network that a process has, without what it sends to itself. A line: `eth0: 1234 10 0 …`, 8 figures received, 8 sent. */
+/**
+ * Traffic counters of a process's network namespace, without loopback. A line is `eth0: 1234 10 0 …`, with 8 receive
+ * and 8 transmit columns.
+ */
 export function networkUsage(pid: number): readonly NetworkInterfaceUsage[] {
   const lines = readProcFile(`/proc/${pid}/net/dev`)?.split('\n') ?? [];
   return lines.flatMap((line) => {
@@ -134,7 +134,7 @@ export function networkUsage(pid: number): readonly NetworkInterfaceUsage[] {
   });
 }
 
-/** `pid (comm) state ppid pgrp session …`; comm may hold blanks and parentheses, so fields count from the last one. */
+/** `pid (comm) state ppid pgrp session …`. comm may contain spaces and parentheses, so count from the last one. */
 function readStatFields(pid: number): readonly string[] | undefined {
   const text = readProcFile(`/proc/${pid}/stat`);
   return text?.slice(text.lastIndexOf(')') + 2).split(' ');
@@ -177,7 +177,7 @@ function readPortableStat(pid: number): ProcessStat | undefined {
   return { state, sessionId: 0, startTime };
 }
 
-/** One interface of a pod's network, since the pod began. */
+/** Cumulative counters of one network interface of a pod. */
 export interface NetworkInterfaceUsage {
   readonly name: string;
   readonly rx_bytes: { readonly value: number };

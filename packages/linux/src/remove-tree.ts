@@ -1,7 +1,7 @@
 /**
- * Removes files that containers wrote. They may belong to users that exist only in the containers' world, and
- * directories may be closed even to their owner. Root of a world with the same users can remove them all. `rm` also
- * handles paths that are too long for Node.
+ * Removes files that containers wrote. They may belong to subordinate uids, and directories may be inaccessible even to
+ * their owner. Root in a user namespace with the same mapping can remove them all. `rm` also handles paths that are too
+ * long for Node.
  */
 import { rm } from 'node:fs/promises';
 import { codeOf } from '@flotilla/base';
@@ -9,7 +9,7 @@ import { runProgram } from '@flotilla/base/child-process';
 import { newUserNamespaceArgs } from './user-namespace.ts';
 import { toolEnvironment } from './tools.ts';
 
-/** Succeeds when there is nothing. Rejects with Node's own errors. */
+/** Removes a file or directory recursively; a missing one is no error. Rejects with Node's own errors. */
 export async function removeTree(path: string): Promise<void> {
   try {
     await rm(path, { recursive: true, force: true });

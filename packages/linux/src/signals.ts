@@ -3,24 +3,24 @@ import { constants } from 'node:os';
 import { codeOf } from '@flotilla/base';
 import { findMarked, isRunning, type ProcessIdentity } from './process-table.ts';
 
-/** Signals the whole process group that `leader` leads, if that very process still runs (its pid could be somebody else's). */
+/** Signals the process group of `leader`, unless that process has exited (its pid may have been reused). */
 export function signalGroup(leader: ProcessIdentity, signal: NodeJS.Signals | number): void {
   if (isRunning(leader)) sendSignal(-leader.pid, signal);
 }
 
-/** Kills every process that carries the marker; true when there was none. */
+/** Kills every process that carries the marker. Returns true if there was none. */
 export function killMarked({ variable, prefix }: { readonly variable: string; readonly prefix: string }): boolean {
   const found = findMarked(variable, prefix);
   for (const { identity } of found) sendSignal(identity.pid, 'SIGKILL');
   return found.length === 0;
 }
 
-/** The exit code a shell gives to a process that ended by a signal. */
+/** The exit code that a shell reports for a process killed by this signal. */
 export function exitCodeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** `SIGQUIT`, `QUIT`, `3` and `SIGRTMIN+3` as images write them; SIGTERM for anything else. */
+/** Parses an image's STOPSIGNAL: `SIGQUIT`, `QUIT`, `3` or `SIGRTMIN+3`. Anything else is SIGTERM. */
 export function parseSignal(text: string): NodeJS.Signals | number {
   const [, number, name = '', further] = /^(?:(\d+)|(?:SIG)?([A-Z0-9]+)(?:\+(\d+))?)$/.exec(text) ?? [];
   const numbered = name === 'RTMIN' ? firstRealTimeSignal + Number(further ?? 0) : Number(number);
@@ -28,16 +28,16 @@ export function parseSignal(text: string): NodeJS.Signals | number {
   return Object.keys(constants.signals).find((one): one is NodeJS.Signals => one === `SIG${name}`) ?? 'SIGTERM';
 }
 
-/** The first that the C library leaves to programs, on Linux. */
+/** SIGRTMIN as the C library defines it on Linux. */
 const firstRealTimeSignal = 34;
 const lastRealTimeSignal = 64;
 
-/** A negative target is a process group. */
+/** Sends a signal; a negative target is a process group. A target that is gone is no error. */
 export function sendSignal(target: number, signal: NodeJS.Signals | number): void {
   try {
     process.kill(target, signal);
   } catch (error) {
-    // ESRCH: already gone. EPERM: it changed its user, and only that user may end it; the caller sees that it goes on.
+    // ESRCH: already gone. EPERM: it switched user; the caller will see that it is still running.
     const code = codeOf(error);
     if (code !== 'ESRCH' && code !== 'EPERM') throw error;
   }

@@ -1,7 +1,6 @@
 /**
- * Sockets of a network that this process is not in. A process in that network makes them and hands them over, so that
- * no data passes through it: it connects on behalf of this process, and listens at addresses that exist only inside. It
- * is started by the first call, and ends with its world or its owner.
+ * Sockets in another network namespace. A helper process in that namespace opens them and passes the descriptors back,
+ * so no data flows through it. The helper starts on first use, and exits with the namespaces or its owner.
  */
 import { Socket as DatagramSocket, type SocketType } from 'node:dgram';
 import { Server, Socket } from 'node:net';
@@ -18,14 +17,14 @@ type Answer = { readonly id: number } & (
 type Settle = (answer: Answer | Error, handle?: unknown) => void;
 
 export interface SocketFactory extends NetworkAccess {
-  /** Like `listen`, but a UDP socket, for IPv4. */
+  /** Like `listen`, but binds an IPv4 UDP socket. */
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
-  /** A listener whose connections come to this process. Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
+  /** Listens on a TCP address in the namespace. Rejects with Node's own errors, e.g. `EADDRINUSE`. */
   listen(target: DialTarget): Promise<Server>;
   close(): void;
 }
 
-/** @param enter the arguments of `nsenter` that lead to the network */
+/** @param enter the `nsenter` arguments that enter the network namespace */
 export function createSocketFactory(enter: readonly string[]): SocketFactory {
   const waiting = new Map<number, Settle>();
   let child: ChildProcess | undefined;

@@ -1,8 +1,8 @@
-/** The machine's programs that make worlds and pods: those of util-linux and iproute2. */
+/** The host programs that create namespaces and pods, mostly from util-linux and iproute2. */
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
-/** Program → package that has it. */
+/** Program → the package that provides it. */
 const tools: Readonly<Record<string, string>> = {
   unshare: 'util-linux',
   nsenter: 'util-linux',
@@ -13,15 +13,15 @@ const tools: Readonly<Record<string, string>> = {
   hostname: 'hostname',
 };
 
-/** The directories of administration programs, which the PATH of an ordinary user often lacks. */
+/** Includes the sbin directories, which an ordinary user's PATH often lacks. */
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** The environment of these programs. It holds nothing that a pod's owner wrote, which could make them load a library. */
+/** The environment for host programs. It has nothing from a pod spec, which could make them load a library. */
 export function toolEnvironment(): NodeJS.ProcessEnv {
   return { PATH: path, LC_ALL: 'C' };
 }
 
-/** Packages that this machine lacks. */
+/** The required packages that are not installed. */
 export function missingPackages(): readonly string[] {
   const missing = Object.keys(tools).filter((tool) => !path.split(delimiter).some((bin) => isProgram(join(bin, tool))));
   return [...new Set(missing.map((tool) => tools[tool] ?? tool))];

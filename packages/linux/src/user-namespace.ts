@@ -1,6 +1,6 @@
 /**
- * The users of a world. Root's worlds have those of the machine. An ordinary user is root in a world of their own;
- * other users exist only if /etc/subuid and /etc/subgid give that user a range, and the package uidmap is installed.
+ * The user namespace of a cluster. Root needs none and uses the host's users. An ordinary user is mapped to root;
+ * further uids exist only if /etc/subuid and /etc/subgid give the user a range and the uidmap package is installed.
  */
 import { readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
@@ -10,14 +10,11 @@ import type { ProcessIdentity } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface UserNamespace {
-  /**
-   * Equal for worlds with the same users. Files that one such world leaves on disk have the owners that the other
-   * expects.
-   */
+  /** Identifies the uid mapping. Namespaces with the same id agree on the owners of files on disk. */
   readonly id: string;
-  /** Processes can change their user. */
+  /** True if more than one uid is mapped, so that processes can switch user. */
   readonly hasOtherUsers: boolean;
-  /** The words that run a program as root of the world, on the machine's files. */
+  /** Wraps an argv so that it runs as root in the user namespace, with the host's mounts. */
   command(words: readonly string[]): readonly string[];
 }
 
@@ -36,7 +33,7 @@ export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
   };
 }
 
-/** An ordinary user is root too, inside a world. */
+/** True for real root, but not for an ordinary user who is mapped to root in a user namespace. */
 export function isRootOfMachine(): boolean {
   if (process.getuid?.() !== 0) return false;
   return process.platform !== 'linux' || hasAllUsers(readFileSync('/proc/self/uid_map', 'utf8'));
@@ -48,7 +45,7 @@ function hasAllUsers(map: string): boolean {
 
 let lent: boolean | undefined;
 
-/** The arguments of `unshare` that make the users of a new world. */
+/** The `unshare` arguments that create the user namespace. Empty for root. */
 export function newUserNamespaceArgs(): readonly string[] {
   if (process.getuid?.() === 0) return [];
   lent ??= isLent();
@@ -63,7 +60,7 @@ function isLent(): boolean {
   return runProgramSync(['unshare', ...words], { env: toolEnvironment() }).code === 0;
 }
 
-/** Returns the steps that give the worlds of an ordinary user more users. */
+/** Instructions for giving the current user subordinate uids and gids. */
 export function subordinateIdsRemedy(): string {
   const user = userName();
   return (
@@ -72,7 +69,7 @@ export function subordinateIdsRemedy(): string {
   );
 }
 
-/** The user's number stands in for a user without a name, as under `docker run --user 1234`. */
+/** The current user's name, or the uid if it has none, as under `docker run --user 1234`. */
 export function userName(): string {
   try {
     return userInfo().username;

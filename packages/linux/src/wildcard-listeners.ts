@@ -13,7 +13,7 @@ export interface WildcardListener {
 
 const listening = '0A';
 
-/** TCP listeners on the unspecified address of processes whose marker starts with `prefix`. */
+/** Wildcard TCP listeners of the processes whose marker starts with `prefix`. */
 export function wildcardListeners(variable: string, prefix: string): readonly WildcardListener[] {
   if (process.platform !== 'linux') return [];
   const ports = new Map([...socketsOf('/proc/net/tcp'), ...socketsOf('/proc/net/tcp6')]);

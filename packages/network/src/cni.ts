@@ -1,6 +1,6 @@
 /**
- * Connects pods by the machine's CNI plugins (specification 0.3 to 1.0). A file for each pod keeps the configuration and the result of ADD, so
- * that DEL gets both, also from a later kubelet. Plugins are not given host ports: the proxy serves those.
+ * Runs the host's CNI plugins (specification 0.3 to 1.0). A file for each pod caches the configuration and the result
+ * of ADD, so that DEL gets both even after a kubelet restart. Plugins get no host ports: the proxy serves those.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -22,7 +22,10 @@ interface CniPod {
 }
 
 export interface Cni {
-  /** @returns the pod's addresses, that of IPv4 first. @throws OperatingError `NETWORK_SETUP_FAILED` */
+  /**
+   * @returns the pod's IPs, IPv4 first
+   * @throws OperatingError `NETWORK_SETUP_FAILED`
+   */
   add(pod: CniPod): Promise<readonly [string, ...string[]]>;
   /** Idempotent. @throws OperatingError `NETWORK_SETUP_FAILED` */
   remove(id: string): Promise<void>;
@@ -44,7 +47,7 @@ interface Attachment extends CniPod {
   readonly result?: unknown;
 }
 
-/** The configuration that counts is the first by name. Undefined when there is none. */
+/** The first configuration file in lexical order, if there is any. */
 export function cniConfigFile(directory: string): string | undefined {
   const names = existsSync(directory) ? readdirSync(directory).sort() : [];
   const name = names.find((one) => /\.(conf|conflist|json)$/.test(one));
@@ -52,12 +55,12 @@ export function cniConfigFile(directory: string): string | undefined {
 }
 
 interface CniOptions extends CniSettings {
-  /** Directory of the pods' files. */
+  /** The directory of the cached results. */
   readonly directory: string;
   readonly logger: Logger;
 }
 
-/** First frees the addresses of pods that ended without DEL, as they do when the machine loses its power. */
+/** Opens the CNI configuration. First frees the IPs of pods that died without DEL, e.g. in a power failure. */
 export async function openCni({ configDirectory, pluginDirectories, directory, logger }: CniOptions): Promise<Cni> {
   const read = (id: string): Attachment | undefined =>
     readJson(join(directory, id), (value): value is Attachment => isRecord(value) && isRecord(value['network']));
@@ -87,7 +90,7 @@ export async function openCni({ configDirectory, pluginDirectories, directory, l
 
   const add: Cni['add'] = async (pod) => {
     const network = readNetwork(configDirectory);
-    // A chain with a missing plugin could not be undone, so it is not begun.
+    // A chain with a missing plugin could not be rolled back, so it is not started.
     for (const plugin of network.plugins) programOf(plugin, pluginDirectories);
     writeJson(join(directory, pod.id), { ...pod, network });
     try {

@@ -1,6 +1,6 @@
 /**
- * Brings routes to pods into the machine's network. The kubelet owns the routes with its protocol number, one VXLAN
- * link and one nftables table. Each pass reads what the kernel has, so it also repairs what an earlier kubelet or an
+ * Programs pod routes into the host network. The kubelet owns the routes with its protocol number, one VXLAN link and
+ * one nftables table. Each pass reads the kernel's state, so it also repairs what an earlier kubelet or an
  * administrator left.
  */
 import { OperatingError, ipAddressIn, ipFamilyOf } from '@flotilla/base';
@@ -13,7 +13,7 @@ const table = 'inet flotilla-pods';
 /** The headers of IPv4, UDP, VXLAN and Ethernet. */
 const tunnelOverheadBytes = 50;
 
-/** A script of `sh` that removes all three. */
+/** A shell script that removes all three. */
 export const routesRemoval = `ip -4 route flush proto ${protocol}
 ip -6 route flush proto ${protocol}
 ip link delete ${tunnel}
@@ -22,7 +22,7 @@ nft delete table ${table}`;
 export interface NodeRanges {
   /** IPv4. */
   readonly nodeAddress: string;
-  /** The ranges of this node's pods, and those of all pods. */
+  /** This node's pod CIDRs, and the cluster CIDRs. */
   readonly ownRanges: readonly string[];
   readonly clusterRanges: readonly string[];
 }
@@ -55,8 +55,8 @@ export async function readLinks(nodeAddress: string): Promise<MachineLinks> {
 }
 
 /**
- * Packets that leave the cluster get the machine's address. Packets of others in the tunnel get the tunnel's address, so that the answer
- * takes the tunnel too.
+ * Masquerades egress traffic with the host's address. Non-pod traffic into the tunnel gets the tunnel's address, so
+ * that replies return through the tunnel.
  */
 export async function setMasquerading({ ownRanges, clusterRanges }: NodeRanges): Promise<void> {
   const rules = ownRanges.flatMap((own) => {
@@ -115,7 +115,7 @@ function openTunnel({ nodeAddress, ownRanges }: NodeRanges, { mtu, tunnelMac }: 
   ]);
 }
 
-/** A neighbour entry leads from a route's router to a hardware address, and a forwarding entry from there to the node. */
+/** A neighbor entry maps a route's next hop to a MAC address, and an FDB entry maps that to the node. */
 async function setTunnelEnds(ends: readonly { readonly via: string; readonly address: string }[]): Promise<void> {
   const routers = new Set(ends.map(({ via }) => via));
   const addresses = new Set(ends.map(({ address }) => address));

@@ -17,14 +17,18 @@ export interface NetworkFlags {
 }
 
 export interface NetworkChoice {
-  /** The links of the sandbox's pods end in the machine's own network. */
+  /** True if the sandbox's pods are attached to the host network. */
   readonly usesMachine: boolean;
-  /** Present when plugins make those links. */
+  /** Present if CNI plugins attach them. */
   readonly cni: CniSettings | undefined;
   readonly routes: PodRouteSettings | undefined;
 }
 
-/** Only a kubelet that runs as root, at an address that other machines reach, changes its machine's network. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Chooses the pod network. Only a kubelet that runs as root, at an address that other machines can reach, changes the
+ * host network.
+ * @throws OperatingError `INVALID_OPTIONS`
+ */
 export function chooseNetwork(flags: NetworkFlags): NetworkChoice {
   const { runtime, 'pod-routes': wanted, 'cluster-cidr': clusterRanges, 'cni-conf-dir': configDirectory } = flags;
   const [nodeAddress = ''] = flags['node-ip'].split(',');

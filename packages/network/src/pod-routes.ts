@@ -1,4 +1,4 @@
-/** Keeps the routes from this machine to the pods of all other nodes, as Nodes come, change and go. */
+/** Keeps this machine's routes to the other nodes' pod CIDRs in sync with the Node objects. */
 import { type Node, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
@@ -9,7 +9,7 @@ import { planRoutes } from './route-plan.ts';
 export interface PodRouteSettings extends NodeRanges {
   /** `direct`: plain routes to nodes on the same subnet, VXLAN to the others. `vxlan`: VXLAN to all. */
   readonly mode: 'direct' | 'vxlan';
-  /** True where the pods end with this process. False: the routes stay for the pods that run on. */
+  /** Removes the routes when this process exits. False if the pods outlive it. */
   readonly endWithKubelet: boolean;
 }
 
@@ -23,7 +23,10 @@ interface PodRoutesOptions extends PodRouteSettings {
 
 export interface PodRoutes {
   start(group: TaskGroup): void;
-  /** Why the routes have not been set yet. Later failures are only logged: one odd Node must not make all nodes unready. */
+  /**
+   * Why the routes have not been set yet. Later failures are only logged: one bad Node must not make all nodes
+   * NotReady.
+   */
   problem(): string | undefined;
   /** Call this after the task group has ended. */
   close(): Promise<void>;

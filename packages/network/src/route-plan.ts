@@ -1,9 +1,9 @@
 /**
- * Plans the route to the pods of each other node. A pure function.
+ * Plans the routes to the other nodes' pod CIDRs. A pure function.
  *
- * A node on one of the machine's own subnets is the router of its pods. Routers between other nodes know nothing of pod
- * ranges, so packets for those nodes travel in VXLAN. The addresses of a tunnel's end follow from the Node alone: nodes
- * need not exchange anything.
+ * A node on one of this machine's subnets is the next hop for its pods. Routers in between know nothing of pod CIDRs,
+ * so traffic to other nodes is encapsulated in VXLAN. A tunnel endpoint's addresses follow from its Node alone, so
+ * nodes need not exchange anything.
  */
 import type { Node } from '@flotilla/api';
 import { ipAddressIn, ipFamilyOf, ipNumber, parseIpRange } from '@flotilla/base';
@@ -17,14 +17,13 @@ export interface PodRoute {
 
 export interface RoutePlanInput {
   readonly nodes: readonly Node[];
-  /** The ranges of this node's pods. */
+  /** This node's pod CIDRs. */
   readonly ownRanges: readonly string[];
   /**
-   * A node gets no route for a range outside of these: otherwise it could redirect any of this machine's traffic to
-   * itself.
+   * A pod CIDR outside these gets no route. Otherwise a node could redirect any of this machine's traffic to itself.
    */
   readonly clusterRanges: readonly string[];
-  /** The subnets that carry the packets of pods as they are. */
+  /** The subnets that carry pod traffic without encapsulation. */
   readonly directSubnets: readonly string[];
 }
 
@@ -49,7 +48,7 @@ export function planRoutes({ nodes, ownRanges, clusterRanges, directSubnets }: R
   });
 }
 
-/** The hardware address of a node's end of the tunnel: 10.0.0.7 has 02:f1:0a:00:00:07. */
+/** The MAC address of a node's tunnel endpoint: 10.0.0.7 has 02:f1:0a:00:00:07. */
 export function tunnelMacOf(nodeAddress: string): string {
   return ['02', 'f1', ...nodeAddress.split('.').map((part) => Number(part).toString(16).padStart(2, '0'))].join(':');
 }
@@ -62,9 +61,9 @@ export function isWithin(text: string, ranges: readonly string[]): boolean {
     .some((outer) => inner && outer?.family === inner.family && outer.first <= inner.first && inner.last <= outer.last);
 }
 
-/** A node's place in the IPv6 network of a dual-stack cluster. */
+/** A node's IPv6 address and pod CIDR in a dual-stack cluster. */
 export interface NodeIpv6 {
-  /** Range of the pods' addresses, e.g. `fd00:10:244:1::/64`. */
+  /** E.g. `fd00:10:244:1::/64`. */
   readonly podCidr: string;
   readonly nodeAddress: string;
 }

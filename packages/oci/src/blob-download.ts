@@ -1,6 +1,6 @@
 /**
- * Downloads a layer from a registry into the store. After a broken connection or a crash, the next try continues where
- * the last one stopped. A layer enters the store only if its digest matches its name.
+ * Downloads a layer from a registry into the store, resuming after a broken connection or a crash. A layer enters the
+ * store only if its digest matches.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
@@ -16,7 +16,7 @@ export interface BlobSource {
   readonly clock: Clock;
 }
 
-/** The most tries in a row that bring no new bytes. */
+/** The maximum number of consecutive attempts without progress. */
 const mostIdleTries = 3;
 const retryMs = 500;
 

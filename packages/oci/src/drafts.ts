@@ -1,7 +1,7 @@
 /**
- * _Drafts_ are files and directories that are still being written. They lie beside their final place, and are renamed
- * when complete. The name identifies the writing process, so that others can wait for it, or continue its work if it
- * has died: `<place>-draft-<pid>-<start time>-<random>`.
+ * _Drafts_ are temporary files and directories. They lie beside their final path and are renamed when complete. The
+ * name identifies the writing process, so that others can wait for it, or resume its work if it has died:
+ * `<place>-draft-<pid>-<start time>-<random>`.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, renameSync, statSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 import { identifyChild, isRunning, readBootId } from '@flotilla/linux';
 
-/** A draft that no process continues is garbage after this time. */
+/** An abandoned draft is garbage after this time. */
 const keptMs = 3_600_000;
 export const draftPollMs = 100;
 

@@ -32,7 +32,11 @@ export interface ImageLibrary {
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
   pull(image: string, options: PullingOptions): Promise<string>;
-  /** Returns the names. @param name for a file that names no image. @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID` */
+  /**
+   * Imports an image archive, and returns the images' names.
+   * @param name for an archive that names no image
+   * @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID`
+   */
   load(file: string, name?: string): Promise<readonly string[]>;
   /**
    * Removes an image with all its names. Containers keep the parts that they need. A missing image is no error.
@@ -49,8 +53,8 @@ export interface PullingOptions {
 }
 
 /**
- * Root keeps images in a directory of the machine, other users in their own: one user cannot read what another has
- * unpacked.
+ * The image store's default directory: system-wide for root, and per user for others, who cannot read each other's
+ * layers.
  */
 export function defaultImageDirectory(): string {
   if (isRootOfMachine()) return '/var/lib/flotilla/images';

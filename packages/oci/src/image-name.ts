@@ -1,12 +1,12 @@
-/** Names of images, as Docker's users write them: `nginx` is `docker.io/library/nginx:latest`. */
+/** Image references in Docker's notation: `nginx` is `docker.io/library/nginx:latest`. */
 import { OperatingError } from '@flotilla/base';
 
 export interface ImageName {
-  /** Name or address of the registry, with its port unless that is the usual one. */
+  /** The registry's host, with its port unless that is the default. */
   readonly host: string;
   /** The repository in the registry, e.g. `library/nginx`. */
   readonly repository: string;
-  /** The tag or digest of one version of the image; a digest counts more than a tag. */
+  /** The tag or digest. A digest takes precedence over a tag. */
   readonly version:
     | { readonly tag: string; readonly digest?: never }
     | { readonly digest: string; readonly tag?: never };
@@ -41,7 +41,7 @@ export function parseImageName(text: string): ImageName {
   return { host, repository, version: { digest } };
 }
 
-/** The full name, which is the same for every spelling of the image. */
+/** The canonical reference, which is the same for every spelling of the image. */
 export function formatImageName({ host, repository, version }: ImageName): string {
   return `${host}/${repository}${version.digest === undefined ? `:${version.tag}` : `@${version.digest}`}`;
 }

@@ -1,4 +1,4 @@
-/** Brings images from registries to the store. */
+/** Pulls images from registries into the store. */
 import { readFileSync } from 'node:fs';
 import { OperatingError, type Clock } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
@@ -33,7 +33,7 @@ export interface PullRequest {
 
 /** The number of layers that are downloaded at the same time, as in Docker. */
 const parallelLayers = 3;
-/** The deepest nesting of indexes. Real images need one or two levels. */
+/** Maximum nesting depth of indexes. Real images need one or two levels. */
 const mostIndexes = 4;
 
 /**
@@ -75,7 +75,7 @@ interface FoundManifest {
   readonly manifest: Manifest;
   readonly bytes: Uint8Array;
   readonly digest: string;
-  /** Digest of the document that the name leads to. An index has another digest than the manifest that was chosen from it. */
+  /** The digest that the reference resolves to. For an index, it differs from that of the chosen manifest. */
   readonly named: string;
 }
 
@@ -98,7 +98,7 @@ async function findManifest({ registry, platform }: PullOptions, request: Regist
   throw unusable('its index leads from one index to the next');
 }
 
-/** The first failure ends the others. */
+/** The first failure aborts the others. */
 async function inParallel<T>(
   items: readonly T[],
   work: (item: T, signal: AbortSignal) => Promise<void>,

@@ -20,7 +20,7 @@ import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } fro
 
 /** One name of an image. */
 export interface ImageRecord {
-  /** In full, e.g. `docker.io/library/nginx:1.29`. */
+  /** The canonical reference, e.g. `docker.io/library/nginx:1.29`. */
   readonly name: string;
   /** The digest of the image's config. It identifies the image under all its names. */
   readonly id: string;
@@ -65,7 +65,7 @@ interface Hold {
 export interface ImageStore {
   readonly directory: string;
   list(): readonly ImageRecord[];
-  /** Any number of names may lead to one image. */
+  /** An image may have any number of names. */
   name(record: ImageRecord): void;
   forget(name: string): void;
   /** The whole image, or undefined when something of it is missing. */
@@ -81,7 +81,7 @@ export interface ImageStore {
   heldImages(): ReadonlySet<string>;
   /** Bytes of blobs and unpacked layers. */
   usedBytes(): number;
-  /** Removes everything that no named image and no hold needs. */
+  /** Garbage-collects everything that no named image and no hold needs. */
   sweep(): Promise<void>;
 }
 

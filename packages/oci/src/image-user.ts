@@ -2,19 +2,19 @@
 import { posix } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 
-/** Paths of an image's files of users and groups, without the first slash → their text, or where a link leads. */
+/** Path of a passwd or group file, without the leading slash → its content, or its symlink target. */
 export type Accounts = ReadonlyMap<string, { readonly text: string } | { readonly link: string }>;
 
 export interface ContainerUser {
   readonly uid: number;
   readonly gid: number;
-  /** Groups beside `gid`. */
+  /** Supplementary groups. */
   readonly groups: readonly number[];
   readonly home: string;
 }
 
 export interface WantedUser {
-  /** As the image's config has it: `nginx`, `101`, `nginx:www`, or nothing for root. */
+  /** The image's USER: `nginx`, `101`, `nginx:www`, or empty for root. */
   readonly image: string;
   /** The user that the pod asks for. It overrides the image's user. */
   readonly uid: number | undefined;
@@ -62,7 +62,7 @@ function rowsOf(accounts: Accounts, path: string): readonly (readonly string[])[
   return rows.filter((row) => row.includes(':')).map((row) => row.trim().split(':'));
 }
 
-/** Links lead from one file of users to another, as in images made by Nix. */
+/** These files may be symlinks to each other, as in images built by Nix. */
 function textOf(accounts: Accounts, path: string): string {
   let at = path;
   for (let step = 0; step < 8; step += 1) {

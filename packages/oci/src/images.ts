@@ -1,4 +1,4 @@
-/** Images as a runtime needs them: CRI's ImageService, and for a container the layers and the config that its image gives it. */
+/** Images for a runtime: CRI's ImageService, and the layers and config that a container gets from its image. */
 import { OperatingError, type Clock } from '@flotilla/base';
 import type { ContainerConfig, ImageService } from '@flotilla/cri';
 import type { UserNamespace } from '@flotilla/linux';
@@ -9,7 +9,7 @@ import { createUnpacker, type UnpackedImage } from './layer-unpacking.ts';
 
 export interface ImagesOptions {
   readonly library: ImageLibrary;
-  /** The users who own the layers' files. */
+  /** The user namespace that owns the layers' files. */
   readonly users: UserNamespace;
   readonly clock: Clock;
 }
@@ -17,17 +17,21 @@ export interface ImagesOptions {
 export interface Images {
   readonly service: ImageService;
   /**
-   * Completes a container's config by its image, and keeps that image as long as the container's directory is there. Undefined when the
-   * node does not have the image. @throws OperatingError `INVALID_CONTAINER`
+   * Completes a container's config from its image, and holds the image as long as the container's directory exists.
+   * Returns undefined if the image is not present.
+   * @throws OperatingError `INVALID_CONTAINER`
    */
   prepare(config: ContainerConfig, directory: string): Promise<PreparedImage | undefined>;
-  /** Unpacks an image, and keeps it as long as the directory is there. @throws OperatingError `INVALID_CONTAINER` */
+  /**
+   * Unpacks an image, and holds it as long as the directory exists.
+   * @throws OperatingError `INVALID_CONTAINER`
+   */
   layersOf(name: string, directory: string): Promise<UnpackedImage>;
 }
 
 export interface PreparedImage extends Pick<UnpackedImage, 'layers' | 'canOverlay'> {
   readonly config: ContainerConfig;
-  /** Directories that the image wants to write its data to. */
+  /** The image's VOLUME directories. */
   readonly volumes: readonly string[];
 }
 

@@ -1,14 +1,14 @@
 /**
- * This file reads a layer's content from the headers of its archive, and finds what has to be added to the layer on disk. In a layer, the
- * file `.wh.NAME` says that NAME in the layers below is gone, and `.wh..wh..opq` says that its whole directory is new. An overlay wants a
- * character device 0,0 in place of each path that is gone.
+ * Lists a layer's content from its tar headers, and works out what must be added to the unpacked layer. In a layer,
+ * `.wh.NAME` is a whiteout that deletes NAME from the lower layers, and `.wh..wh..opq` makes its directory opaque.
+ * overlayfs expects a character device 0,0 for each whiteout.
  */
 import { posix } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Extract, Header } from 'tar-stream';
 import { unusable } from './manifest.ts';
 
-/** Owner, rights and time of a directory. */
+/** Owner, mode and mtime of a directory. */
 export interface DirectoryFacts {
   readonly mode: number;
   readonly uid: number;
@@ -17,11 +17,11 @@ export interface DirectoryFacts {
   readonly mtimeMs: number;
 }
 
-/** Paths have neither a first nor a last slash. */
+/** Paths have no leading or trailing slash. */
 export interface LayerEntries {
   readonly directories: Readonly<Record<string, DirectoryFacts>>;
   readonly files: readonly string[];
-  /** Paths that are gone. */
+  /** Whiteouts: paths deleted from the lower layers. */
   readonly removed: readonly string[];
   /** Directories that hide all content of the lower layers. */
   readonly opaque: readonly string[];
@@ -32,12 +32,14 @@ export interface LayerEntries {
 
 const whiteout = '.wh.';
 const opaqueMarker = '.wh..wh..opq';
-/** A longer file is not treated as a file of users or groups. */
+/** Maximum size of a passwd or group file. A larger one is ignored. */
 const accountsMaxBytes = 1 << 20;
 /** The limit for all such files of a layer together, because they are kept in memory. */
 const allAccountsMaxBytes = 16 << 20;
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` for a path that leads out of the layer, and for too many files of users */
+/**
+ * @throws OperatingError `IMAGE_PULL_FAILED` for a path that escapes the layer, and for too many passwd or group files
+ */
 export async function readEntries(archive: Extract): Promise<LayerEntries> {
   const directories: Record<string, DirectoryFacts> = {};
   const accounts: Record<string, { text: string } | { link: string }> = {};
@@ -68,7 +70,7 @@ export async function readEntries(archive: Extract): Promise<LayerEntries> {
 
 /** Entries that a layer on disk needs beside its own files. */
 export interface LayerAdditions {
-  /** Directories that the archive does not describe. They get the owner, rights and time from the layers below. */
+  /** Implicit directories, which have no tar entry. They inherit owner, mode and mtime from the lower layers. */
   readonly directories: Readonly<Record<string, DirectoryFacts>>;
   /** Paths that hide what is below. */
   readonly whiteouts: readonly string[];

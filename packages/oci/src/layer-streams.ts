@@ -1,4 +1,7 @@
-/** A layer is a tar archive: plain, gzip or zstd. The first bytes show which, because media types are often wrong. */
+/**
+ * Streams of layers. A layer is a plain, gzip or zstd tar archive; the magic bytes decide, because media types are
+ * often wrong.
+ */
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
 import { Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
@@ -59,7 +62,7 @@ function firstBytes(path: string): string {
   return bytes.toString('hex');
 }
 
-/** Writes to streams of Node and of `tar-stream`, no faster than they read. */
+/** A writable stream of Node or of `tar-stream`. */
 interface Sink {
   readonly destroyed: boolean;
   write(chunk: Buffer): boolean;
@@ -67,7 +70,7 @@ interface Sink {
   removeListener(event: 'drain' | 'close', listener: () => void): unknown;
 }
 
-/** Resolves when the stream accepts more data, or has closed. */
+/** Writes with backpressure: resolves when the stream accepts more data, or has closed. */
 export async function feed(stream: Sink, chunk: Buffer): Promise<void> {
   if (stream.destroyed || stream.write(chunk)) return;
   await new Promise<void>((resolve) => {

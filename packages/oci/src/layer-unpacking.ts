@@ -1,7 +1,7 @@
 /**
- * Unpacks layers into directories of the store, each once for all who use it. The machine's `tar` writes the files, as root of the
- * containers' world: owners, hard links, extended attributes and rights are as the image has them, as far as the world has the users. `tar`
- * follows no link that an archive brought, and writes nowhere else.
+ * Unpacks layers into the store, once for all their users. The host's `tar` writes the files as root in the containers'
+ * user namespace, so owners, hard links, extended attributes and modes are preserved as far as the uids are mapped.
+ * `tar` follows no symlink from the archive, and writes nowhere else.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -23,14 +23,14 @@ import { unusable } from './manifest.ts';
 /** Below a layer's directory. */
 const filesName = 'files';
 const entriesName = 'entries.json';
-/** Paths that the layer hides, each with `./` before and a zero byte behind it. */
+/** The file that lists a layer's whiteouts: paths that start with `./`, each terminated by NUL. */
 export const whiteoutsName = 'whiteouts';
 
 /** An image on disk. */
 export interface UnpackedImage {
   /** Directories of the layers, the lowest one first. */
   readonly layers: readonly string[];
-  /** The layers can be seen through an overlay; else they have to be copied. */
+  /** True if the layers can be mounted with overlayfs. Otherwise they must be copied. */
   readonly canOverlay: boolean;
   readonly accounts: Accounts;
 }
@@ -105,9 +105,9 @@ async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): P
 }
 
 /**
- * A second `tar` would follow the links that the first has made. The headers show no link on these paths, but `tar` may
- * have read the headers differently. The check has the rights of `tar`, since an image may close its directories to the
- * kubelet.
+ * A second `tar` would follow the symlinks that the first has created. The headers show no symlink on these paths, but
+ * `tar` may have parsed them differently. The check runs with `tar`'s privileges, because an image's directories may be
+ * inaccessible to the kubelet.
  * @throws OperatingError `IMAGE_PULL_FAILED`
  */
 async function refuseLinks({ directories, whiteouts }: LayerAdditions, { target, users }: Target): Promise<void> {
@@ -149,7 +149,7 @@ async function unpackArchive({
     files.end();
   })();
   const [entries] = await Promise.all([listing, writing, feeding]).catch(async (error: unknown) => {
-    // Whichever fails first ends the others. `tar` must have ended before its files are removed.
+    // The first failure aborts the others. `tar` must have exited before its files are removed.
     files.destroy(error as Error);
     headers.destroy();
     await Promise.allSettled([writing]);
@@ -160,7 +160,7 @@ async function unpackArchive({
   return entries;
 }
 
-/** Devices of a container are made by the runtime, and whiteouts by us. */
+/** The runtime creates a container's devices, and we create the whiteouts. */
 const leftOut = [
   '--no-anchored',
   '--exclude=.wh.*',
@@ -174,7 +174,7 @@ const attributes = [
   '--xattrs-include=security.capability',
   '--xattrs-exclude=user.overlay.*',
 ];
-/** `tar` complains like this when its user may not make devices; the layer then does without them. */
+/** `tar`'s error when it may not create device nodes. The layer then goes without them. */
 const mayNotMake = /Cannot mknod: Operation not permitted$|Exiting with failure status due to previous errors$/;
 
 /** Returns false when a device or a whiteout was left out because the user or the file system does not allow it. */

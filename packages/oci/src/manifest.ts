@@ -1,6 +1,6 @@
 /**
- * Registries and archives describe an image by documents: an index names a manifest for each platform, and a manifest names the image's
- * config and layers. OCI and Docker have the same shapes under different media types. The documents come from others, and are checked here.
+ * Parses and validates untrusted image documents: an index names a manifest for each platform, and a manifest names the
+ * image's config and layers. OCI and Docker have the same shapes under different media types.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError, isRecord } from '@flotilla/base';
@@ -14,7 +14,7 @@ export interface Descriptor {
   readonly annotations: Readonly<Record<string, unknown>>;
 }
 
-/** In Go's words, e.g. `linux`, `arm`, `v7`. */
+/** With Go's names, e.g. `linux`, `arm`, `v7`. */
 export interface Platform {
   readonly os: string;
   readonly architecture: string;
@@ -41,9 +41,9 @@ export const manifestTypes = [
 ];
 const configTypes = ['application/vnd.oci.image.config.v1+json', 'application/vnd.docker.container.image.v1+json'];
 
-/** Manifests, indexes and configs are small texts; the bound is that of registries. */
+/** Maximum size of a manifest, index or config, as in registries. */
 export const documentMaxBytes = 4 << 20;
-/** Overlays of the kernel take 500 layers; Docker makes 127 at most. */
+/** overlayfs allows 500 layers; Docker builds at most 127. */
 const mostLayers = 500;
 
 export function digestOf(bytes: Uint8Array): string {

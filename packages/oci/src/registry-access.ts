@@ -1,6 +1,6 @@
 /**
- * A registry may want credentials before it answers: a name with a password, or a token that another server gives for them. A registry
- * that refuses a request says which of the two it wants (`WWW-Authenticate`).
+ * Registry authentication: basic auth, or a bearer token from a token server. The `WWW-Authenticate` challenge of a
+ * rejected request says which.
  */
 import { Buffer } from 'node:buffer';
 import { OperatingError, isRecord } from '@flotilla/base';

@@ -19,7 +19,7 @@ export interface RegistryRequest {
 
 export interface BlobBody {
   readonly stream: Readable;
-  /** Offset of the stream's first byte in the blob; 0 when the registry begins anew. */
+  /** Offset of the stream's first byte in the blob; 0 if the registry ignored the Range header. */
   readonly offset: number;
 }
 
@@ -32,14 +32,14 @@ export interface RegistryClient {
 
 type Response = Dispatcher.ResponseData;
 
-/** The most redirects. Registries often serve layers from another server. */
+/** Maximum number of redirects. Registries often serve layers from another server. */
 const mostRedirects = 5;
 /** A registry that does not answer is not asked again for this long, so that a hundred pods do not each wait for it. */
 const unreachableMs = 30_000;
 
 export interface RegistryClientOptions {
   readonly settings: RegistrySettings;
-  /** Socket in the file system of a proxy that answers CONNECT; for a process whose own network leads to no registry. */
+  /** Unix socket of a CONNECT proxy, for a process whose own network cannot reach registries. */
   readonly proxySocket: string | undefined;
   readonly clock: Clock;
 }
@@ -90,7 +90,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
     throw new OperatingError('IMAGE_PULL_FAILED', `${url} leads from one address to the next without end`);
   };
 
-  /** The value of `Authorization` that answers a refusal; undefined when there is none. */
+  /** The `Authorization` header that answers a challenge, if there is one. */
   const authorizationFor = async (
     response: Response,
     { name, auth, signal }: RegistryRequest,
@@ -121,7 +121,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
     const { name, auth, signal } = request;
     const stands = mirrorOf === undefined ? '' : `?ns=${encodeURIComponent(mirrorOf)}`;
     const url = `${base}/${name.repository}/${path}${stands}`;
-    // A credential for the registry is not shown to its mirrors.
+    // The registry's credential is never sent to its mirrors.
     const own =
       mirrorOf === undefined ? (auth ?? settings.credentialsOf(name.host)) : settings.credentialsOf(new URL(base).host);
     const key = JSON.stringify([base, name.repository, own]);
@@ -152,7 +152,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
         failures.push(new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error }));
       }
     }
-    // A registry's refusal says more than the failure to reach another one.
+    // A rejection by one endpoint is more informative than the failure to reach another.
     throw failures.findLast(({ code }) => code !== 'REGISTRY_UNAVAILABLE') ?? failures[0] ?? noEndpoint(host);
   };
 
@@ -189,7 +189,7 @@ async function openDispatcher(connect: RegistryTls, proxySocket: string | undefi
   return hasProxy ? new EnvHttpProxyAgent(tls) : new Agent(tls);
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` for more than a document may have */
+/** @throws OperatingError `IMAGE_PULL_FAILED` if the document exceeds the size limit */
 async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
@@ -216,7 +216,7 @@ async function refusalOf({ statusCode, body }: Response, image: string): Promise
 
 function reasonOf(error: unknown): string {
   const message = messageOf(error) || (codeOf(error) ?? 'no answer');
-  // A world's proxy gives no details with this status. Other proxies may.
+  // The cluster's own proxy gives no details with this status. Other proxies may.
   return message.startsWith('Proxy response (502)')
     ? 'nobody answers at its address, or its name is not known'
     : message;

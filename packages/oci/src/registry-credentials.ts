@@ -1,6 +1,6 @@
 /**
- * Credentials for registries, as `docker login` and pull secrets hold them: by registry, or by a part of it. Those that match are tried
- * one after the other, the one for the longest name first.
+ * Registry credentials from `docker login` and image pull secrets, keyed by registry or repository prefix. Matching
+ * ones are tried in turn, longest key first.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -12,7 +12,9 @@ import { dockerHub, type ImageName } from './image-name.ts';
 /** `registry.example.com/team` → its credential. */
 export type Credentials = ReadonlyMap<string, AuthConfig>;
 
-/** The content of a `config.json` of Docker (with `auths`), or of its older form, which has the registries at the top. Undefined: neither. */
+/**
+ * Parses Docker's `config.json` (with `auths`) or the legacy `.dockercfg` format. Returns undefined for anything else.
+ */
 export function parseDockerConfig(text: string): Credentials | undefined {
   let document: unknown;
   try {
@@ -49,7 +51,7 @@ export function credentialsFor(
   return matching.map(([, auth]) => auth);
 }
 
-/** A star in a pattern stands for a part of the registry's name, as in `*.example.com`. */
+/** A `*` in a pattern matches a part of the registry's host name, as in `*.example.com`. */
 function matches(image: string, pattern: string): boolean {
   const [host = '', ...path] = pattern.split('/');
   const [imageHost = '', ...imagePath] = image.split('/');
@@ -61,7 +63,7 @@ function matches(image: string, pattern: string): boolean {
   return sameHost && path.every((part, index) => part === imagePath[index]);
 }
 
-/** Registries are written as addresses too; Docker Hub is `https://index.docker.io/v1/`. */
+/** Keys may also be URLs. Docker Hub is `https://index.docker.io/v1/`. */
 function patternOf(registry: string): string {
   const name = registry.replace(/^https?:\/\//, '').replace(/\/(?:v[12]\/?)?$/, '');
   return /^(?:index|registry-1)\.docker\.io$/.test(name) ? dockerHub : name;

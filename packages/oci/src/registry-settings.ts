@@ -27,9 +27,9 @@ export interface RegistryTls {
 export interface Endpoint {
   /** The URL before the paths of the distribution API, e.g. `https://registry-1.docker.io/v2`. */
   readonly base: string;
-  /** Host of the registry that a mirror stands for; requests tell it to the mirror. */
+  /** Host of the upstream registry, which requests pass to the mirror. */
   readonly mirrorOf: string | undefined;
-  /** For a registry of this machine whose other endpoint, by HTTPS, turned out to speak no TLS. */
+  /** True for the HTTP fallback of a local registry, used only if its HTTPS endpoint speaks no TLS. */
   readonly isPlain?: true;
 }
 
@@ -49,7 +49,10 @@ interface Mirrors {
 
 export const defaultRegistrySettings = settingsFrom({ endpoints: new Map(), tls: new Map(), credentials: new Map() });
 
-/** @throws OperatingError `INVALID_OPTIONS` with everything that is wrong in the file */
+/**
+ * Reads a `registries.yaml`.
+ * @throws OperatingError `INVALID_OPTIONS` with all problems in the file
+ */
 export function readRegistrySettings(path: string): RegistrySettings {
   const problems: string[] = [];
   let document: unknown;

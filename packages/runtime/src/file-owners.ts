@@ -1,10 +1,10 @@
-/** Runs the programs that give files to the users of containers. */
+/** Runs the programs that change the ownership of volume files to the containers' users. */
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
 import { toolEnvironment } from '@flotilla/linux';
 
-/** @param asRoot the words that run a program as root of the containers' users */
+/** @param asRoot wraps an argv so that it runs as root in the containers' user namespace */
 export function fileOwners(asRoot: (words: readonly string[]) => readonly string[]): FileOwners {
   return {
     async run(words) {

@@ -1,6 +1,6 @@
 /**
- * Fields of pods that a runtime can't honour, or not wholly, by their structs in Kubernetes' API. `docs/pods.md` says
- * the same in words, and a test compares the two.
+ * Pod fields that a runtime does not fully support, named by their structs in the Kubernetes API. `docs/pods.md` lists
+ * the same fields, and a test compares the two.
  */
 
 const refusedEverywhere: readonly string[] = [
@@ -18,11 +18,11 @@ const refusedWithoutContainerd: readonly string[] = [
   'SeccompProfile.localhostProfile',
 ];
 
-/** No container of a pod that asks for one of these is started. */
+/** A pod that sets one of these is rejected: none of its containers is started. */
 export const rejectedFieldsOf = {
   containerd: refusedEverywhere,
   sandbox: [...refusedWithoutContainerd, 'PodSpec.hostIPC', 'PodSpec.hostPID', 'VolumeMount.mountPropagation'],
-  // Containers are processes of the machine, which have its processes and mounts anyway.
+  // Containers are host processes, so they share the host's PID and mount namespaces anyway.
   process: refusedWithoutContainerd,
 } as const;
 
@@ -44,10 +44,10 @@ const ignoredWithoutContainerd: readonly string[] = [
   'SecurityContext.seccompProfile',
 ];
 
-/** The fields that a runtime with a single user ignores too. */
+/** Fields that a runtime also ignores when it has only one uid. */
 export const groupFields: readonly string[] = ['PodSecurityContext.fsGroup', 'PodSecurityContext.supplementalGroups'];
 
-/** A pod that asks for one of these runs, and its owner is told. Most charts set some of them, and work without. */
+/** A pod that sets one of these runs, with a warning event. Most charts set some of them and work without them. */
 export const ignoredFieldsOf = {
   containerd: ignoredEverywhere,
   sandbox: ignoredWithoutContainerd,

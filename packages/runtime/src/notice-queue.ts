@@ -2,12 +2,12 @@
 import { createAsyncQueue, type AsyncQueue } from '@flotilla/base';
 import type { RuntimeNotice } from '@flotilla/cri';
 
-/** The most notices that may wait. A working kubelet never reaches this. */
+/** Queue capacity. A healthy kubelet never reaches it. */
 const mostWaiting = 1000;
 
 export interface ToldNotices {
   tell(notice: RuntimeNotice): void;
-  /** Yields the notices that are reported from now on, and those of `found`. Ends when the signal is aborted. */
+  /** Yields the notices reported from now on, merged with `found`. Ends when the signal is aborted. */
   read(signal: AbortSignal, found?: AsyncIterable<RuntimeNotice>): AsyncIterable<RuntimeNotice>;
 }
 

@@ -11,7 +11,7 @@ export interface LogEntry {
   /** As written. */
   readonly time: string;
   readonly stream: LogStream;
-  /** The line ends here. */
+  /** True for a full line, false for a partial one. */
   readonly full: boolean;
   readonly text: Buffer;
 }
@@ -19,12 +19,12 @@ export interface LogEntry {
 const newline = 0x0a;
 const blank = 0x20;
 
-/** Longest piece of a line in one entry, bytes: the standard's own 16 KiB. */
+/** Maximum bytes of text in one entry: 16 KiB, as in containerd. */
 const pieceMaxBytes = 16 * 1024;
 
 /**
- * Formats all whole lines of `raw`, the pieces of an overlong last one, and with `ended` the rest as well.
- * `consumedBytes` says how much of `raw` the entries cover.
+ * Formats the complete lines of `raw`, the partial entries of an overlong last line, and the rest too if `ended` is
+ * set. `consumedBytes` says how much of `raw` the entries cover.
  */
 export function formatEntries(
   raw: Buffer,
@@ -68,10 +68,10 @@ function withPrefix(lines: Buffer, prefix: string): Buffer {
   return Buffer.from(`${prefix}${text.replaceAll('\n', `\n${prefix}`)}\n`, 'latin1');
 }
 
-/** The bytes of an entry beside its text: time, stream, tag, blanks. */
+/** The overhead of an entry in bytes: time, stream, tag and spaces. */
 export const entryOverheadBytes = '2026-11-20T23:08:22.123000000Z stdout F '.length;
 
-/** Reads one entry without its newline; undefined when it is none. */
+/** Parses one entry, given without its newline. Returns undefined if it is malformed. */
 export function parseEntry(line: Buffer): LogEntry | undefined {
   const afterTime = line.indexOf(blank);
   const afterStream = line.indexOf(blank, afterTime + 1);

@@ -1,12 +1,12 @@
 /**
- * The files of one container's log: the current `0.log`, and rotated ones such as `0.log.20261120-230822.123`, named by
- * the time of rotation. Their names in order are their order in time, even when the clock of the machine was set back.
+ * The files of a container's log: the current `0.log`, and rotated ones such as `0.log.20261120-230822.123`, named by
+ * the time of rotation. They sort by age even if the clock was set back.
  */
 import { existsSync, readdirSync, rmSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 
-/** Paths of the closed files, oldest first. */
+/** Paths of the rotated files, oldest first. */
 export function closedLogFiles(logPath: string): string[] {
   const directory = dirname(logPath);
   if (!existsSync(directory)) return [];
@@ -15,7 +15,7 @@ export function closedLogFiles(logPath: string): string[] {
   return names.sort().map((name) => join(directory, name));
 }
 
-/** Returns the new name for the growing file when it is closed. */
+/** The path to rotate the current file to. */
 export function closedLogPath(logPath: string, wallMs: number): string {
   const newest = closedLogFiles(logPath).at(-1);
   const [, year, month, day, hour, minute, second] =
@@ -29,7 +29,7 @@ export function removeLog(logPath: string): void {
   for (const path of [logPath, ...closedLogFiles(logPath)]) rmSync(path, { force: true });
 }
 
-/** Notifications of changes in a directory. The system may have no watches left, so the caller must also poll. */
+/** A watch on a directory. The system may be out of inotify watches, so the caller must also poll. */
 export interface DirectoryWatch {
   /** False when the system could not provide a watch. */
   readonly works: boolean;
@@ -41,7 +41,7 @@ const noWatch: DirectoryWatch = { works: false, close: () => undefined };
 export function watchDirectory(directory: string, changed: (file: string | null) => void): DirectoryWatch {
   try {
     const watcher = watch(directory, { persistent: false }, (_event, file) => changed(file));
-    // The directory may go before its watcher.
+    // The directory may be removed before its watcher is closed.
     watcher.on('error', () => watcher.close());
     return { works: true, close: () => watcher.close() };
   } catch (error) {

@@ -1,15 +1,14 @@
 /**
- * Turns what a container writes into its CRI log. The container writes straight into two files, so that it does not
- * depend on the kubelet: a kubelet that dies neither blocks nor ends it, and the next one goes on where the record
- * says.
+ * Turns a container's output into its CRI log. The container writes straight into two raw files, so it does not depend
+ * on the kubelet: a kubelet that dies neither blocks nor kills it, and the next one resumes from the record.
  *
- * Each line gets into the log once: the record holds (how much of each raw file is in the log, length of the log), and
- * whatever a crash left in the log beyond that is cut. A raw file that is wholly in the log is emptied once it is
- * large; a write in the microseconds between the check and the truncation would be lost (Linux offers Node nothing
- * better), so this is done rarely.
+ * Each line is logged exactly once: the record holds the offset in each raw file and the length of the log, and
+ * whatever a crash left beyond that length is truncated. A large raw file is truncated once all of it is logged. A
+ * write in the microseconds between the check and the truncation would be lost (Linux offers Node nothing better), so
+ * this is done rarely.
  *
- * A container that writes without end gets a fifth of the kubelet's time at most. What it writes beyond that is dropped
- * when the raw file holds more than the log would keep: output has the room of two logs, and no more.
+ * A container that floods its output gets at most a fifth of the kubelet's time. The excess is dropped once the raw
+ * file holds more than the log would keep, so output never takes more disk space than two logs.
  */
 import {
   closeSync,
@@ -33,11 +32,11 @@ import { type LogStream, entryOverheadBytes, formatEntries, logTime } from './cr
 import { type DirectoryWatch, closedLogFiles, closedLogPath, watchDirectory } from './log-files.ts';
 
 export interface OutputLimits {
-  /** A log that grew past this is renamed and a new one begun, bytes. */
+  /** The size in bytes at which a log file is rotated. */
   readonly logMaxBytes: number;
-  /** Files a container keeps, the current one included. */
+  /** Maximum number of log files for a container, the current one included. */
   readonly logMaxFiles: number;
-  /** A raw file is emptied once it is this long, bytes. */
+  /** The size in bytes at which a raw file is truncated. */
   readonly rawMaxBytes: number;
 }
 
@@ -54,7 +53,7 @@ export interface OutputCollectorOptions {
   readonly logger: Logger;
 }
 
-/** Takes what a container writes as it comes, unfinished lines too. */
+/** Receives a container's output as it comes, partial lines included. */
 export type OutputFollower = (stream: LogStream, bytes: Buffer) => void;
 
 interface Position {
@@ -95,7 +94,7 @@ export class OutputCollector {
   #failing = false;
   #droppedBytes = 0;
 
-  /** Opens the log at what the record says and begins to collect. */
+  /** Opens the log at the recorded position and starts collecting. */
   constructor(options: OutputCollectorOptions) {
     this.#options = options;
     this.#position = readJson(options.positionPath, isPosition) ?? { stdout: 0, stderr: 0, log: 0 };
@@ -106,18 +105,21 @@ export class OutputCollector {
     this.#look();
   }
 
-  /** Output that came faster than it could be logged, and of which the log has nothing. */
+  /** Bytes of output that were dropped because they came faster than they could be logged. */
   get droppedBytes(): number {
     return this.#droppedBytes;
   }
 
-  /** Passes on everything that is written from now on. @returns a function that stops it */
+  /**
+   * Streams all output from now on.
+   * @returns a function that unsubscribes
+   */
   follow(receive: OutputFollower): () => void {
     this.#followers.set(receive, { stdout: this.#rawSize('stdout'), stderr: this.#rawSize('stderr') });
     return () => this.#followers.delete(receive);
   }
 
-  /** Collects the rest, unfinished lines included, when all writers have ended. */
+  /** Collects the rest, partial lines included. Call it after all writers have exited. */
   async finish(): Promise<void> {
     this.#stopWaiting();
     if (this.#closed) return;
@@ -126,7 +128,7 @@ export class OutputCollector {
     this.close();
   }
 
-  /** Stops collecting; a later collector goes on from here. Idempotent. */
+  /** Stops collecting; a later collector resumes from here. Idempotent. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -200,7 +202,7 @@ export class OutputCollector {
     return found && !this.#failing;
   }
 
-  /** A full disk must not end the kubelet: what could not be written is tried again in the next pass. */
+  /** A full disk must not crash the kubelet: a failed write is retried in the next pass. */
   #guard(work: () => void): void {
     try {
       work();
@@ -259,8 +261,8 @@ export class OutputCollector {
   }
 
   /**
-   * Before it is emptied, an unfinished line gets into the log as a piece: a program that writes in blocks may never end with a line. A
-   * file that holds more than the log would keep is emptied in any case.
+   * Before the truncation, an unfinished line is logged as a partial entry, because a block-buffered program may never
+   * stop at a line's end. A file that holds more than the log would keep is truncated in any case.
    */
   #emptyWhenLarge(fd: number, stream: LogStream): void {
     const { size } = fstatSync(fd);
@@ -302,7 +304,7 @@ export class OutputCollector {
 
   #rotate(): void {
     const { logPath, limits, clock } = this.#options;
-    // No later collector can cut a closed file, so the record must count all of it.
+    // No later collector can truncate a rotated file, so the record must count all of it.
     this.#record();
     closeSync(this.#log.fd);
     renameSync(logPath, closedLogPath(logPath, clock.wallMs()));
@@ -320,7 +322,7 @@ export class OutputCollector {
 
 interface Drain {
   readonly stream: LogStream;
-  /** The writers have gone: an unfinished line is a piece. */
+  /** The writers have exited, so an unfinished line becomes a partial entry. */
   readonly ended: boolean;
   readonly untilMs: number;
 }

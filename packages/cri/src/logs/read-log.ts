@@ -1,6 +1,6 @@
 /**
- * Serves a container's log as `kubectl logs` asks for it: the tail, since a time, with times, up to a size, and following what is
- * added (over rotations) until the container ends.
+ * Reads a container's log with the options of `kubectl logs`: tail, since, timestamps, a byte limit, and following
+ * across rotations until the container exits.
  */
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
@@ -22,7 +22,7 @@ export interface LogRequest {
 
 export interface LogSource {
   readonly path: string;
-  /** Whether more may come. */
+  /** True while the container may still write. */
   running(): boolean | Promise<boolean>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -61,9 +61,9 @@ async function* batches(source: LogSource, { follow, tailLines }: LogRequest): A
   try {
     let rest = Buffer.alloc(0);
     while (!signal.aborted) {
-      // Asked before the read: what a container wrote before its end is then in this read or an earlier one.
+      // Checked before the read, so that all output of an exited container is in this read or an earlier one.
       const mayGrow = follow && (await source.running());
-      // Nothing is added to a file that was closed: what this read does not find is in the next file.
+      // A rotated file no longer grows: what this read does not find is in the next file.
       const isClosed = newer.length > 0 || (follow && (await isReplaced(path, file)));
       const block = file ? await readBlock(file, position) : Buffer.alloc(0);
       if (block.length > 0) {
@@ -144,7 +144,10 @@ async function tailOf(file: FileHandle, count: number): Promise<{ readonly posit
   return { position: 0, lines };
 }
 
-/** All files of the log, oldest first. The one that grows is opened before the others are listed: it may be closed meanwhile. */
+/**
+ * All files of the log, oldest first. The current one is opened before the others are listed, because it may be rotated
+ * meanwhile.
+ */
 async function openFiles(path: string): Promise<FileHandle[]> {
   const growing = await openIfThere(path);
   const files: FileHandle[] = [];
@@ -157,7 +160,7 @@ async function openFiles(path: string): Promise<FileHandle[]> {
   return growing ? [...files, growing] : files;
 }
 
-/** The file after `current`; the oldest when `current` is there no more. */
+/** The file after `current`, or the oldest if `current` has been removed. */
 async function openNext(path: string, current: FileHandle | undefined): Promise<FileHandle | undefined> {
   const files = await openFiles(path);
   let next = 0;
@@ -195,7 +198,7 @@ async function openIfThere(path: string): Promise<FileHandle | undefined> {
 }
 
 interface Changes {
-  /** Resolves at the next change, after a while at the latest, or when the signal is aborted. */
+  /** Resolves on the next change, after a timeout, or when the signal is aborted. */
   next(): Promise<void>;
   close(): void;
 }

@@ -1,4 +1,4 @@
-/** The compression dictionary of SPDY/3: names and values that headers often have. */
+/** The SPDY/3 header compression dictionary. */
 
 const words = [
   ...'options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age'.split(

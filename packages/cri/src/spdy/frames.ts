@@ -22,14 +22,14 @@ const controlBit = 0x8000_0000;
 const lastFlag = 1;
 const headBytes = 8;
 
-/** The longest control frame, and the longest block of headers when it is expanded. Clients send some hundred bytes. */
+/** Maximum size of a control frame and of a decompressed header block. Clients send a few hundred bytes. */
 export const controlMaxBytes = 16 * 1024;
 
 /**
- * Takes the frames that `bytes` holds; `rest` belongs before the bytes that come next. A data frame may have 16 MiB, so the part that has come
- * is taken as a frame of its own, and `rest` is a head for the remainder.
+ * Parses the frames in `bytes`; prepend `rest` to the next chunk. A data frame may be 16 MiB, so the part that has
+ * arrived is returned as a frame of its own, and `rest` is a header for the remainder.
  *
- * @throws RangeError for a control frame that is too long
+ * @throws RangeError for an oversized control frame
  */
 export function readFrames(bytes: Buffer): {
   readonly frames: readonly (ControlFrame | DataFrame)[];
@@ -67,7 +67,7 @@ function head(first: number, { isLast, length }: { readonly isLast: boolean; rea
   return Buffer.concat([uint32(first), uint32((isLast ? lastFlag << 24 : 0) | length)]);
 }
 
-/** Names are in lower case; several values of one name are joined by zero bytes. */
+/** Names are lower case. Multiple values of one name are joined by NUL bytes. */
 export type HeaderFields = ReadonlyMap<string, string>;
 
 export function encodeHeaders(fields: HeaderFields): Buffer {
@@ -75,7 +75,7 @@ export function encodeHeaders(fields: HeaderFields): Buffer {
   return Buffer.concat([uint32(fields.size), ...texts.flatMap((text) => [uint32(text.length), text])]);
 }
 
-/** @throws RangeError when the block ends too soon */
+/** @throws RangeError if the block is truncated */
 export function decodeHeaders(block: Buffer): HeaderFields {
   let position = 0;
   const next = (): number => block.readUInt32BE((position += 4) - 4);

@@ -1,11 +1,13 @@
-/** Compresses and expands the headers of one connection. Each block depends on all blocks before it, so they must keep their order. */
+/**
+ * Compresses and decompresses the headers of one connection. Each block depends on all earlier ones, so order matters.
+ */
 import { constants, createDeflate, createInflate, type Deflate, type Inflate } from 'node:zlib';
 import { headerDictionary } from './dictionary.ts';
 import { controlMaxBytes, decodeHeaders, encodeHeaders, type HeaderFields } from './frames.ts';
 
 export interface HeaderCodec {
   encode(fields: HeaderFields): Promise<Buffer>;
-  /** Rejects for bytes that are no headers. */
+  /** Rejects for a malformed header block. */
   decode(block: Buffer): Promise<HeaderFields>;
   close(): void;
 }

@@ -1,7 +1,7 @@
 /**
- * One connection that carries many streams, by SPDY/3.1: how kubectl forwards ports, and how its older versions run
- * commands. Streams have no flow control of their own, as in Kubernetes' own implementation: a stream that nobody reads
- * holds up the connection.
+ * A SPDY/3.1 session, which multiplexes streams over one connection. kubectl uses it for port forwarding, and older
+ * versions for exec. As in Kubernetes' implementation there is no per-stream flow control, so an unread stream blocks
+ * the connection.
  */
 import { Duplex } from 'node:stream';
 import { createAsyncQueue } from '@flotilla/base';
@@ -19,12 +19,12 @@ import { createHeaderCodec } from './header-codec.ts';
 
 type Done = (error?: Error | null) => void;
 
-/** A stream's bytes, both ways; either side ends its own. */
+/** A duplex stream. Each side can half-close it. */
 export class SpdyStream extends Duplex {
   readonly headers: HeaderFields;
   readonly #send: (bytes: Buffer, isLast: boolean) => Promise<void>;
   #onRead: (() => void) | undefined;
-  /** The other side has sent its last bytes, which may not be read yet. Whatever it sends after them is dropped. */
+  /** The peer has sent FIN, though its data may still be unread. Anything that it sends later is dropped. */
   #isWhole = false;
 
   constructor(headers: HeaderFields, send: (bytes: Buffer, isLast: boolean) => Promise<void>) {
@@ -33,7 +33,7 @@ export class SpdyStream extends Duplex {
     this.#send = send;
   }
 
-  /** Resolves when there is room for more. */
+  /** Resolves when the read buffer can take more. */
   async receive({ bytes, isLast }: Pick<DataFrame, 'bytes' | 'isLast'>): Promise<void> {
     if (this.destroyed || this.#isWhole) return;
     this.#isWhole = isLast;
@@ -45,7 +45,7 @@ export class SpdyStream extends Duplex {
     });
   }
 
-  /** Called when the other side is gone. The reader still gets everything that arrived before. */
+  /** Called when the peer is gone. The reader still gets everything that has arrived. */
   leave(): void {
     const isRead = this.readableFlowing !== null && !this.readableEnded;
     if (!isRead) return void this.destroy();
@@ -74,18 +74,21 @@ export class SpdyStream extends Duplex {
 }
 
 export interface SpdySession {
-  /** The streams that the other side opens, until the connection ends. */
+  /** The streams that the peer opens, until the connection closes. */
   readonly streams: AsyncIterable<SpdyStream>;
-  /** Opens a stream. Only the side that connected may. */
+  /** Opens a stream. Only the client may do so. */
   open(headers: HeaderFields): Promise<SpdyStream>;
-  /** Ends the connection when all that was written has left. */
+  /** Closes the connection once all writes are flushed. */
   close(): void;
 }
 
-/** Streams that may wait for somebody to take them. */
+/** Maximum number of streams that are not yet accepted. */
 const waitingMax = 1024;
 
-/** @param openMax A side that keeps more streams open loses its connection. A forwarded connection takes two. */
+/**
+ * @param openMax Maximum number of open streams; a peer that exceeds it is disconnected. A forwarded connection takes
+ * two.
+ */
 export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
   const codec = createHeaderCodec();
   const streams = new Map<number, SpdyStream>();

@@ -1,9 +1,9 @@
 /**
- * Reports changes of containers as events. They come from containerd's list of containers. The list is read again after each event of
- * containerd, then at growing intervals, because the list shows a change a moment after its event, and from time to time anyway. So changes
- * that happened while containerd was away are found too.
+ * Derives container events from containerd's container list. The list is re-read after each containerd event, then with
+ * backoff because it lags behind the events, and periodically in any case. That also finds changes made while
+ * containerd was unreachable.
  *
- * Invariant: the steps of a container (created, started, stopped, deleted) are reported in this order, each once.
+ * Invariant: a container's transitions (created, started, stopped, deleted) are reported in this order, each once.
  */
 import { type AsyncQueue, type Clock, type Logger, createAsyncQueue, messageOf, sleep } from '@flotilla/base';
 import type {
@@ -18,10 +18,10 @@ import { containerd } from '@flotilla/wire/cri';
 import type { CriClient } from './cri-client.ts';
 
 const restMs = 10;
-/** The time between two reads of the list when nothing happens. Without containerd's events, a change is found at most so much later. */
+/** The relist period when idle. Without containerd's events, this bounds how late a change is noticed. */
 const calmPauseMs = 10_000;
 const blindPauseMs = 1_000;
-/** The most events that may wait. A working kubelet never reaches this. */
+/** Queue capacity. A healthy kubelet never reaches it. */
 const mostWaiting = 10_000;
 
 const subscription = {
@@ -41,7 +41,7 @@ const stepOfState: Readonly<Record<ContainerState, Step>> = {
 interface Known {
   step: Step;
   readonly sandbox: PodSandboxStatus;
-  /** The number of the last read of the list that had begun when the container became known. */
+  /** The number of the last relist that had begun when the container became known. */
   readonly sinceLook: number;
 }
 
@@ -106,13 +106,13 @@ export class ContainerWatch {
     for (const one of passed) this.#tell(id, one, known.sandbox);
   }
 
-  /** Something happened: makes `follow` read the list. */
+  /** Makes `follow` relist. */
   announce(): void {
     this.#hasNews = true;
     this.#wake();
   }
 
-  /** Reads the list, and reports the changes in it. */
+  /** Relists and reports the changes. */
   async look(): Promise<void> {
     const { containers: service } = this.#options;
     const look = ++this.#looks;
@@ -136,7 +136,7 @@ export class ContainerWatch {
     }
   }
 
-  /** Reads the list whenever there may be changes, until the signal. */
+  /** Relists whenever there may be changes, until the signal is aborted. */
   async follow(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     let pauseMs = restMs;
@@ -147,11 +147,11 @@ export class ContainerWatch {
         await this.look();
         isAway = false;
       } catch (error) {
-        // A pod may have gone between two calls; if containerd is away, one line says so.
+        // A pod may vanish between two calls. If containerd is unreachable, that is logged once.
         if (!isAway && !signal.aborted) logger.warn('containers could not be listed', { reason: messageOf(error) });
         isAway = true;
       }
-      // One read of the list finds all changes that happen at the same time.
+      // One relist covers all changes that happen together.
       await sleep(clock, restMs, signal);
       await this.#news(pauseMs, signal);
       const longestMs = this.#isBlind || isAway ? blindPauseMs : calmPauseMs;
@@ -179,7 +179,7 @@ export class ContainerWatch {
     }
   }
 
-  /** Resolves when there is news, after the time at the latest. */
+  /** Resolves on the next event, or after the timeout. */
   #news(longestMs: number, signal: AbortSignal): Promise<void> {
     if (this.#hasNews || signal.aborted) return Promise.resolve();
     return new Promise((resolve) => {
@@ -202,7 +202,7 @@ export class ContainerWatch {
   }
 }
 
-/** Whether this is the exit of a container. The exit of an extra command in it, such as a probe, does not count. */
+/** True for the exit of a container, but not of an exec in it, such as a probe. */
 function isExitOfContainer(value: Uint8Array | null | undefined): boolean {
   const { container_id, id } = containerd.services.events.v1.TaskExit.decode(value ?? new Uint8Array());
   return id === container_id;

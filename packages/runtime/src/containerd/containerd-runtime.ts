@@ -1,6 +1,6 @@
 /**
- * The containerd runtime: containerd makes the pods, with runc and the machine's CNI configuration, over CRI v1. It also manages images and
- * the network. This package has only a client, and a task that Kubernetes gives to the kubelet: the limit of logs.
+ * The containerd runtime, over CRI v1. containerd runs the pods with runc and the host's CNI configuration, and manages
+ * images and the network. This folder holds only a client, and log rotation, which Kubernetes leaves to the kubelet.
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
 import { defaultOutputLimits, type NodeRuntime, type OutputLimits } from '@flotilla/cri';
@@ -20,13 +20,15 @@ import { containerFilterToWire } from './to-wire.ts';
 export interface ContainerdRuntimeOptions {
   /** The address of containerd's socket, e.g. `unix:///run/containerd/containerd.sock`. */
   readonly endpoint: string;
-  /** Address of pods in the node's network. */
+  /** The IP of `hostNetwork` pods. */
   readonly nodeAddress: string;
-  /** Range of the pods' addresses, or one of each IP family with a comma between them, for a containerd whose CNI configuration is a template. */
+  /**
+   * The pod CIDR, or one for each family separated by a comma. Used if containerd's CNI configuration is a template.
+   */
   readonly podCidr: string | undefined;
   /** The directory of the files that pods name as `seccompProfile.localhostProfile`. */
   readonly seccompDirectory: string;
-  /** A directory for the mounts of `subPath`s, which containerd must see too. */
+  /** A directory for `subPath` mounts. containerd must see it too. */
   readonly subPathDirectory: string;
   readonly outputLimits?: OutputLimits;
   readonly clock: Clock;

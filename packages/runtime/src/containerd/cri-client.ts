@@ -32,21 +32,21 @@ export function isNotFound(error: unknown): boolean {
   return isRpcError(error, StatusCode.NOT_FOUND);
 }
 
-/** A failed call as an error of the seam. The code is `RUNTIME_UNAVAILABLE` when containerd was not reached, and `code` otherwise. */
+/** Converts a failed call's error: `RUNTIME_UNAVAILABLE` if containerd was unreachable, and `code` otherwise. */
 export function failure(error: unknown, code: string): OperatingError {
   const isAway = isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.CANCELLED);
   const message = isAway ? `containerd can't be reached: ${messageOf(error)}` : messageOf(error);
   return new OperatingError(isAway ? 'RUNTIME_UNAVAILABLE' : code, message, { cause: error });
 }
 
-/** The answer to a call; a failure has the code `code`, and `absence` where containerd doesn't know what the call is about. */
+/** Awaits a call. A failure gets the code `code`, or `absence` if containerd reports "not found". */
 export function failed<T>(answer: Promise<T>, code: string, absence = code): Promise<T> {
   return answer.catch((error: unknown) => {
     throw failure(error, isNotFound(error) ? absence : code);
   });
 }
 
-/** For calls that may be repeated: "not found" means that nothing is left to do. */
+/** For idempotent calls: "not found" counts as success. */
 export async function unlessGone(call: Promise<unknown>): Promise<void> {
   try {
     await call;

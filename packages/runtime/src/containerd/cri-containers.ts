@@ -22,7 +22,7 @@ export interface CriContainersOptions {
   readonly images: ImageService;
   readonly pins: SubPathPins;
   readonly seccompDirectory: string;
-  /** The address of pods in the node's network. */
+  /** The IP of `hostNetwork` pods. */
   readonly nodeAddress: string;
   tell(notice: RuntimeNotice): void;
   readonly clock: Clock;
@@ -53,7 +53,10 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     return group && !user ? (await images.imageStatus({ image })).image : undefined;
   };
 
-  /** Sandbox id → the call that ends it. Such calls wait for each other: containerd fails if two take down one network at the same time. */
+  /**
+   * Sandbox id → its pending teardown. These calls are serialized, because containerd fails if two tear down one
+   * network at once.
+   */
   const endings = new Map<string, Promise<void>>();
   const end = (id: string, work: () => Promise<void>): Promise<void> => {
     const ending = work().finally(() => endings.delete(id));
@@ -169,7 +172,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
   };
   const watch = new ContainerWatch({ ...options, containers: service });
 
-  /** Older runtimes don't know the field, and end a container with the signal of its image. */
+  /** Older runtimes ignore the field and use the image's stop signal. */
   const checkStopSignal = async (id: string, wanted: string): Promise<void> => {
     const { status } = await failed(
       runtime.ContainerStatus({ container_id: id }),

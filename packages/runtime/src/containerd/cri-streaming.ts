@@ -1,4 +1,4 @@
-/** Connects to programs in containerd's pods: containerd answers a call with an address on this machine, where it speaks SPDY. */
+/** Exec, attach and port forwarding: containerd answers each call with a local URL at which it speaks SPDY. */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import type { Duplex } from 'node:stream';

@@ -45,7 +45,7 @@ function describeSandbox(message: runtime.v1.PodSandbox | runtime.v1.PodSandboxS
   };
 }
 
-/** @param nodeAddress the address of pods in the node's network, which a runtime leaves out */
+/** @param nodeAddress the IP of `hostNetwork` pods, which the runtime does not report */
 export function sandboxStatusFromWire(
   message: runtime.v1.PodSandboxStatus.$Properties,
   nodeAddress: string,
@@ -84,7 +84,7 @@ export function containerStatusFromWire(
   };
 }
 
-/** containerd notes a container's start once it knows of it, which may be after a short one has ended. */
+/** containerd records a container's start when it learns of it, which may be after a short-lived one has exited. */
 function endOf({ started_at, finished_at }: runtime.v1.ContainerStatus): bigint {
   const [start, end] = [toId(started_at), toId(finished_at)];
   return end === 0n || end > start ? end : start;
@@ -104,7 +104,7 @@ function commonOf(message: runtime.v1.Container | runtime.v1.ContainerStatus) {
   };
 }
 
-/** Undefined for a container that doesn't run: containerd lists it without figures. */
+/** Undefined for a container that is not running: containerd lists it without statistics. */
 export function statsFromWire({
   attributes,
   cpu,

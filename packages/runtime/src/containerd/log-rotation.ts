@@ -1,7 +1,7 @@
 /**
- * Bounds the logs of containers, which containerd writes and never shortens: a file that has reached its limit is
- * renamed, containerd begins a new one, and the oldest goes. A container that writes much is looked at more often, so
- * that a file is seldom much larger than it may be.
+ * Rotates container logs, which containerd writes but never truncates: a file at its size limit is renamed, containerd
+ * reopens the log, and the oldest file is deleted. Busy logs are checked more often, so a file seldom exceeds the limit
+ * by much.
  */
 import { renameSync, rmSync, statSync } from 'node:fs';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
@@ -12,11 +12,11 @@ const busyPauseMs = 50;
 
 export interface LogRotationOptions {
   readonly limits: OutputLimits;
-  /** Ids of the containers that run. */
+  /** Ids of the running containers. */
   running(): readonly string[];
   /** Path of a container's log. */
   logPathOf(containerId: string): Promise<string>;
-  /** Makes containerd begin a new file at the log's path. */
+  /** Makes containerd reopen the log file. */
   reopen(containerId: string): Promise<unknown>;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -1,7 +1,8 @@
 /**
- * containerd finds the source of a mount by its name when the container starts. Another container of the pod can put a link in the place of
- * a `subPath` before that, and lead the mount to the machine's files (CVE-2017-1002101). So the file is opened, checked, and mounted at a
- * *pin*: a path that no container can change. containerd gets the pin, which is needed only until the container has started.
+ * containerd resolves a mount's source path when the container starts. Before that, another container of the pod can
+ * replace a `subPath` with a symlink, and so redirect the mount to host files (CVE-2017-1002101). The file is therefore
+ * opened, verified, and bind-mounted at a *pin*: a path that no container can change. containerd gets the pin, which is
+ * needed only until the container has started.
  */
 import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -22,12 +23,12 @@ export interface SubPathPins {
   release(containerId: string): Promise<void>;
 }
 
-/** Linux' `O_PATH`: it opens sockets and devices too, and does nothing to them. */
+/** Linux's `O_PATH`, which also opens sockets and devices, without side effects. */
 const pathOnly = 0o10000000;
 
 /** @param directory containerd must see the mounts that are made in it. Pins that a killed kubelet left there are removed. */
 export async function openSubPathPins(directory: string, logger: Logger): Promise<SubPathPins> {
-  // A pin that stays does no harm to its container, and the next kubelet tries again.
+  // A leftover pin is harmless, and the next kubelet tries again.
   const unpinAll = async (pins: readonly string[]): Promise<void> => {
     for (const path of pins) {
       await unpin(path).catch((error: unknown) =>
@@ -84,7 +85,8 @@ async function pin({ host_path: source, container_path: target }: Mount, path: s
 }
 
 async function unpin(path: string): Promise<void> {
-  // Mounts within a shared pin would take those of the volume with them. A pin that never was mounted makes the commands fail.
+  // Unmounting submounts of a shared pin would propagate to the volume. The commands fail for a pin that was never
+  // mounted.
   await run('sh', ['-c', 'mount --make-rprivate "$0" && umount --lazy "$0"; true', path]);
   // Neither call removes the files of a volume that is still mounted here.
   await ((await lstat(path)).isDirectory() ? rmdir(path) : unlink(path));

@@ -21,7 +21,7 @@ export function sandboxConfigToWire(config: PodSandboxConfig): WireSandboxConfig
   const { namespace_options: options, privileged = false } = config.linux?.security_context ?? {};
   return {
     metadata,
-    // A pod in the node's network shares the node's host name, and runc refuses to set that.
+    // A `hostNetwork` pod shares the node's hostname, and runc refuses to set that.
     hostname: options?.network === 'NODE' ? '' : hostname,
     log_directory,
     labels,
@@ -35,7 +35,7 @@ export function sandboxConfigToWire(config: PodSandboxConfig): WireSandboxConfig
   };
 }
 
-/** Each container has processes of its own unless the pod says otherwise; network and the rest are the pod's. */
+/** Each container has its own PID namespace unless the pod says otherwise. The other namespaces are the pod's. */
 function namespaceOptions(options: NamespaceOption = {}): runtime.v1.NamespaceOption.$Properties {
   const { network = 'POD', pid = 'CONTAINER', ipc = 'POD', target_id = '' } = options;
   const modes = cri.NamespaceMode;
@@ -62,7 +62,7 @@ function imageUserToWire({
 export interface ContainerPlace {
   readonly sandbox: PodSandboxConfig;
   readonly seccompDirectory: string;
-  /** The image whose user is named, for a container that names a group and no user: containerd refuses a group alone. */
+  /** The image whose user applies to a container that sets a group but no user. containerd rejects a group alone. */
   readonly userFrom: Image | undefined;
 }
 
@@ -126,7 +126,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerP
   };
 }
 
-/** The paths in /proc and /sys that a container can't see, or can't write to: Kubernetes' own lists. */
+/** Kubernetes' default masked and read-only paths in /proc and /sys. */
 const maskedPaths = [
   '/proc/asound',
   '/proc/acpi',
@@ -143,7 +143,7 @@ const maskedPaths = [
 ];
 const readonlyPaths = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 
-/** `SIGRTMIN+3` is `SIGRTMINPLUS3` there. A signal that CRI doesn't know is the runtime's own. */
+/** CRI spells `SIGRTMIN+3` as `SIGRTMINPLUS3`. An unknown signal becomes the runtime's default. */
 export function signalToWire(name: string): runtime.v1.Signal {
   const wireName = name.replace('+', 'PLUS').replace('-', 'MINUS');
   return Object.hasOwn(cri.Signal, wireName) ? cri.Signal[wireName as keyof typeof cri.Signal] : 0;

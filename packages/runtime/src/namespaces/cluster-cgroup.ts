@@ -1,7 +1,8 @@
 /**
- * The cgroup (v2) of a world, which holds one cgroup for each container. Its parent is the highest cgroup above this process that the user may
- * write to and that hands out the memory controller: for root the top of the hierarchy, for others the cgroup that was delegated to them, such
- * as systemd's `user@1000.service`. No setting of another cgroup is changed, and no process but a container's is moved.
+ * The cluster's cgroup (v2), which holds one cgroup for each container. Its parent is the highest ancestor of this
+ * process's cgroup that the user may write to and that enables the memory controller: the root of the hierarchy for
+ * root, and a delegated cgroup such as systemd's `user@1000.service` for other users. No other cgroup is reconfigured,
+ * and only containers' processes are moved.
  */
 import {
   accessSync,
@@ -21,11 +22,13 @@ import { controllersBelow } from '../process/container-cgroup.ts';
 export interface ClusterCgroup {
   readonly path: string;
   readonly lifeline: CleanupHook['lifeline'];
-  /** Ends the processes in the cgroup and removes it. The same happens when this process is killed. */
+  /** Kills the processes in the cgroup and removes it. The same happens when this process is killed. */
   remove(): Promise<void>;
 }
 
-/** A cgroup can be removed once its last process has ended. The script gives up after a minute: the kernel may hold a process for ever. */
+/**
+ * A cgroup can be removed only when it is empty. Gives up after a minute, because a process may be stuck in the kernel.
+ */
 const removal = `tries=0
 while [ -d "$1" ] && [ $((tries += 1)) -le 1200 ]; do
   echo 1 > "$1/cgroup.kill"
@@ -33,7 +36,7 @@ while [ -d "$1" ] && [ $((tries += 1)) -le 1200 ]; do
   rmdir "$1" || sleep 0.05
 done`;
 
-/** Undefined where the machine gives this user no cgroup. */
+/** Returns undefined if no cgroup is delegated to this user. */
 export async function makeClusterCgroup(
   namespaces: ProcessIdentity,
   parent = findParent(),
@@ -50,19 +53,19 @@ export async function makeClusterCgroup(
   } catch (error) {
     await will.execute();
     if (codeOf(error) === undefined) throw error;
-    // The kernel has refused, e.g. by `cgroup.max.descendants`. Pods run without a cgroup, and an event tells their owners.
+    // The kernel refused, e.g. because of `cgroup.max.descendants`. Pods run without a cgroup and get an event.
     return undefined;
   }
 }
 
-/** The cgroup of a world, for a process that the world's owner has started. */
+/** Finds the cluster's cgroup, from a process that the owner of the namespaces has started. */
 export function findClusterCgroup(namespaces: ProcessIdentity): string | undefined {
   return ownCgroups()
     .map((parent) => join(parent, nameOf(namespaces)))
     .find((path) => existsSync(path));
 }
 
-/** The directories of the cgroups from the top down to that of this process. Empty without cgroup v2. */
+/** The directories of this process's cgroup and its ancestors, root first. Empty without cgroup v2. */
 export function ownCgroups(): readonly string[] {
   const mount = machineMounts().findLast(({ type }) => type === 'cgroup2');
   const own = mount && /^0::(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1];
@@ -76,7 +79,7 @@ function findParent(): string | undefined {
   return ownCgroups().find((path) => mayManageCgroup(path) && controllersBelow(path).includes('memory'));
 }
 
-/** Whether this user may make cgroups below `path`, and move processes between them. */
+/** True if this user may create cgroups below `path` and move processes between them. */
 export function mayManageCgroup(path: string): boolean {
   try {
     for (const file of [path, join(path, 'cgroup.procs')]) accessSync(file, constants.W_OK);
@@ -87,7 +90,7 @@ export function mayManageCgroup(path: string): boolean {
   }
 }
 
-/** A cgroup stays when the shell that was to remove it is killed together with the world's owner. */
+/** A cgroup is left behind if its cleanup hook is killed together with the owner of the namespaces. */
 async function removeAbandoned(parent: string): Promise<void> {
   const prefix = namePrefix();
   for (const name of readdirSync(parent).filter((one) => one.startsWith(prefix))) {
@@ -102,7 +105,7 @@ function nameOf({ pid, startTime }: ProcessIdentity): string {
   return `${namePrefix()}${pid}-${startTime}`;
 }
 
-/** A process id means something in its own PID namespace only. */
+/** A pid is meaningful only within its own PID namespace. */
 function namePrefix(): string {
   return `flotilla-${statSync('/proc/self/ns/pid').ino}-`;
 }

@@ -1,13 +1,14 @@
 /**
- * A world: a process, mount and network namespace, with a user namespace unless root makes it. Nodes and their pods live in it, and when
- * it ends, the kernel ends every process, mount and link in it.
+ * The cluster namespaces: a PID, a mount and a network namespace, plus a user namespace unless root creates them. Nodes
+ * and their pods run inside, and when the namespaces go away the kernel removes every process, mount and link in them.
  *
- * The world's first process reads a pipe whose other end only the owner holds. Whatever ends the owner, `kill -9` included, closes that
- * pipe, and with it the world. Only the world's cgroup has to be removed then (`world-cgroup.ts`). A world that is to outlive its owner gets a
- * keeper, which holds the pipes instead (`kept-world.ts`).
+ * Their init process reads a pipe whose other end only the owner holds. When the owner exits, even by `kill -9`, the
+ * pipe closes and init exits. Only the cgroup then needs cleaning up (`cluster-cgroup.ts`). To outlive their owner, the
+ * namespaces get a keeper that holds the pipes instead (`kept-namespaces.ts`).
  *
- * A kubelet on a machine of its own owns the world of its pods, and is outside. The kubelets of a cluster on one machine share a world
- * that their supervisor owns (`world-nodes.ts`); each runs in the network of its node, and a killed one takes no pod with it.
+ * A kubelet on its own machine owns the namespaces of its pods and stays outside them. The kubelets of a local cluster
+ * share namespaces that their supervisor owns (`node-networks.ts`). Each runs in its node's network namespace, and its
+ * pods survive if it is killed.
  */
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -28,36 +29,39 @@ import {
 } from '@flotilla/linux';
 import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
 
-/** A world as the runtime of a node sees it. */
+/** The cluster namespaces as a node's runtime sees them. */
 export interface ClusterNamespaces {
   /** The process whose namespaces these are. */
   readonly identity: ProcessIdentity;
   /** Path of the node's network namespace. */
   readonly network: string;
-  /** The node's network is the machine's own. */
+  /** True if the node uses the host network. */
   readonly hasMachineNetwork: boolean;
-  /** Directory of the cgroup that holds those of the containers. Undefined where the machine gives none. */
+  /** The parent cgroup of the containers' cgroups. Undefined if no cgroup is delegated to this user. */
   readonly cgroup: string | undefined;
-  /** Runs a program of `sh` in the node's network; it finds `args` in $1, $2 and so on. @throws OperatingError `NAMESPACE_COMMAND_FAILED` */
+  /**
+   * Runs a shell script in the node's network namespace, with `args` as $1, $2 and so on.
+   * @throws OperatingError `NAMESPACE_COMMAND_FAILED`
+   */
   run(script: string, args: readonly string[]): Promise<void>;
-  /** Connections into the node's network. */
+  /** Opens connections into the node's network. */
   readonly access: NetworkAccess;
 }
 
 export interface OwnedNamespaces extends ClusterNamespaces {
-  /** A listener in the world's network whose connections come to this process. Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
+  /** Listens on a TCP address inside the namespaces. Rejects with Node's own errors, e.g. `EADDRINUSE`. */
   listen(target: DialTarget): Promise<Server>;
-  /** A UDP socket at an address of the world's network. */
+  /** Binds a UDP socket to an address inside the namespaces. */
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
-  /** The world and its cgroup end when no process holds these pipes any more. Empty for a world that a keeper holds. */
+  /** The namespaces and their cgroup are removed once no process holds these pipes. Empty if a keeper holds them. */
   readonly lifelines: readonly Writable[];
-  /** Ends everything in it, unless a keeper holds it. Idempotent. */
+  /** Kills everything in the namespaces, unless a keeper holds them. Idempotent. */
   close(): Promise<void>;
 }
 
 /**
- * Orphans of the world become children of its first process, a shell that reaps them while it waits for `cat`.
- * `ip netns` keeps its names below /run, which the world has for itself.
+ * The init process: a shell that reaps orphans while it waits for `cat`. It mounts a private /run, where `ip netns`
+ * keeps its names.
  */
 const firstProcess = `set -e
 mount -t tmpfs none /run
@@ -68,13 +72,19 @@ cat
 exit`;
 
 export interface NamespacesOptions {
-  /** For root only. Default: the world has a network of its own. */
+  /** Uses the host network; for root only. Default: a new network namespace. */
   readonly hasMachineNetwork?: boolean;
-  /** Directory of the cgroup in which the world makes its own. Default: the highest that the user may write to and that can limit memory. */
+  /**
+   * The parent of the cluster's cgroup. Default: the highest cgroup that the user may write to and that can limit
+   * memory.
+   */
   readonly cgroupParent?: string | undefined;
 }
 
-/** @throws OperatingError `NAMESPACES_FAILED`; see `tryClusterNamespaces` for why, and what would help */
+/**
+ * Creates the cluster namespaces. `tryClusterNamespaces` also explains a failure and suggests a remedy.
+ * @throws OperatingError `NAMESPACES_FAILED`
+ */
 export async function openClusterNamespaces({
   hasMachineNetwork = false,
   cgroupParent,
@@ -88,10 +98,10 @@ export async function openClusterNamespaces({
     '--kill-child',
     '--mount-proc',
   ];
-  // Later mounts of the machine reach the world; those of the world never reach the machine.
+  // Mounts propagate from the host into the namespaces, never the other way.
   const child = spawn('unshare', [...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
-    // A signal to the owner's process group, such as Ctrl-C, must not reach the world.
+    // A signal to the owner's process group, such as Ctrl-C, must not reach the init process.
     detached: true,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
@@ -128,7 +138,7 @@ export async function openClusterNamespaces({
   };
 }
 
-/** Connects to a running world that has its own network. Closing the result leaves the world running. */
+/** Attaches to running namespaces that have their own network. Closing the result leaves them running. */
 export function attachNamespaces(identity: ProcessIdentity): OwnedNamespaces {
   const network = `/proc/${identity.pid}/ns/net`;
   const sockets = createSocketFactory(enterNamespaces({ identity, network }));
@@ -146,24 +156,25 @@ export function attachNamespaces(identity: ProcessIdentity): OwnedNamespaces {
   };
 }
 
-/** Path of the network of a world's node, as seen from outside the world. */
+/** Path of a node's network namespace, as seen from the host. */
 export function nodeNetwork(pid: number, nodeName: string): string {
   return `/proc/${pid}/root/run/netns/${nodeNetworkName(nodeName)}`;
 }
 
-/** Path of a pod's network, as seen from outside the world. */
+/** Path of a pod's network namespace, as seen from the host. */
 export function podNetwork({ identity }: ClusterNamespaces, sandboxId: string): string {
   return `/proc/${identity.pid}/root/run/netns/${sandboxId}`;
 }
 
-/** The name by which `ip netns` knows it in the world; the networks of pods have their sandbox's id. */
+/** The name of a node's network namespace in `ip netns`. Those of pods are named by sandbox id. */
 export function nodeNetworkName(nodeName: string): string {
   return `node-${nodeName}`;
 }
 
 /**
- * The world that this process was started in, as the agent of a node there. @param pid the world's first process
- * @throws OperatingError `NAMESPACES_FOREIGN` when this process is not in the node's network
+ * Returns the namespaces in which this process was started as a node's kubelet.
+ * @param pid the process that holds the namespaces
+ * @throws OperatingError `NAMESPACES_FOREIGN` if this process is not in the node's network namespace
  */
 export function joinClusterNamespaces(pid: number, nodeName: string): ClusterNamespaces {
   const network = nodeNetwork(pid, nodeName);
@@ -185,18 +196,18 @@ export function joinClusterNamespaces(pid: number, nodeName: string): ClusterNam
 
 type Place = Pick<ClusterNamespaces, 'identity' | 'network'>;
 
-/** The arguments of `nsenter` for processes that belong to the world; `network` is the path of a network namespace. */
+/** `nsenter` arguments that enter all cluster namespaces. `network` is the path of a network namespace. */
 export function enterNamespaces({ identity: { pid }, network }: Place): string[] {
   const own = `/proc/${pid}/ns`;
   return [...enterUser(pid), `--mount=${own}/mnt`, `--pid=${own}/pid_for_children`, `--net=${network}`];
 }
 
-/** The arguments of `nsenter` for a process of the machine, with its files, that sees a network of the world as the machine's. */
+/** `nsenter` arguments that enter a network namespace of the cluster but keep the host's mounts and pids. */
 export function enterNetwork({ identity: { pid }, network }: Place): string[] {
   return [...enterUser(pid), `--net=${network}`];
 }
 
-/** The arguments of `nsenter` for processes beside the container whose first process is `pid`. */
+/** `nsenter` arguments that enter the container whose init process is `pid`. */
 export function enterContainer(namespaces: ProcessIdentity, pid: number): string[] {
   const unshared = { mount: 'mnt', uts: 'uts', ipc: 'ipc', cgroup: 'cgroup', net: 'net', pid: 'pid' };
   const paths = Object.entries(unshared).map(([flag, name]) => `--${flag}=/proc/${pid}/ns/${name}`);
@@ -204,8 +215,8 @@ export function enterContainer(namespaces: ProcessIdentity, pid: number): string
 }
 
 /**
- * The arguments that enter the world's user namespace. Root needs none: root's worlds use the machine's users, and a
- * process that joined a world is already root there.
+ * `nsenter` arguments that enter the user namespace. Root needs none: root creates no user namespace, and a process
+ * that has entered one is already root in it.
  */
 function enterUser(pid: number): string[] {
   return process.getuid?.() === 0 ? [] : [`--user=/proc/${pid}/ns/user`, '--preserve-credentials'];

@@ -1,7 +1,7 @@
 /**
- * The way out of a world, for one IP family: the kernel hands the TCP connections that leave the world to one listener,
- * and the UDP datagrams to one socket. The owner of the two sockets forwards the traffic in the machine's network. This
- * needs nftables and Perl. Other protocols have no way out.
+ * Egress from the cluster namespaces, for one IP family. TPROXY rules redirect outbound TCP connections to one listener
+ * and outbound UDP datagrams to one socket, whose owner forwards the traffic on the host network. Needs nftables and
+ * Perl. Other protocols have no egress.
  */
 import type { Server } from 'node:net';
 import { type EndStep, type IpFamily, OperatingError, endAfter, ipFamilyOf, messageOf } from '@flotilla/base';
@@ -11,22 +11,22 @@ import type { ClusterNamespaces } from './cluster-namespaces.ts';
 
 export interface EgressOptions {
   readonly family: IpFamily;
-  /** Ranges whose addresses are in the world. Those of the other family are left aside. */
+  /** The cluster's own CIDRs. Those of the other family are ignored. */
   readonly own: readonly string[];
-  /** Ranges to which the way leads. A sender to any other address hears at once that there is no route. */
+  /** Reachable external CIDRs. Sending to any other address fails at once with "no route". */
   readonly outside: readonly string[];
 }
 
 /** The caller closes both parts. */
 export interface Egress {
-  /** Its connections have the original destination as their local address (`localAddress`, `localPort`). */
+  /** Each connection has its original destination as its local address (`localAddress`, `localPort`). */
   readonly connections: Server;
   readonly datagrams: TransparentDatagrams;
 }
 
 /**
- * The words of the tools for a family, and the ranges that never leave. In the machine's network these would mean its loopback or its links:
- * `::/64` holds `::1` and `::ffff:127.0.0.1`, to which a pod can send by a raw socket.
+ * Per family: the script's first arguments, and the ranges that are never forwarded because on the host they would mean
+ * its loopback or its links. `::/64` contains `::1` and `::ffff:127.0.0.1`, which a pod can reach with a raw socket.
  */
 const families = {
   IPv4: { words: ['ip', '-4', '127.0.0.1'], staying: ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.255'] },
@@ -35,7 +35,10 @@ const families = {
 
 const script = readScript(new URL('./egress.sh', import.meta.url));
 
-/** @throws OperatingError `EGRESS_FAILED` with what is missing */
+/**
+ * Redirects egress traffic to sockets in this process.
+ * @throws OperatingError `EGRESS_FAILED`
+ */
 export async function openEgress(
   namespaces: ClusterNamespaces,
   { family, own, outside }: EgressOptions,

@@ -1,7 +1,7 @@
 /**
- * A world that outlives its owner, with all pods in it. A *keeper* holds the pipes that keep the world alive, and a
- * file names both, so that the next owner finds them. The keeper ends when the file is gone: nobody could find the
- * world any more.
+ * Cluster namespaces that outlive their owner, with all their pods. A *keeper* process holds the pipes that keep them
+ * alive, and a file records both processes for the next owner. The keeper exits when the file is gone, because nobody
+ * could find the namespaces any more.
  */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { attachNamespaces, type OwnedNamespaces } from './cluster-namespaces.ts'
 
 export interface KeptNamespaces {
   readonly namespaces: OwnedNamespaces;
-  /** The first owner's description of what it has built in the world. */
+  /** The first owner's description of what it has set up in the namespaces. */
   readonly layout: string;
 }
 
@@ -30,14 +30,18 @@ interface KeptRecord {
   readonly layout: string;
 }
 
-/** Argument: the file. The file of a later world at the same path names another keeper. A `sleep` or `grep` that is killed ends nothing. */
+/** Argument: the file. Exits if the file is gone or names another keeper, but not if a `sleep` or `grep` is killed. */
 const keeperScript = 'while sleep 5; grep -qF "\\"pid\\":$$," "$1"; [ $? != 1 ] && [ -e "$1" ]; do :; done';
 
-/** The kernel ends a world at once, unless it holds one of the processes (a dead network disk). */
+/** The namespaces go away at once, unless a process is stuck in the kernel (e.g. on a dead network file system). */
 const endTimeoutMs = 10_000;
 const endPollMs = 10;
 
-/** Hands a world to a keeper. @param file an absolute path. @returns the same world, whose `close` ends nothing in it */
+/**
+ * Hands the namespaces to a keeper, so that they outlive this process.
+ * @param file an absolute path
+ * @returns the same namespaces, whose `close` leaves them running
+ */
 export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, file: string): Promise<OwnedNamespaces> {
   const keeper = spawn('sh', ['-c', keeperScript, 'flotilla-keeper', file], {
     cwd: '/',
@@ -56,14 +60,17 @@ export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, fil
   return attachNamespaces(namespaces.identity);
 }
 
-/** Undefined when the file names no world that runs. */
+/** Attaches to the namespaces recorded in `file`. Returns undefined if they no longer exist. */
 export function findKeptNamespaces(file: string): KeptNamespaces | undefined {
   const record = readJson(file, isKeptRecord);
   if (!record || !isRunning(record.keeper) || !isRunning(record.namespaces)) return undefined;
   return { namespaces: attachNamespaces(record.namespaces), layout: record.layout };
 }
 
-/** Ends the world that the file names, if there is one, and removes the file. @throws OperatingError `NAMESPACES_FAILED` */
+/**
+ * Kills the namespaces recorded in `file`, if any, and removes the file.
+ * @throws OperatingError `NAMESPACES_FAILED`
+ */
 export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
   const record = readJson(file, isKeptRecord);
   if (record) signalGroup(record.keeper, 'SIGKILL');
@@ -77,7 +84,7 @@ export async function endKeptNamespaces(file: string, clock: Clock): Promise<voi
   rmSync(file, { force: true });
 }
 
-/** The shape of the record only: the file is our own. */
+/** Checks only the shape, because we wrote the file. */
 function isKeptRecord(value: unknown): value is KeptRecord {
   return isRecord(value) && isRecord(value['namespaces']) && isRecord(value['keeper']);
 }

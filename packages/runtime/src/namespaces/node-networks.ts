@@ -1,6 +1,7 @@
 /**
- * The nodes of a cluster in one world: each a machine of its own, with a network, an address and a range for its pods. A bridge in the
- * world's own network joins them, and each has a route to the pods of every other. The world's own network is their way out.
+ * The nodes of a local cluster. Each has its own network namespace, address and pod CIDR. A bridge in the cluster's
+ * network namespace connects them and is their default gateway, and each node has a route to every other node's pod
+ * CIDR.
  */
 import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
@@ -11,7 +12,7 @@ import { nodeNetworkName } from './cluster-namespaces.ts';
 export interface NetworkNode {
   readonly name: string;
   readonly address: string;
-  /** Range of its pods, e.g. `10.244.1.0/24`. */
+  /** E.g. `10.244.1.0/24`. */
   readonly podCidr: string;
   /** Present in a dual-stack cluster. */
   readonly ipv6?: NodeIpv6 | undefined;
@@ -19,11 +20,11 @@ export interface NetworkNode {
 
 export interface NodeNetworksOptions {
   readonly nodes: readonly NetworkNode[];
-  /** The world's own address on the bridge, and the length of the prefix that it shares with the nodes, e.g. `10.243.0.1/24`. */
+  /** The bridge's address, with the prefix length of the node network, e.g. `10.243.0.1/24`. */
   readonly gateway: string;
-  /** The range of services. Each node delivers traffic for it locally, to its proxy. */
+  /** Each node delivers traffic for this CIDR locally, to its proxy. */
   readonly serviceCidr: string;
-  /** The IPv6 gateway and range, in a dual-stack cluster. */
+  /** The IPv6 gateway and Service CIDR, in a dual-stack cluster. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string } | undefined;
 }
 
@@ -62,16 +63,16 @@ export function createNodeNetworks(namespaces: OwnedNamespaces, options: NodeNet
   return namespaces.run(script, [batch(own), ...programs]);
 }
 
-/** Arguments: commands for `ip`; the names of the nodes' networks. */
+/** Arguments: `ip` commands; the names of the nodes' network namespaces. */
 const onEachNode = `set -e
 commands=$1
 shift
 for network; do printf "%s" "$commands" | ip -n "$network" -batch -; done`;
 
 /**
- * Makes the nodes deliver traffic for further service ranges locally, as they do for the first one. A range that
- * overlaps the addresses of nodes or pods is left out, because its route would swallow their traffic.
- * @returns a function that takes all ranges that there are; one call at a time
+ * Makes the nodes deliver traffic for additional Service CIDRs locally, as they do for the first. A CIDR that overlaps
+ * node or pod addresses is skipped, because its route would swallow their traffic.
+ * @returns a function that takes all current Service CIDRs; calls must not overlap
  */
 export function serviceRangeRoutes(
   namespaces: OwnedNamespaces,
@@ -90,7 +91,7 @@ export function serviceRangeRoutes(
     const wanted = [...new Set(usable.map(textOf))].filter((range) => !firstRanges.includes(range));
     const commands = [
       ...wanted.filter((range) => !present.includes(range)).map((range) => `route replace local ${range} dev lo`),
-      // The route is made first, so that a change which failed halfway can be repeated.
+      // Replace before deleting, so that a change that failed halfway can be retried.
       ...present
         .filter((range) => !wanted.includes(range))
         .flatMap((range) => [`route replace local ${range} dev lo`, `route delete local ${range} dev lo`]),
@@ -101,7 +102,7 @@ export function serviceRangeRoutes(
   };
 }
 
-/** The way to the pods of a node. */
+/** The route to a node's IPv6 pod CIDR. */
 function ipv6Route({ ipv6 }: NetworkNode): readonly string[] {
   return ipv6 ? [`route add ${ipv6.podCidr} via ${ipv6.nodeAddress}`] : [];
 }

@@ -1,6 +1,7 @@
 /**
- * Sockets of a world that take what is sent to addresses that are not their own. Perl opens them, because Node can neither set the option
- * nor learn where a datagram was sent to. The sockets are bound to the world's loopback, so only the rules of `way-out.ts` lead there.
+ * Transparent sockets (IP_TRANSPARENT), which accept traffic for foreign addresses. Perl opens them, because Node can
+ * neither set the option nor read a datagram's original destination. They are bound to the loopback of the cluster
+ * namespaces, so only the rules in `egress.sh` lead to them.
  */
 import { once } from 'node:events';
 import { Server } from 'node:net';
@@ -12,7 +13,7 @@ import { toolEnvironment } from '@flotilla/linux';
 import { type ClusterNamespaces, enterNamespaces } from './cluster-namespaces.ts';
 
 export interface EgressDatagram {
-  /** The same for all datagrams from one address and port to one target. */
+  /** Identifies the flow: equal for all datagrams with the same source and destination. */
   readonly flow: string;
   readonly target: DialTarget;
   readonly payload: Buffer;
@@ -20,9 +21,9 @@ export interface EgressDatagram {
 
 export interface TransparentDatagrams {
   readonly port: number;
-  /** Sets the one receiver. Earlier datagrams are dropped. */
+  /** Sets the only receiver. Datagrams that arrived earlier are dropped. */
   receive(receiver: (datagram: EgressDatagram) => void): void;
-  /** Sends to the sender of a flow, in the name of the flow's target. Drops the payload when too many bytes wait. */
+  /** Replies to a flow's source, from the flow's destination address. Drops the payload if the send buffer is full. */
   answer(flow: string, payload: Buffer): void;
   close(): Promise<void>;
 }
@@ -35,7 +36,7 @@ const handOver = `
 const server = require('net').createServer().listen({ fd: Number(process.argv[1]) }, () =>
   process.send({ port: server.address().port }, server, () => process.exit()));`;
 
-/** Processor → number of `recvmsg`. Newer processors share the number of Linux's generic table. */
+/** Architecture → syscall number of `recvmsg`. Newer architectures use Linux's generic table. */
 const recvmsgNumbers: Readonly<Record<string, number>> = { x64: 47, ia32: 372, arm: 297, ppc64: 342, s390x: 372 };
 const genericRecvmsgNumber = 212;
 
@@ -65,7 +66,7 @@ export async function openTransparentDatagrams(
   const { stdin, stdout } = child;
   assert(stdin !== null && stdout !== null, 'the pipes that were asked for are there');
   const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
-  // The program has ended with its world, and nobody is left to get an answer.
+  // The program exited with the namespaces, so nobody is left to receive a reply.
   stdin.on('error', () => stdin.destroy());
   const lines = createInterface({ input: stdout });
   const [port] = await unlessEnded(child, once(lines, 'line') as Promise<[string]>);
@@ -95,7 +96,7 @@ function startPerl(namespaces: ClusterNamespaces, args: readonly string[], stdio
   });
 }
 
-/** @throws OperatingError `EGRESS_FAILED` with the child's complaint, when the child ends before it is ready */
+/** @throws OperatingError `EGRESS_FAILED` with the child's stderr, if the child exits before it is ready */
 async function unlessEnded<T extends object>(child: ChildProcess, ready: Promise<T>): Promise<T> {
   const complaint = child.stderr ? text(child.stderr) : Promise.resolve('');
   const found = await Promise.race([ready, once(child, 'close').then(() => undefined)]);

@@ -1,7 +1,6 @@
 /**
- * The node's addresses for pods. An address is never handed out while a sandbox holds it, and the search goes on after
- * the last one handed out (the cursor is on disk), so that a proxy with an old view reaches no pod instead of the wrong
- * pod.
+ * Allocates pod IPs on a node. An IP is never reused while a sandbox holds it, and allocation continues after the last
+ * one (the cursor is on disk), so that a proxy with stale endpoints reaches no pod rather than the wrong one.
  */
 import { OperatingError, assert, ipv4Text, isRecord, parseIpv4Range } from '@flotilla/base';
 import { readJson, writeJson } from '@flotilla/linux';
@@ -15,7 +14,7 @@ export interface AddressRange {
 export interface AddressPool {
   /** @throws OperatingError `ADDRESSES_EXHAUSTED` */
   allocate(): string;
-  /** Marks an address as held, at start. One outside the range is allowed: the range may have changed. */
+  /** Reserves an address at startup. It may lie outside the CIDR, which may have changed. */
   hold(address: string): void;
   release(address: string): void;
 }

@@ -1,4 +1,4 @@
-/** The cgroup (v2) of one container, by which the kernel keeps the container's limits. It exists from the container's start to its end. */
+/** A container's cgroup (v2), which enforces its resource limits. It exists from the container's start to its exit. */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
@@ -6,23 +6,23 @@ import type { LinuxContainerResources } from '@flotilla/cri';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
-  /** False: the cgroup lacks the memory controller, and the container must be measured. */
+  /** False if the cgroup lacks the memory controller, so that memory usage must be polled. */
   readonly limitsMemory: boolean;
-  /** Makes the cgroup if it is absent, and sets its limits. */
+  /** Creates the cgroup if needed, and sets its limits. */
   limit(resources: LinuxContainerResources): void;
-  /** The same program, which moves into the cgroup before it does anything else. */
+  /** Wraps a program so that it joins the cgroup before it does anything else. */
   enter(program: Program): Program;
-  /** Whether the kernel has ended a process of the container for lack of memory. */
+  /** True if the kernel has OOM-killed a process of the container. */
   ranOutOfMemory(): boolean;
   /** Kills the processes that are left. @returns false while the cgroup is still there */
   remove(): boolean;
 }
 
-/** The kernel refuses a smaller quota. Microseconds. */
+/** The kernel's minimum CFS quota, in microseconds. */
 const leastQuota = 1000;
 const mostShares = 262_144;
 
-/** The controllers that the cgroups in a cgroup have. */
+/** The controllers that are enabled for a cgroup's children. */
 export function controllersBelow(parent: string): readonly string[] {
   return readIfThere(join(parent, 'cgroup.subtree_control')).trim().split(' ');
 }
@@ -51,14 +51,14 @@ export function containerCgroup({ parent, id }: { readonly parent: string; reado
         rmdirSync(path);
         return true;
       } catch (error) {
-        // Waiting helps only while processes end. In every other case the cgroup is gone, or goes with its world.
+        // Retrying helps only while processes are exiting. Otherwise the cgroup is gone, or goes with the cluster's.
         return codeOf(error) !== 'EBUSY';
       }
     },
   };
 }
 
-/** As in Kubernetes, a container has no swap, and all its processes end together when memory runs out. */
+/** As in Kubernetes, a container has no swap, and an OOM kills all its processes. */
 function settingsOf(resources: LinuxContainerResources): Readonly<Record<string, string>> {
   const {
     memory_limit_in_bytes: bytes = 0,

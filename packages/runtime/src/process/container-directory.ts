@@ -1,6 +1,6 @@
 /**
- * A container's own directory, `root`: where its process starts and what it sees its volumes in. There is no mount namespace, so
- * a mount at `/app` is the link `root/app`, and a working directory below it is taken from there.
+ * A container's `root` directory, where its process starts and finds its volumes. There is no mount namespace, so a
+ * mount at `/app` is the symlink `root/app`, and a working directory below it is resolved from there.
  */
 import { existsSync, mkdirSync, statSync, symlinkSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
@@ -8,7 +8,10 @@ import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
 
-/** Makes `root` with a link for each mount; may be repeated. @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Creates `root` with a symlink for each mount. Idempotent.
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
 export function prepareRoot(root: string, mounts: readonly Mount[]): void {
   mkdirSync(root, { recursive: true });
   for (const { container_path: containerPath, host_path: hostPath } of mounts) {

@@ -1,6 +1,6 @@
 /**
- * The standard input of a container: a named pipe in the container's folder, so that clients can attach to it, also after a restart of the
- * kubelet. It never ends by itself. With `stdinOnce`, it ends when the first attached client leaves.
+ * A container's stdin: a FIFO in its directory, so that clients can attach even after a kubelet restart. It never
+ * reaches EOF, except with `stdinOnce` when the first attached client disconnects.
  */
 import { closeSync, constants, existsSync, openSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -11,24 +11,27 @@ import { runProgramSync } from '@flotilla/base/child-process';
 import type { ContainerConfig } from '@flotilla/cri';
 
 export interface ContainerInput {
-  /** The input of the program; the caller closes it after the start. */
+  /** The program's stdin. The caller closes it after the spawn. */
   readonly fd: number;
   /** Ends the input after all other writers have closed it. */
   end(): void;
 }
 
-/** Undefined for a container that reads nothing. @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Undefined for a container without stdin.
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
 export function openContainerInput(
   directory: string,
   { stdin = false, stdin_once: isOnce = false, tty = false }: ContainerConfig,
 ): ContainerInput | undefined {
-  // A program with a terminal would see the end of its input if there were no pipe.
+  // Without a pipe, a program with a terminal would read EOF.
   if (!stdin && !tty) return undefined;
   const path = pathIn(directory);
   if (!existsSync(path) && runProgramSync(['mkfifo', '-m', '600', path]).code !== 0) {
     throw new OperatingError('INVALID_CONTAINER', 'the standard input cannot be made: mkfifo failed');
   }
-  // A reader that also holds the pipe open for writing never sees its end.
+  // A reader that also holds the pipe open for writing never reads EOF.
   const holder = openSync(path, 'r+');
   if (!stdin || !isOnce) return { fd: holder, end: () => undefined };
   let isHeld = true;
@@ -41,7 +44,7 @@ export function openContainerInput(
   };
 }
 
-/** Undefined when the program reads nothing, or no more. */
+/** Undefined if the container has no stdin, or has closed it. */
 export function writeToContainer(directory: string): Writable | undefined {
   const path = pathIn(directory);
   if (!existsSync(path)) return undefined;

@@ -37,7 +37,7 @@ export interface ContainerSurroundings {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: OutputLimits;
-  /** The container's folder: record, raw output, root. */
+  /** The container's directory: record, raw output, root. */
   readonly directory: string;
   /** Value of the marker variable in the environment of all its processes. */
   readonly marker: string;
@@ -51,7 +51,7 @@ export interface ContainerSurroundings {
   changed(container: ContainerProcess, change: 'started' | 'stopped'): void;
 }
 
-/** The exit of a process that ended while no kubelet watched it, in the words of Kubernetes' kubelet. */
+/** The exit status of a process that exited while no kubelet was watching, as Kubernetes reports it. */
 const unwatchedExit: ContainerExit = {
   exitCode: 137,
   reason: 'ContainerStatusUnknown',
@@ -62,7 +62,7 @@ const outOfMemoryExit: ContainerExit = { exitCode: 137, reason: 'OOMKilled', mes
 
 /** How often an adopted process is polled. It is not our child, so its exit causes no event. */
 const adoptedPollMs = 200;
-/** SIGKILL works at once unless the kernel holds the process (a dead network disk). */
+/** SIGKILL takes effect at once, unless the process is stuck in the kernel (e.g. on a dead network file system). */
 const killTimeoutMs = 10_000;
 
 export class ContainerProcess {
@@ -75,7 +75,7 @@ export class ContainerProcess {
   #input: ContainerInput | undefined;
   #poll: Timer | undefined;
   #memory: Timer | undefined;
-  /** Why the runtime itself ended the container. */
+  /** Why the runtime itself killed the container. */
   #ending: ContainerExit | undefined;
   #kill: { readonly atMs: number; readonly timer: Timer } | undefined;
   readonly #closed = new AbortController();
@@ -98,7 +98,10 @@ export class ContainerProcess {
     return resolve(this.#surroundings.pod.config.log_directory, this.#record.config.log_path);
   }
 
-  /** How a command beside the running container is started. @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER` */
+  /**
+   * The program that execs a command in the running container.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER`
+   */
   programBeside(command: Command): Program {
     const { isolation, cgroup } = this.#surroundings;
     const program = isolation.programBeside(this.#place, command, this.leader);
@@ -112,22 +115,25 @@ export class ContainerProcess {
     throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${id} does not run`);
   }
 
-  /** Resolves when none of its processes runs and its log is whole. */
+  /** Resolves when all its processes have exited and its log is complete. */
   get ended(): Promise<void> {
     return this.#ended;
   }
 
-  /** Passes on the container's output from now on. @returns a function that stops it */
+  /**
+   * Streams the container's output from now on.
+   * @returns a function that unsubscribes
+   */
   follow(receive: OutputFollower): () => void {
     return this.#collector?.follow(receive) ?? (() => undefined);
   }
 
-  /** Its standard input; undefined when it reads nothing. */
+  /** The container's stdin, if it has one. */
   write(): Writable | undefined {
     return writeToContainer(this.#surroundings.directory);
   }
 
-  /** Ends the container's input: when the container ends, or with `stdinOnce` when its one client's input ends. */
+  /** Closes stdin: when the container exits, or with `stdinOnce` when its client's input ends. */
   endInput(): void {
     this.#input?.end();
   }
@@ -147,7 +153,7 @@ export class ContainerProcess {
     }
   }
 
-  /** Takes over the process that an earlier kubelet started; without one the container has ended unwatched. */
+  /** Adopts the process that an earlier kubelet started. Without one, the container exited unobserved. */
   adopt(leader: ProcessIdentity | undefined): void {
     const { phase } = this.#record;
     assert(phase.state === 'starting' || phase.state === 'running', 'only a started container is adopted');
@@ -198,7 +204,7 @@ export class ContainerProcess {
     this.#limitMemory(leader);
   }
 
-  /** Output that came faster than it could be logged. */
+  /** Bytes of output that were dropped because they came faster than they could be logged. */
   get droppedBytes(): number {
     return this.#collector?.droppedBytes ?? 0;
   }
@@ -388,16 +394,19 @@ function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerEx
   return { exitCode, reason: exitCode === 0 ? 'Completed' : 'Error', message: '' };
 }
 
-/** More than any message that explains something. */
+/** Far more than any useful error message. */
 const reportMaxBytes = 64 << 10;
 
-/** Resolves when the program begins. @throws OperatingError `INVALID_CONTAINER` with the report of what went wrong */
+/**
+ * Reads the report of a container's setup (see `Program.reportsStart`), and resolves when its program starts.
+ * @throws OperatingError `INVALID_CONTAINER` with the reported error
+ */
 async function programBegan(report: Readable | Writable | null | undefined): Promise<void> {
   assert(report instanceof Readable, 'file descriptor 3 is a pipe');
   let text = '';
   for await (const chunk of report as AsyncIterable<Buffer>) {
     text += chunk.toString();
-    // Leaving the loop closes the pipe, which processes of the container's own hold open as long as they run.
+    // Leaving the loop closes the pipe, which the container's processes hold open as long as they run.
     if (text.endsWith('\0')) return;
     if (text.length > reportMaxBytes) break;
   }

@@ -1,7 +1,7 @@
 /**
- * The process runtime's records of its sandboxes and containers, on disk: a kubelet that starts finds every process that an earlier
- * one began. The record `starting` is written before the process exists, `running` in the turn of its spawn; between the two the
- * marker in the process's environment names it.
+ * On-disk records of sandboxes and containers, by which a restarted kubelet finds every process that an earlier one
+ * started. `starting` is written before the spawn and `running` in the same turn as the spawn. In between, the marker
+ * in the process's environment identifies it.
  */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,19 +42,19 @@ export interface SandboxRecord {
   readonly address: string;
   /** Addresses of other IP families. Default: none. */
   readonly furtherAddresses?: readonly string[];
-  /** False for a sandbox in the host's network: the address is the node's own. */
+  /** False for a `hostNetwork` sandbox, whose address is the node's. */
   readonly ownAddress: boolean;
-  /** `stopped` takes no new containers; `released` has given its address back. */
+  /** `stopped` accepts no new containers; `released` has freed its IP. */
   readonly state: 'ready' | 'stopped' | 'released';
   /** The epoch of the `Isolation` that opened the sandbox. */
   readonly epoch: string;
 }
 
-/** Each record has its own folder with a JSON file. */
+/** Each record is a JSON file in a directory of its own. */
 export interface RecordStore<T extends { readonly id: string }> {
   directoryOf(id: string): string;
   write(record: T): void;
-  /** All records that are readable; `damaged` names the folders that hold none. */
+  /** All readable records. `damaged` lists the directories without one. */
   readAll(): { readonly records: readonly T[]; readonly damaged: readonly string[] };
 }
 
@@ -82,7 +82,7 @@ export function openRecordStore<T extends { readonly id: string }>(
   };
 }
 
-/** The shape of the record only: the file is our own. */
+/** Checks only the shape, because we wrote the file. */
 export function isContainerRecord(value: unknown): value is ContainerRecord {
   return (
     isRecord(value) && typeof value['sandboxId'] === 'string' && isRecord(value['config']) && isRecord(value['phase'])

@@ -33,7 +33,7 @@ export function describeContainer({ id, sandboxId, config, createdAtMs, phase }:
     pod_sandbox_id: sandboxId,
     metadata,
     image,
-    // An image without a digest is only a name that the pod gave to the machine's programs.
+    // An image without a digest is only a name: the container runs host programs.
     image_ref: image.image.startsWith('sha256:') ? image.image : '',
     state: containerStates[phase.state],
     created_at: nanoseconds(createdAtMs),

@@ -17,7 +17,7 @@ const preloadPath = fileURLToPath(new URL('./bind-pod-address.cjs', import.meta.
 export interface ProcessEnvironment {
   readonly envs: readonly KeyValue[];
   readonly marker: string;
-  /** The pod's own address, or undefined in the host's network. */
+  /** The pod IP, or undefined for a `hostNetwork` pod. */
   readonly address: string | undefined;
   readonly hostname: string;
   /** The container's own directory. */
@@ -29,7 +29,7 @@ export function processEnvironment({ envs, marker, address, hostname, home }: Pr
   for (const name of passedOn) {
     if (process.env[name] !== undefined) environment[name] = process.env[name];
   }
-  // Programs for Node run wherever the kubelet does, however it was installed.
+  // Node programs run wherever the kubelet does, however Node was installed.
   environment['PATH'] = [environment['PATH'], dirname(process.execPath)].filter(Boolean).join(delimiter);
   Object.assign(environment, { HOME: home, USER: userName(), HOSTNAME: hostname, CONTAINER_ROOT: home });
   if (address !== undefined) environment['POD_IP'] = address;
@@ -39,7 +39,7 @@ export function processEnvironment({ envs, marker, address, hostname, home }: Pr
   return environment;
 }
 
-/** Node splits NODE_OPTIONS at blanks; a quoted part may hold them, with backslashes doubled. */
+/** Node splits NODE_OPTIONS at spaces. A quoted part may contain them, with backslashes doubled. */
 function withPreload(options: string | undefined): string {
   const quoted = preloadPath.replaceAll('\\', '\\\\').replaceAll('"', '\\"');
   const preload = `--require "${quoted}"`;

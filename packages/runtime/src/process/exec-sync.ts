@@ -1,11 +1,14 @@
-/** Runs a command beside a container: started as the container's own process is, marker included, so that it ends with the container. */
+/**
+ * Runs a command in a container. It is started like the container's own process, marker included, so it dies with the
+ * container.
+ */
 import { OperatingError, messageOf, type Clock, type Timer } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { ExecSyncResponse } from '@flotilla/cri';
 import { exitCodeOfSignal, sendSignal } from '@flotilla/linux';
 import type { Program } from './isolation.ts';
 
-/** The standard's own bound of one stream, bytes; what comes after it is dropped. */
+/** CRI's limit for each stream, in bytes. The rest is dropped. */
 const outputMaxBytes = 16 << 20;
 const lastWordsMs = 1000;
 
@@ -52,7 +55,7 @@ export function execSync({ cmd, program, timeoutMs, clock, signal }: ExecOptions
       release();
       reject(new OperatingError('EXEC_FAILED', messageOf(error), { cause: error }));
     });
-    // A command may leave a child behind that keeps the pipes open: they get a moment to deliver what they hold.
+    // A child that the command left behind may keep the pipes open, so they get only a moment to drain.
     child.once('exit', () => {
       release();
       lastWords = clock.after(lastWordsMs, () => {

@@ -1,7 +1,6 @@
 /**
- * Ends the containers of a runtime whose process was killed. A small program, the _guard_, reads a pipe that only that
- * process holds open. A line on the pipe means a clean shutdown. The end of the pipe without a line means that the
- * process died.
+ * Kills a runtime's containers when its process is killed. A small program, the _guard_, reads a pipe that only that
+ * process holds open. A line on the pipe means a clean shutdown; EOF without a line means that the process died.
  */
 import { once } from 'node:events';
 import { markHandled } from '@flotilla/base';
@@ -10,7 +9,7 @@ import { toolEnvironment } from '@flotilla/linux';
 import { markerVariable } from './environment.ts';
 
 export interface Guard {
-  /** Lets the containers run on. Resolves when the guard is gone. */
+  /** Leaves the containers running. Resolves when the guard has exited. */
   leave(): Promise<void>;
 }
 
@@ -26,7 +25,7 @@ while files=$(grep -lzs "^$1" /proc/[0-9]*/environ); [ -n "$files" ]; do
   done
 done`;
 
-/** @param markerPrefix what the markers of all containers begin with */
+/** @param markerPrefix the common prefix of all containers' markers */
 export function startGuard(markerPrefix: string): Guard {
   const child = spawn('sh', ['-c', program, 'sh', `${markerVariable}=${markerPrefix}`], {
     env: toolEnvironment(),

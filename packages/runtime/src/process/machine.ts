@@ -1,4 +1,4 @@
-/** Containers on the machine as it is: its files, its network, and on Linux an address in 127.0.0.0/8 for each pod. */
+/** No isolation: containers use the host's files and network. On Linux each pod gets an address in 127.0.0.0/8. */
 import { chownSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -11,9 +11,9 @@ import type { Command, ContainerPlace, Isolation, Launch, Program } from './isol
 import { onTerminal, terminalType } from './terminal.ts';
 
 export interface MachineOptions {
-  /** Addresses of the pods; undefined where pods share the host's. */
+  /** Pod IPs. Undefined if pods share the host's address. */
   readonly addresses: AddressPool | undefined;
-  /** Address of the node: that of pods in the host's network. */
+  /** The IP of the node and of `hostNetwork` pods. */
   readonly hostAddress: string;
 }
 
@@ -70,7 +70,7 @@ function rootOf({ directory }: ContainerPlace): string {
   return join(directory, 'root');
 }
 
-/** How each process of a container is started, its first one and the commands beside it. */
+/** The spawn options of a container's init process and of its execs. */
 function launchOf(place: ContainerPlace): Launch {
   const { config, marker, pod } = place;
   const root = rootOf(place);

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '@flotilla/base';
 import { descendantsOf, processUsage } from '@flotilla/linux';
 
 export interface MemoryLimit {
-  /** The container's first process: what descends from it counts. */
+  /** The container's first process. Its descendants count too. */
   readonly leader: number;
   readonly limitBytes: number;
   readonly clock: Clock;
@@ -36,7 +36,7 @@ function proportionalBytes(pid: number): number {
     const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
     return Number(/^Pss:\s+(\d+) kB$/m.exec(text)?.[1] ?? 0) * 1024;
   } catch {
-    // The process has ended, or now belongs to another user.
+    // The process has exited, or now belongs to another user.
     return processUsage(pid)?.residentBytes ?? 0;
   }
 }

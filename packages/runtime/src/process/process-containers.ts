@@ -71,9 +71,9 @@ export interface ProcessContainersOptions {
 export interface RunningContainer {
   readonly record: ContainerRecord;
   readonly pod: PodSandboxMetadata;
-  /** The pod has an address of its own. */
+  /** True if the pod has its own IP. */
   readonly ownAddress: boolean;
-  /** Output that came faster than it could be logged. */
+  /** Bytes of output that were dropped because they came faster than they could be logged. */
   readonly droppedBytes: number;
 }
 
@@ -82,7 +82,7 @@ interface Sandbox {
   readonly containers: Set<ContainerProcess>;
 }
 
-/** Events that may wait for one reader. */
+/** Capacity of each reader's event queue. */
 const eventQueueCapacity = 4096;
 
 export class ProcessContainers implements RuntimeService {
@@ -125,7 +125,7 @@ export class ProcessContainers implements RuntimeService {
       throw new OperatingError('RUNTIME_HANDLER_UNKNOWN', message);
     }
     const id = drawId();
-    // A folder without a record tells the next runtime that this one was killed while it opened the sandbox.
+    // A directory without a record tells the next runtime that this one was killed while creating the sandbox.
     const directory = this.#sandboxStore.directoryOf(id);
     mkdirSync(directory);
     const place = await isolation
@@ -152,7 +152,7 @@ export class ProcessContainers implements RuntimeService {
       this.#sandboxStore.write(sandbox.record);
     }
     await Promise.all([...sandbox.containers].map((container) => container.stop({ timeoutMs: 0 })));
-    // Nothing runs at the address any more; another call may have said so first.
+    // Nothing uses the IP any more. A concurrent call may have released it first.
     if (sandbox.record.state === 'released') return;
     sandbox.record = { ...sandbox.record, state: 'released' };
     this.#sandboxStore.write(sandbox.record);
@@ -288,7 +288,7 @@ export class ProcessContainers implements RuntimeService {
     return this.#container(id);
   }
 
-  /** Holds the files that a container wrote, volumes aside. */
+  /** The directory of the files that a container wrote outside its volumes. */
   directoryOf(id: string): string {
     return this.#containerStore.directoryOf(id);
   }
@@ -340,7 +340,7 @@ export class ProcessContainers implements RuntimeService {
     });
   }
 
-  /** Each marked process belongs to a container that runs or just started; all others are ended here and now. */
+  /** Each marked process must belong to a running or starting container. All others are killed. */
   #restoreContainers(): void {
     const marked = this.#findMarked();
     const { records, damaged } = this.#containerStore.readAll();

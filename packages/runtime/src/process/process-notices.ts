@@ -1,4 +1,4 @@
-/** Looks at the pods' processes every few seconds, and yields what their owners should know, each thing once. */
+/** Polls the pods' processes every few seconds, and yields each finding once. */
 import { sleep, type Clock } from '@flotilla/base';
 import type { RuntimeNotice } from '@flotilla/cri';
 import { wildcardListeners } from '@flotilla/linux';
@@ -15,9 +15,9 @@ const longestPauseMs = 60_000;
 export interface NoticesOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Pods listen on the machine's ports, where one that listens on all addresses is in the way of others. */
+  /** Pods share the host's ports, so a wildcard listener blocks the port for the others. */
   readonly portsAreShared: boolean;
-  /** The kernel keeps the containers' limits of processor time. */
+  /** True if the kernel enforces CPU limits. */
   readonly limitsCpu: boolean;
 }
 
@@ -39,7 +39,7 @@ export async function* processNotices(
   }
 }
 
-/** Findings by subject: the same thing has the same key at the next look. */
+/** Findings by key. A finding keeps its key from one poll to the next. */
 type Findings = Iterable<readonly [string, RuntimeNotice]>;
 
 /**
@@ -48,7 +48,7 @@ type Findings = Iterable<readonly [string, RuntimeNotice]>;
 class ListenersOnAllAddresses {
   readonly #containers: ProcessContainers;
   readonly #clock: Clock;
-  /** Markers of the containers that were looked at. */
+  /** Markers of the containers that were checked. */
   #markers = '';
   #pauseMs = 0;
   #dueMs = 0;
@@ -59,7 +59,7 @@ class ListenersOnAllAddresses {
     this.#clock = clock;
   }
 
-  /** Returns the findings of the last look, or of a new look if one is due. */
+  /** Returns the findings of the last check, after running a new one if it is due. */
   look(): Findings {
     const nowMs = this.#clock.monotonicMs();
     const running = new Map([...this.#containers.running()].filter(([, { ownAddress }]) => ownAddress));

@@ -1,6 +1,7 @@
 /**
- * The process runtime: containers as plain processes, on Linux and macOS, without root and without images. Nothing is isolated and limits
- * are not enforced: it runs programs that are trusted with the kubelet's own user. What it does not do: see the package's README.
+ * The process runtime: containers as plain processes, on Linux and macOS, without root and without images. Nothing is
+ * isolated and CPU limits are not enforced, so it is for programs that are trusted with the kubelet's own user. The
+ * package's README lists its limitations.
  */
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
@@ -17,15 +18,21 @@ import { processStats } from './process-stats.ts';
 import { processStreaming } from './process-streaming.ts';
 
 export interface ProcessRuntimeOptions {
-  /** Everything the runtime keeps, logs aside. */
+  /** The runtime's state directory. Logs are kept elsewhere. */
   readonly directory: string;
-  /** The node whose containers these are. */
+  /** The node that owns the containers. */
   readonly owner: DirectoryOwner;
-  /** Range of the pods' addresses in 127.0.0.0/8, e.g. `127.20.1.0/24`. Without one, and outside of Linux, pods share the host's address. */
+  /**
+   * A CIDR within 127.0.0.0/8, e.g. `127.20.1.0/24`. Without one, and on systems other than Linux, pods share the
+   * host's address.
+   */
   readonly podCidr: string | undefined;
-  /** Address of the node: that of pods in the host's network. */
+  /** The IP of the node and of `hostNetwork` pods. */
   readonly hostAddress: string;
-  /** Whether the containers end when this process is killed (on Linux). Default: they run on, and the next runtime adopts them. */
+  /**
+   * Kills the containers if this process is killed (Linux only). Default: they keep running, and the next runtime
+   * adopts them.
+   */
   readonly endsWhenKilled?: boolean;
   readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
@@ -33,7 +40,7 @@ export interface ProcessRuntimeOptions {
 }
 
 /**
- * Adopts or ends every process that an earlier runtime on the directory started.
+ * Opens the process runtime, and adopts or kills every process that an earlier one started with the same directory.
  * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NOT_SUPPORTED`
  */
 export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime {

@@ -1,6 +1,6 @@
 /**
- * The usage of the processes of containers, from /proc: a container's processes are those that carry its marker. Processor time of a process
- * that ended counts once its parent has waited for it. Elsewhere than on Linux nothing is known.
+ * Container resource usage from /proc, on Linux only. A container's processes are those that carry its marker. The CPU
+ * time of an exited process counts once its parent has reaped it.
  */
 import type { Clock } from '@flotilla/base';
 import type { ContainerFilter, ContainerStats, StatsService } from '@flotilla/cri';
@@ -19,7 +19,7 @@ interface Usage {
 
 export interface ProcessStatsOptions {
   readonly clock: Clock;
-  /** False: pods share the machine's network, whose counters say nothing about a single pod. */
+  /** False if pods share the host network, whose counters say nothing about a single pod. */
   readonly podsHaveNetworks: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Connections to the programs of containers that are processes of this machine. */
+/** Exec, attach and port forwarding for containers that are host processes. */
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
 import { type Clock, OperatingError, markHandled, messageOf } from '@flotilla/base';
@@ -34,7 +34,7 @@ interface Visit {
   readonly clock: Clock;
 }
 
-/** The most bytes of output that wait for a slow client; output beyond that is not sent. */
+/** The most output that is buffered for a slow client, in bytes. The rest is dropped. */
 const unreadMaxBytes = 4 << 20;
 
 function connectContainer(container: ContainerProcess, { stdin, clock }: Visit): ConnectedProgram {
@@ -76,7 +76,7 @@ function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
 }
 
-/** After a command has ended, the output of its children is awaited until they write nothing for this long. */
+/** After a command exits, its children's output is read until they have been silent for this long. */
 const silenceMs = 1000;
 
 function connectCommand(
@@ -115,7 +115,7 @@ function connectCommand(
   };
 }
 
-/** The exit code, when all output has been passed on. A command may leave children behind that keep its output open. */
+/** Resolves with the exit code once all output is delivered. A command may leave children that keep its output open. */
 function exitOf(child: ChildProcess, clock: Clock): Promise<number> {
   return new Promise((resolve, reject) => {
     child.once('error', (error) => reject(new OperatingError('EXEC_FAILED', messageOf(error), { cause: error })));

@@ -1,4 +1,4 @@
-/** Terminals for programs, made by the machine's `script`: Node has none of its own. */
+/** Allocates pseudo-terminals with the host's `script`, because Node cannot. */
 import { readlinkSync } from 'node:fs';
 import { sleep, type Clock } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
@@ -12,7 +12,7 @@ export function onTerminal(words: readonly string[]): readonly string[] {
   return ['script', '--quiet', '--flush', '--return', '--echo', 'always', '--command', command, '/dev/null'];
 }
 
-/** For a program on a terminal that brings no TERM: that of container runtimes. */
+/** The default TERM, as in other container runtimes. */
 export const terminalType = 'xterm';
 
 function quote(word: string): string {
@@ -23,7 +23,7 @@ const lookMs = 20;
 /** The longest wait for a terminal. Normally it appears at once, or never. */
 const patienceMs = 5_000;
 
-/** Tells the terminal below process `pid` its size, as soon as there is one. The kernel tells the program. */
+/** Sets the window size of the terminal below process `pid`, as soon as there is one. The kernel sends SIGWINCH. */
 export async function resizeTerminal(
   pid: number,
   { width, height }: TerminalSize,
@@ -37,7 +37,7 @@ export async function resizeTerminal(
     if (terminal !== undefined) {
       const size = ['rows', String(height), 'cols', String(width)];
       const child = spawn('stty', ['-F', terminal, ...size], { env: toolEnvironment(), stdio: 'ignore' });
-      // A terminal that has just ended needs no size.
+      // A terminal that has just closed needs no size.
       child.on('error', () => undefined);
       return;
     }
@@ -49,7 +49,7 @@ function isTerminal(path: string): boolean {
   try {
     return /^\/dev\/pts\/\d+$/.test(readlinkSync(path));
   } catch {
-    // The process has ended.
+    // The process has exited.
     return false;
   }
 }

@@ -1,4 +1,6 @@
-/** Containers in namespaces of a world: each pod has a network with an address, each container files, processes and a host name. */
+/**
+ * Namespace isolation: each pod gets a network namespace and an IP, each container its own mounts, pids and hostname.
+ */
 import { existsSync, realpathSync } from 'node:fs';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { ContainerConfig, Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
@@ -30,22 +32,22 @@ import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses
 export interface IsolationOptions {
   readonly namespaces: ClusterNamespaces;
   readonly links: PodLinks;
-  /** The node's own addresses in the world: those of pods in its network. */
+  /** The node's IPs, which `hostNetwork` pods use. */
   readonly nodeAddresses: readonly [string, ...string[]];
   readonly users: UserNamespace;
   readonly images: Images;
-  /** The directory of the programs that start the programs of images. */
+  /** The directory of the starter programs (`container/starter.ts`). */
   readonly starter: string;
-  /** The paths of the machine that no container may see. */
+  /** Host paths that no container may see. */
   readonly privatePaths: readonly string[];
-  /** Takes a notice that the owner of a pod should read. */
+  /** Reports a notice, which becomes an event on the pod. */
   tell(notice: RuntimeNotice): void;
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
   const { namespaces, links, nodeAddresses, images, starter, tell } = options;
   const { hasOtherUsers } = options.users;
-  /** The sandboxes whose owners were already warned that there is only one user. */
+  /** Sandboxes that were already warned that only one uid is mapped. */
   const warned = new Set<string>();
   const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
@@ -105,7 +107,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const ipc = sharesIpc(place.pod.config) ? [enterPodIpc(namespaces, place.pod.id)] : [];
       const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
       const shared = processesOf(place);
-      // The last of several such arguments counts.
+      // If an `nsenter` flag is repeated, the last one wins.
       const doorway = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
       return firstProgram({ ...place, covered: pathsToCover(options.privatePaths) }, doorway);
     },
@@ -120,8 +122,8 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
     cgroupOf: (id) =>
       namespaces.cgroup === undefined ? undefined : containerCgroup({ parent: namespaces.cgroup, id }),
     signal(leader, signal) {
-      // As in containerd, only the first program gets the signal. When it ends, the kernel ends the container's other
-      // processes. Only then do the programs end that started it and wait for its exit code.
+      // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other
+      // processes. Only then do the wrappers exit that wait for its exit code.
       const first = initOfNamespace(leader);
       if (first !== undefined) sendSignal(first, signal);
       else if (signal === 'SIGKILL') signalGroup(leader, signal);
@@ -129,7 +131,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
   };
 }
 
-/** The namespaces, beside the network, that are the pod's and not each container's. */
+/** The namespaces, other than the network, that the pod's containers share. */
 function sharedBy(config: PodSandboxConfig) {
   return [
     ...(sharesProcesses(config) ? [{ open: openPodProcesses, close: closePodProcesses }] : []),
@@ -156,7 +158,7 @@ function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): R
   return { pod, type: 'Warning', reason: 'MountNotShared', message };
 }
 
-/** Many images start as root and become another user, as those of nginx and of databases do. Nothing in them says so beforehand. */
+/** Many images, such as nginx and databases, start as root and switch user. Their config does not reveal that. */
 function oneUserNotice(pod: PodSandboxMetadata, container: string): RuntimeNotice {
   const message = `container ${container} can't change its user, and fails if its image wants that: ${subordinateIdsRemedy()}`;
   return { pod, type: 'Warning', reason: 'OnlyOneUser', message };

@@ -1,6 +1,6 @@
 /**
- * The sandbox runtime: pods with a network, files, processes and a host name of their own, for every user of a Linux machine, without a
- * container engine. Containers run the machine's own programs. The pods end with their world, whose owner is the caller.
+ * The sandbox runtime: rootless pods with their own network, mounts, pids and hostname, on Linux, without a container
+ * engine. Containers run an image or the host's programs. Pods die with the cluster namespaces, which the caller owns.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,24 +33,26 @@ import { openNodeNetwork } from './pod/pod-network.ts';
 
 export interface SandboxRuntimeOptions {
   readonly namespaces: ClusterNamespaces;
-  /** Everything the runtime keeps, logs aside. */
+  /** The runtime's state directory. Logs are kept elsewhere. */
   readonly directory: string;
-  /** The node whose containers these are. */
+  /** The node that owns the containers. */
   readonly owner: DirectoryOwner;
-  /** Range of the pods' addresses, e.g. `10.244.1.0/24`. The first one is the node's, unless the node has the machine's network. */
+  /** E.g. `10.244.1.0/24`. Its first address is the node's, unless the node uses the host network. */
   readonly podCidr: string;
-  /** Address of pods in the node's network. Default: that of the router. */
+  /** The IP of `hostNetwork` pods. Default: the first address of `podCidr`. */
   readonly nodeAddress?: string;
-  /** The IPv6 range and address, in a dual-stack cluster. Pods then have an address of each family. */
+  /** The IPv6 pod CIDR and node address, in a dual-stack cluster. Pods then get an IP of each family. */
   readonly ipv6?: NodeIpv6 | undefined;
-  /** Plugins that connect the pods and give them addresses; for a world with the machine's network. Default: the runtime does both. */
+  /** CNI plugins for pod networking and IPAM; needs the host network. Default: the runtime does both. */
   readonly cni?: CniSettings | undefined;
-  /** Directory of the images; other nodes of the machine may share it. Default: the image directory of this process's user. */
+  /** The image store, which other nodes on this machine may share. Default: the current user's image directory. */
   readonly imageDirectory?: string | undefined;
   readonly registries?: RegistrySettings | undefined;
-  /** Socket in the file system of a proxy that leads to registries. Default: registries are reached directly. */
+  /** Unix socket of a CONNECT proxy for image pulls. Default: registries are reached directly. */
   readonly registryProxy?: string | undefined;
-  /** Files and directories that containers must not see, even below /usr or /opt. The home, `directory` and the images are private anyway. */
+  /**
+   * Paths to mask in containers, even below /usr or /opt. The home, `directory` and the image store are always masked.
+   */
   readonly privatePaths?: readonly string[];
   readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
@@ -58,7 +60,8 @@ export interface SandboxRuntimeOptions {
 }
 
 /**
- * Adopts every container that an earlier runtime on the directory started in this world.
+ * Opens the sandbox runtime, and adopts the containers that an earlier one started with the same directory and
+ * namespaces.
  * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NAMESPACE_COMMAND_FAILED`
  */
 export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promise<NodeRuntime> {
@@ -126,7 +129,10 @@ async function openLinks(options: SandboxRuntimeOptions, router: string): Promis
   return routedLinks(namespaces, { addresses, router, ipv6 });
 }
 
-/** A pod has the same place in both ranges: 10.244.1.7 goes with fd00:10:244:1::7. @param router number of the router's address of IPv4 */
+/**
+ * A pod has the same offset in both CIDRs: 10.244.1.7 pairs with fd00:10:244:1::7.
+ * @param router the router's IPv4 address as a number
+ */
 function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
   return {
     router: ipAddressIn(podCidr, 1),
@@ -134,13 +140,13 @@ function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
   };
 }
 
-/** Connects to pods from within their own network, where their programs may listen on the loopback address alone. */
+/** Connects to a pod from inside its network namespace, where a program may listen on loopback only. */
 function podDialer(namespaces: ClusterNamespaces, containers: RuntimeService): StreamingService['dialPod'] {
   return async ({ pod_sandbox_id: id, port }, options) => {
     const { status } = await containers.podSandboxStatus({ pod_sandbox_id: id });
     const { ip } = status.network;
-    // A program that listens at the pod's own address can be reached without a process in the pod's network.
-    // If that fails, the second attempt reports its own error.
+    // A program that listens on the pod IP is reachable without a helper in the pod's network namespace. If that fails,
+    // the second attempt reports its own error.
     const [direct] = await Promise.allSettled([namespaces.access.dial({ host: ip, port }, options)]);
     if (direct.status === 'fulfilled') return direct.value;
     const own = podNetwork(namespaces, id);

@@ -1,6 +1,5 @@
 /**
- * Checks whether this user can run sandboxed pods on this machine. It starts a trial pod, because no setting tells for
- * sure.
+ * Checks whether this user can run sandboxed pods on this machine. No sysctl is conclusive, so it starts a trial pod.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -12,21 +11,23 @@ import { missingPackages, registerCleanupHook } from '@flotilla/linux';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { openClusterNamespaces, type OwnedNamespaces } from '../namespaces/cluster-namespaces.ts';
 
-/** Why sandboxed pods do not work here. Both fields are sentences without a full stop. */
+/** Why the sandbox runtime does not work here. Both fields are sentences without a full stop. */
 export interface SandboxUnavailable {
   readonly works: false;
   readonly reason: string;
   readonly remedy: string;
 }
 
-/** Starts a world and a pod in it, and ends them; some 100 ms. Leaves nothing, also when this process is killed meanwhile. */
+/**
+ * Runs a trial pod in temporary namespaces; takes about 100 ms. Leaves nothing behind, even if this process is killed.
+ */
 export async function trySandbox(): Promise<{ readonly works: true } | SandboxUnavailable> {
   const trial = await tryClusterNamespaces();
   if (trial.works) await trial.namespaces.close();
   return trial.works ? { works: true } : trial;
 }
 
-/** A world in which a pod was started and ended, and nothing else happened yet; or why there is none. */
+/** Creates cluster namespaces and runs a trial pod in them. Returns the empty namespaces, or why they do not work. */
 export async function tryClusterNamespaces(): Promise<
   { readonly works: true; readonly namespaces: OwnedNamespaces } | SandboxUnavailable
 > {
@@ -56,7 +57,7 @@ async function openTestedNamespaces(): Promise<OwnedNamespaces> {
   }
 }
 
-/** The processes of the pod may write for a moment longer than their world's owner lives. */
+/** The pod's processes may keep writing for a moment after the owner of the namespaces has died. */
 const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
 
 async function startTrialPod(namespaces: OwnedNamespaces): Promise<void> {
@@ -97,26 +98,26 @@ async function runTrue(containers: RuntimeService, directory: string): Promise<v
   await containers.removePodSandbox({ pod_sandbox_id: id });
 }
 
-/** A setting of the kernel, by its path below /proc/sys; undefined where there is none. */
+/** Reads a sysctl by its path below /proc/sys. Returns undefined if it does not exist. */
 export type ReadSetting = (path: string) => string | undefined;
 
 const readSetting: ReadSetting = (path) => {
   try {
     return readFileSync(join('/proc/sys', path), 'utf8').trim();
   } catch {
-    // The kernel may lack the setting, or the system may hide it. Then it is not a known reason.
+    // The sysctl may be missing or hidden. Then it is not a known cause.
     return undefined;
   }
 };
 
-/** Settings that forbid user namespaces: path, the value that does, and the command that allows them. */
+/** Sysctls that forbid user namespaces: the path, the forbidding value, and the setting that allows them. */
 const forbidding = [
   ['kernel/apparmor_restrict_unprivileged_userns', '1', 'kernel.apparmor_restrict_unprivileged_userns=0'],
   ['kernel/unprivileged_userns_clone', '0', 'kernel.unprivileged_userns_clone=1'],
   ['user/max_user_namespaces', '0', 'user.max_user_namespaces=10000'],
 ] as const;
 
-/** Returns the remedy for a failed trial pod, found in the settings that are known to forbid it. */
+/** Returns the remedy for a failed trial pod, based on the sysctls that are known to forbid user namespaces. */
 export function remedyFor(read: ReadSetting): string {
   const found = forbidding.find(([path, value]) => read(path) === value);
   if (found) return `run: sudo sysctl -w ${found[2]}`;

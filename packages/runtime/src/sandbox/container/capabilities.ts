@@ -2,7 +2,7 @@
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
 
-/** Those that containerd gives by default. */
+/** containerd's default capabilities. */
 const defaults: readonly string[] = [
   'audit_write',
   'chown',
@@ -20,7 +20,7 @@ const defaults: readonly string[] = [
   'sys_chroot',
 ];
 
-/** Capabilities with which the machine's programs make an image the root directory and change to the container's user. */
+/** Capabilities that the host's programs need to chroot into the image and switch to the container's user. */
 const toEnter: readonly string[] = ['setgid', 'setpcap', 'setuid', 'sys_chroot'];
 
 /** Arguments of `setpriv`. */
@@ -51,9 +51,9 @@ export function rightsOf({ linux }: ContainerConfig): Rights {
   };
 }
 
-/** Kubernetes has them in capitals, with and without `CAP_`. */
+/** Kubernetes writes capabilities in upper case, with or without `CAP_`. */
 function plainName(name: string): string {
-  // The API server takes any text as a name, and the name becomes part of a script that runs with all rights.
+  // The API server accepts any string here, and the name ends up in a privileged script.
   if (!/^\w+$/.test(name)) throw new OperatingError('INVALID_CONTAINER', `"${name}" is not the name of a capability`);
   return name.toLowerCase().replace(/^cap_/, '');
 }

@@ -1,4 +1,4 @@
-/** The commands that start a container's first program in namespaces of its own, and others beside it. */
+/** Builds the commands that start a container's init process in new namespaces, and that exec into the container. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -20,14 +20,15 @@ const findProgram = readScript(new URL('./find-program.sh', import.meta.url));
 const mountVolumes = readScript(new URL('./mount-volumes.sh', import.meta.url));
 
 /**
- * The first child is the first process of the new PID namespace, and all others end with it. `unshare --fork` would
- * wait for it too, but forgets the exit code of a child that was killed. What the shell itself says of that child
- * ("Killed") is discarded. The first argument is a file for the exit code: a later kubelet is not the shell's parent,
- * and finds the code there.
+ * The first child is init of the new PID namespace. `unshare --fork` would wait for it too, but loses the exit code of
+ * a killed child. The shell's own "Killed" message is discarded. The first argument is a file for the exit code, where
+ * a restarted kubelet finds it although it is not the shell's parent.
  */
 const awaitFirst = 'exec 7>"$1" 5>&2 2>/dev/null; shift; "$@" 2>&5 5>&- 7>&-; code=$?; echo $code >&7; exit $code';
 
-/** Undefined for a container that runs, that ended with its world, or that shares its processes with others. */
+/**
+ * Undefined for a container that is running, that died with the cluster namespaces, or that shares its PID namespace.
+ */
 export function notedExitCode(place: ContainerPlace): number | undefined {
   return readJson(exitCodeFile(place), (value): value is number => Number.isInteger(value));
 }
@@ -38,13 +39,15 @@ function exitCodeFile({ directory }: ContainerPlace): string {
 
 interface RootWishes {
   readonly isReadOnly: boolean;
-  /** The container's mount namespace gets the later mounts of the machine. Only volumes that ask for those may show them. */
+  /**
+   * Host mounts propagate into the container's mount namespace. Only volumes that ask for propagation may show them.
+   */
   readonly follows: boolean;
 }
 
 /**
- * Arguments: root, table of mounts, host name, number of volumes, and for each volume its source, target, kind and options. Volumes are
- * mounted from inside, where a link that another container left in one of them leads to nothing of the machine.
+ * Arguments: root, fstab, hostname, number of volumes, and each volume's source, target, kind and options. Volumes are
+ * mounted after `pivot_root`, so that a symlink which another container left in one cannot lead to host files.
  */
 const makeContainer = (
   image: KeptImage | undefined,
@@ -61,13 +64,11 @@ mount -o remount,bind,ro,nodev /
 ${isReadOnly ? 'mount -o remount,bind,ro,nodev /image\n' : ''}`;
 
 export interface Doorway {
-  /** The arguments of `nsenter` that lead to the pod's network in the world, or to the container's first program. */
+  /** `nsenter` arguments that enter the pod's network namespace, or the namespaces of the container's init process. */
   readonly enter: readonly string[];
-  /** Whether processes there can become other users. */
+  /** True if more than one uid is mapped. */
   readonly hasOtherUsers: boolean;
-  /**
-   * Whether `enter` leads to a PID namespace that is shared with other containers. Default: the container gets its own.
-   */
+  /** True if `enter` leads to a PID namespace shared with other containers. Default: the container gets its own. */
   readonly sharesProcesses?: boolean;
 }
 
@@ -79,9 +80,9 @@ export function firstProgram(place: RootPlace, doorway: Doorway): Program {
   const { tty = false } = config;
   const beginning = beginProgram(place, { hasOtherUsers, isFirst: true, tty });
   const isReadOnly = config.linux?.security_context?.readonly_rootfs === true;
-  // Only the first process of a new PID namespace needs a parent that waits for it.
+  // Only the init process of a new PID namespace needs a parent that waits for it.
   const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh', exitCodeFile(place)];
-  // Directories that the image wants are there as if they were its own. Later, none can be made in a file system that is read-only.
+  // Create the image's VOLUME directories and the working directory now: the root may be read-only later.
   const own = (path: string): string[] => ['', path, 'own', ''];
   const follows = config.mounts.some(followsMachine);
   const pins = prepareSubPathPins(config.mounts, dirname(root.path));
@@ -93,7 +94,7 @@ export function firstProgram(place: RootPlace, doorway: Doorway): Program {
   const ofImages = mountImageVolumes(config.mounts);
   const preparation = [root.path, root.mountTable, pod.config.hostname, String(volumes.length / 4), ...volumes];
   const words = programArguments(place, [...config.command, ...config.args]);
-  // The terminal is the container's own, so it is made when the container is.
+  // The terminal belongs to the container's devpts, so it is allocated after the container is set up.
   const onOwnTerminal = onTerminal(['sh', '-c', `set -e\nexec 4>&2 2>&3\n${beginning.script}`, 'sh', ...words]);
   const parts = [...pins.args, ...ofImages.args, ...preparation, ...(tty ? onOwnTerminal : words)];
   const making = `set -e\nexec 4>&2 2>&3\n${pins.script}${ofImages.script}${makeContainer(image, { isReadOnly, follows })}`;
@@ -140,8 +141,8 @@ function programArguments({ config }: ContainerPlace, words: readonly string[]):
 }
 
 /**
- * The program's variables are passed as `V0`, `V1` and so on, and get their real names at the last moment. So they
- * cannot affect the machine's programs that prepare the container, and do not appear in a process list.
+ * The container's environment variables are passed as `V0`, `V1` and so on, and get their real names at the last
+ * moment. That way they cannot affect the host programs that set up the container, and do not show in a process list.
  */
 function environment(place: ContainerPlace, tty: boolean): NodeJS.ProcessEnv {
   const carriers = variablesOf(place, tty).map((variable, index) => [`V${index}`, variable] as const);
@@ -162,12 +163,12 @@ function variablesOf({ config, marker, pod }: ContainerPlace, tty: boolean): str
 
 interface Beginning {
   readonly hasOtherUsers: boolean;
-  /** Whether this is the container's first program, which reports its start. */
+  /** True for the container's init process, which reports its start. */
   readonly isFirst: boolean;
   readonly tty: boolean;
 }
 
-/** Shell text that replaces the shell by the program, as the container's user and with its rights; and variables that the text needs. */
+/** A script fragment that execs the program with the container's user and capabilities, and the variables it needs. */
 function beginProgram(place: ContainerPlace, { hasOtherUsers, isFirst, tty }: Beginning) {
   const user = userOf(place);
   const rights = rightsOf(place.config);
@@ -178,7 +179,7 @@ function beginProgram(place: ContainerPlace, { hasOtherUsers, isFirst, tty }: Be
   const tool: typeof begin = imageOf(place) ? begin : (name) => name;
   const inside = `set -e\n${findProgram}${report}exec ${tool('env')} ${program}${restore}`;
   const isRoot = user.uid === 0 && user.gid === 0;
-  // A user other than root has no rights to drop.
+  // A non-root user has no capabilities to drop.
   const last =
     rights.mustDrop && (hasOtherUsers || isRoot)
       ? `chroot /image ${tool('setpriv')} ${rights.final} ${hasOtherUsers ? changeUser(user) : ''}`
@@ -187,7 +188,10 @@ function beginProgram(place: ContainerPlace, { hasOtherUsers, isFirst, tty }: Be
   return { script, env: { BEGIN: inside } };
 }
 
-/** Shell text. To lower the score takes `CAP_SYS_RESOURCE` on the machine; without that the container keeps the kubelet's score. */
+/**
+ * A script fragment. Lowering the score needs `CAP_SYS_RESOURCE` on the host; without it the container inherits the
+ * kubelet's.
+ */
 function adjustOomScore({ config }: ContainerPlace): string {
   const score = config.linux?.resources?.oom_score_adj;
   return score === undefined ? '' : `{ echo ${score} > /proc/self/oom_score_adj; } 2>/dev/null || :\n`;
@@ -208,12 +212,12 @@ function userOf({ config }: ContainerPlace): User {
   return { uid: Number(user?.value ?? 0), gid: Number(group?.value ?? 0), groups: groups.map(Number) };
 }
 
-/** Further words for `setpriv`. */
+/** Additional `setpriv` arguments. */
 function changeUser({ uid, gid, groups }: User): string {
   return `--reuid=${uid} --regid=${gid} ${groups.length > 0 ? `--groups=${groups.join(',')}` : '--clear-groups'}`;
 }
 
-/** The program that makes the image the root directory. Changing it needs rights that other users than root lack. */
+/** The command that chroots into the image. That needs a capability that only root has. */
 function changeRoot({ uid, gid, groups }: User, hasOtherUsers: boolean): string {
   if (hasOtherUsers) return `chroot --userspec=${uid}:${gid} --groups=${groups.join(',')} /image`;
   if (uid === 0 && gid === 0) return 'chroot /image';
@@ -221,7 +225,7 @@ function changeRoot({ uid, gid, groups }: User, hasOtherUsers: boolean): string 
   return `unshare --user --map-user=${uid} --map-group=${gid} --root=/image`;
 }
 
-/** Whether a volume is to show the later mounts of the machine. A container's own mounts never leave it. */
+/** True if host mounts propagate into the volume. A container's own mounts never propagate to the host. */
 export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): boolean {
   return propagation !== 'PROPAGATION_PRIVATE';
 }
@@ -229,14 +233,14 @@ export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): 
 function volumeArguments(mount: Mount, pin: string | undefined): string[] {
   const { host_path: hostPath, container_path: containerPath, readonly } = mount;
   if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} is not there`);
-  // From inside the container, a link of the machine would lead to the container's own files.
+  // Inside the container, a host symlink would resolve to the container's own files.
   const source = realpathSync(hostPath);
   const kind = statSync(source).isDirectory() ? 'directory' : 'file';
   const options = readonly ? readOnlyBind(source) : writableBind(source);
   return [pin ?? source, containerPath, kind, followsMachine(mount) ? options : `${options},rprivate`];
 }
 
-/** Root of a container may create devices but must not use them: nothing else protects the machine's disks. */
+/** A container's root may create device nodes but must not open them: nothing else protects the host's disks. */
 function writableBind(source: string): string {
   return source.startsWith('/dev/') && !source.startsWith('/dev/shm/') ? 'rbind' : 'rbind,nodev';
 }

@@ -1,11 +1,9 @@
 /**
- * The two root directories of a container. The outer one has the machine's programs that prepare the container and
- * start commands in it. They run with all rights, so the outer root is read-only and no volume is mounted there. The
- * container sees `/image` in it as `/`.
+ * The two root directories of a container. The outer root holds the host programs that set up the container and exec
+ * into it. They are privileged, so the outer root is read-only and has no volumes. Its `/image` is the container's `/`.
  *
- * Without an image, that is a directory which the container may write to, with the machine's programs in it, read-only.
- * Its /etc has only those files of the machine that programs need and that are no secret. Home directories, /var and
- * the rest of the machine are not there.
+ * Without an image, `/image` is a writable directory with the host's programs mounted read-only. Its /etc has only the
+ * public host files that programs need. Home directories, /var and the rest of the host are absent.
  */
 import { formatResolverFile } from '@flotilla/base';
 import {
@@ -25,13 +23,13 @@ import { lockedOptions } from '@flotilla/linux';
 import type { ContainerPlace } from '../../process/isolation.ts';
 import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
-/** The directory in which containers find the running Node, unless it lies on their PATH anyway. */
+/** Where containers find the running Node binary, unless it is on their PATH anyway. */
 const nodeDirectory = '/node';
-/** The variable PATH of containers that bring none. */
+/** The PATH of containers that set none. */
 export const defaultPath = `/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${nodeDirectory}`;
 
 const programDirectories = ['/usr', '/opt'];
-/** Links into /usr, or on some systems directories of programs. */
+/** Symlinks into /usr, or real directories on some systems. */
 const programLinks = ['/bin', '/sbin', '/lib', '/lib32', '/lib64'];
 const publicSettings = [
   'alternatives',
@@ -46,34 +44,34 @@ const publicSettings = [
   'ssl/openssl.cnf',
 ].map((name) => `/etc/${name}`);
 const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
-/** The files of the machine that the outer root has. */
+/** The host files in the outer root. */
 const toolFiles = ['/usr', '/etc/alternatives', '/etc/ld.so.cache'];
 const outerDirectories = ['/dev/pts', '/dev/shm', '/etc', '/image', '/old', '/proc', '/run'];
 const ownDirectories = ['/dev', '/etc', '/home', '/proc', '/run', '/var/lib', '/var/log'];
 const sharedDirectories = ['/tmp', '/var/tmp'];
-/** Parts of /proc that tell about the machine: the first are hidden, the others can't be written to. These are containerd's lists. */
+/** containerd's masked paths and read-only paths in /proc. */
 const hiddenOfProc = ['kcore', 'keys', 'latency_stats', 'sched_debug', 'timer_list'].map((name) => `/proc/${name}`);
 const fixedOfProc = ['bus', 'fs', 'irq', 'sys', 'sysrq-trigger'].map((name) => `/proc/${name}`);
 
-/** Containers see those files of the machine that are below its directories of programs. */
+/** Containers see the host files below the program directories. */
 export function isSeenByContainers(path: string): boolean {
   return [...programDirectories, ...programLinks].some((directory) => normalize(path).startsWith(`${directory}/`));
 }
 
 export interface RootPlace extends ContainerPlace {
-  /** Files and directories among the machine's programs that the container sees as empty (`machine-files.ts`). */
+  /** Paths below the host's program directories that are masked in the container (`machine-files.ts`). */
   readonly covered: readonly string[];
 }
 
 export interface ContainerRoot {
   readonly path: string;
-  /** The mounts that complete the root, as a file for `mount -a`. */
+  /** An fstab for `mount -a` that completes the root. */
   readonly mountTable: string;
 }
 
-/** Makes the outer root of a container that was never started, with an empty `/image`. */
+/** Creates the outer root of a new container, with an empty `/image`. */
 export function prepareOuterRoot(place: RootPlace): ContainerRoot {
-  // A program that a container's root user marks as setuid must be out of reach for the machine's users.
+  // Setuid programs that a container's root creates must be unreachable for host users.
   const directory = join(place.directory, 'sandbox');
   mkdirSync(directory, { mode: 0o700 });
   const path = join(directory, 'root');
@@ -87,7 +85,7 @@ export function prepareOuterRoot(place: RootPlace): ContainerRoot {
   return { path, mountTable };
 }
 
-/** Makes both roots of a container without an image. */
+/** Creates both roots of a container without an image. */
 export function prepareMachineRoot(place: RootPlace): ContainerRoot {
   const outer = prepareOuterRoot(place);
   const root = join(outer.path, 'image');
@@ -112,7 +110,7 @@ interface TableMount {
   readonly options: string;
 }
 
-/** The mounts that put files of the machine into a root, in the order in which they are done; makes what they are mounted on. */
+/** Returns the bind mounts of host files in mount order, and creates their mount points. */
 function programMounts(files: readonly string[], view: MachineView): TableMount[] {
   const { root, covered } = view;
   const links = programLinks.filter((link) => existsSync(link));
@@ -168,7 +166,7 @@ interface MachineView {
 }
 
 /**
- * A directory of the machine, read-only. A volume below it may need a directory that the machine lacks: that one lies in a layer over it.
+ * Mounts a host directory read-only. If a volume below it needs a mount point that the host lacks, an overlay adds it.
  */
 function machineMount(source: string, { root, volumes }: MachineView): TableMount {
   const target = makeTarget(root, { source });
@@ -205,7 +203,7 @@ function isLink(path: string): boolean {
   return lstatSync(path).isSymbolicLink();
 }
 
-/** Links of a root directory may be absolute; in a container's directory they must not lead out of it while it is made. */
+/** An absolute symlink would point outside the container's directory while that is being set up. */
 function relativeLink(path: string): string {
   const target = readlinkSync(path);
   return isAbsolute(target) ? target.slice(1) : target;
@@ -241,7 +239,7 @@ export function formatMount({ source, target, type = 'none', options }: TableMou
   return `${escapeField(source)} ${escapeField(target)} ${type} ${escapeField(options)} 0 0\n`;
 }
 
-/** Fields of the table end at a blank. */
+/** fstab fields are separated by whitespace. */
 function escapeField(path: string): string {
   return path.replace(/[\s\\#]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 }

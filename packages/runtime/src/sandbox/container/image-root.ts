@@ -1,9 +1,8 @@
 /**
- * The files of a container that has an image: the image's layers, which all its containers share, with a directory of
- * its own over them.
+ * The root file system of a container with an image: the image's shared layers under a writable upper directory.
  *
- * The image's own programs may be missing or untrusted. So the machine's programs prepare the container, from the outer
- * root (`container-root.ts`). A program that breaks out of the image finds only these, read-only.
+ * The image's own programs may be missing or untrusted, so host programs set up the container from the outer root
+ * (`container-root.ts`). A program that escapes the chroot finds only those, read-only.
  */
 import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,20 +13,20 @@ import type { ContainerPlace } from '../../process/isolation.ts';
 import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot, type RootPlace } from './container-root.ts';
 import { starterPath } from './starter.ts';
 
-/** The facts about a container's image that the container's directory keeps. */
+/** What is recorded about the image in the container's directory. */
 export interface KeptImage extends Omit<PreparedImage, 'config'> {
   /** The directory of the programs that start the container's own program. */
   readonly starter: string;
 }
 
-/** Files that each container has for itself, wherever its programs come from. */
+/** Per-container files in /etc, with or without an image. */
 const ownSettings = ['hostname', 'resolv.conf'];
 
 export function keepImage(directory: string, { layers, canOverlay, volumes, starter }: KeptImage): void {
   writeJson(imagePath(directory), { layers, canOverlay, volumes, starter });
 }
 
-/** Undefined for a container that runs the machine's programs. */
+/** Undefined for a container that runs host programs. */
 export function imageOf({ directory }: Pick<ContainerPlace, 'directory'>): KeptImage | undefined {
   return readJson(
     imagePath(directory),
@@ -35,7 +34,7 @@ export function imageOf({ directory }: Pick<ContainerPlace, 'directory'>): KeptI
   );
 }
 
-/** Makes the directories of a container that was never started. */
+/** Creates the directories of a new container. */
 export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImage): ContainerRoot {
   const root = prepareOuterRoot(place);
   const target = join(root.path, starterPath);
@@ -47,7 +46,7 @@ export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImag
   for (const [index, layer] of layers.entries()) symlinkSync(layer, join(directory, String(index)));
   for (const name of ['', 'dev', 'etc', 'proc']) {
     mkdirSync(join(directory, 'upper', name));
-    // Everybody may read the directory, whatever the kubelet's umask is.
+    // World-readable, whatever the kubelet's umask is.
     chmodSync(join(directory, 'upper', name), 0o755);
   }
   for (const name of ownSettings.filter((one) => existsSync(join(root.path, 'etc', one)))) {

@@ -1,6 +1,6 @@
 /**
- * Volumes that are made of images. Each has a directory in the container's own, in which the layers are put together as those of a container's
- * image are. That happens in the container's mount namespace, so the mounts end with the container.
+ * Image volumes. Each has a directory in the container's directory, where its layers are mounted like those of a
+ * container image. The mounts are made in the container's mount namespace, so they go away with the container.
  */
 import { chmodSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,7 +9,10 @@ import type { ContainerConfig, Mount } from '@flotilla/cri';
 import type { Images } from '@flotilla/oci';
 import { imageOf, keepImage, mountImage } from './image-root.ts';
 
-/** Gives each such mount the `host_path` at which its files will be. @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Sets the `host_path` at which each image volume will be mounted.
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
 export async function prepareImageVolumes(
   config: ContainerConfig,
   container: string,
@@ -19,7 +22,7 @@ export async function prepareImageVolumes(
   for (const [index, mount] of mounts.entries()) {
     if (!mount.image) continue;
     const directory = join(container, `volume-${index}`);
-    // The image's setuid programs must be out of reach for the machine's users.
+    // The image's setuid programs must be unreachable for host users.
     mkdirSync(directory, { mode: 0o700 });
     const { layers, canOverlay } = await images.layersOf(mount.image.image, directory);
     keepImage(directory, { layers, canOverlay, volumes: [], starter: '' });
@@ -31,7 +34,7 @@ export async function prepareImageVolumes(
   return { ...config, mounts };
 }
 
-/** Shell text that mounts these volumes at their `host_path`, and the arguments that the text takes off the shell's list. */
+/** A script fragment that mounts the image volumes at their `host_path`, and the arguments that it shifts. */
 export function mountImageVolumes(mounts: readonly Mount[]): {
   readonly script: string;
   readonly args: readonly string[];
@@ -43,7 +46,7 @@ export function mountImageVolumes(mounts: readonly Mount[]): {
   };
 }
 
-/** A link in the image must not lead a sub-path to the machine's files. */
+/** A symlink in the image must not lead a subPath to host files. */
 function scriptFor({ host_path: path }: Mount): string {
   const image = imageOf({ directory: dirname(path) });
   assert(image !== undefined, 'a volume is prepared when its container is made');

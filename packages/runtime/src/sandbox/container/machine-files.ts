@@ -1,4 +1,4 @@
-/** The machine's programs that containers see. */
+/** Which host files containers see, and which are masked. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { defaultPath, isSeenByContainers } from './container-root.ts';
@@ -15,7 +15,10 @@ function isProgram(path: string): boolean {
   return stat?.isFile() === true && (stat.mode & 0o111) !== 0;
 }
 
-/** Returns those of the paths that containers would see, without links, and none that lies below another. */
+/**
+ * Containers see the host's /usr and /opt, where some people keep a home or a cluster's state (`/usr/src/app`). Returns
+ * the private paths that must therefore be masked, with symlinks resolved and nested paths left out.
+ */
 export function pathsToCover(privatePaths: readonly string[]): readonly string[] {
   const real = new Set(privatePaths.filter((path) => existsSync(path)).map((path) => realpathSync(path)));
   const seen = [...real].filter((path) => isSeenByContainers(path) && !holdsPrograms(path));

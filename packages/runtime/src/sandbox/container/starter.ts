@@ -1,7 +1,7 @@
 /**
- * The few programs of the machine that start the program of an image: a shell, which finds it, `env`, which gives it
- * its variables, and `setpriv`, which takes the last rights from it. They bring their libraries, and are started by
- * their own loader, because an image may have others or none. They run as the container's user.
+ * The host programs that start an image's program: a shell to find it, `env` to set its environment, and `setpriv` to
+ * drop the last capabilities. They come with their own libraries and dynamic loader, because an image may have
+ * different ones or none. They run as the container's user.
  */
 import { createHash } from 'node:crypto';
 import { chmodSync, copyFileSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
@@ -13,12 +13,15 @@ import { toolEnvironment } from '@flotilla/linux';
 /** Directory of the starter's programs in a container. */
 export const starterPath = '/dev/.start';
 
-/** Shell text that begins one of them. */
+/** A script fragment that runs one of these programs. */
 export function begin(program: 'sh' | 'env' | 'setpriv'): string {
   return `${starterPath}/loader --library-path ${starterPath} ${starterPath}/${program}`;
 }
 
-/** Copies them below `directory`, unless they are there. @throws OperatingError `STARTER_FAILED` */
+/**
+ * Copies the programs below `directory`, unless they are there already.
+ * @throws OperatingError `STARTER_FAILED`
+ */
 export function makeStarter(directory: string): string {
   const { loader, libraries } = librariesOf(['/bin/sh', '/usr/bin/env', '/usr/bin/setpriv']);
   const programs = { sh: '/bin/sh', env: '/usr/bin/env', setpriv: '/usr/bin/setpriv', loader };

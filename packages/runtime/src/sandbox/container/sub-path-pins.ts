@@ -1,24 +1,25 @@
 /**
- * Another container of the pod can put a link in the place of a `subPath` at any moment, and lead the mount to the machine's files
- * (CVE-2017-1002101). So the path is mounted at a *pin* first, which no container can change, and checked there. The container gets the pin.
- * That happens in the container's mount namespace before its root is entered, so the pins go with the machine's other mounts.
+ * Another container of the pod can replace a `subPath` with a symlink at any moment, and so redirect the mount to host
+ * files (CVE-2017-1002101). The path is therefore first bind-mounted at a *pin*, which no container can change, and
+ * verified there. The container gets the pin. This happens in the container's mount namespace before `pivot_root`, so
+ * the pins are unmounted with the other host mounts.
  */
 import { mkdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Mount } from '@flotilla/cri';
 
 export interface SubPathPins {
-  /** Shell text that mounts the pins. */
+  /** A script fragment that mounts the pins. */
   readonly script: string;
-  /** The arguments that the text takes off the shell's list. */
+  /** The arguments that the fragment shifts. */
   readonly args: readonly string[];
-  /** Undefined for a mount that is no `subPath`. */
+  /** Undefined for a mount without `subPath`. */
   pinOf(mount: Mount): string | undefined;
 }
 
 /**
- * Arguments: directory, name, pin. The shell enters the directory, and the kernel says where that is. `mount` may follow a link of that name, but
- * `stat` does not: the pin is good only if it is the very file that the directory holds.
+ * Arguments: directory, name, pin. The shell enters the directory and checks its physical path. `mount` may follow a
+ * symlink of that name but `stat` does not, so the pin is valid only if it is the same inode as the directory entry.
  */
 const pinScript = `(
 if cd -P "$1" && [ "$PWD" = "$1" ] && mount --no-canonicalize --rbind "./$2" "$3" &&
@@ -29,7 +30,10 @@ exit 1
 shift 3
 `;
 
-/** Makes the mount points of the pins. @param directory no container sees it */
+/**
+ * Creates the mount points of the pins.
+ * @param directory must not be visible to any container
+ */
 export function prepareSubPathPins(mounts: readonly Mount[], directory: string): SubPathPins {
   const subPaths = mounts.filter(({ is_sub_path: isSubPath }) => isSubPath === true);
   const pins = new Map(subPaths.map((mount, index) => [mount, join(realpathSync(directory), `pin-${index}`)]));

@@ -6,16 +6,16 @@ import { existsSync } from 'node:fs';
 import type { PodSandboxConfig } from '@flotilla/cri';
 import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
-/** Options of the file system at `/dev/shm`, as containerd mounts it. */
+/** Mount options of `/dev/shm`, as in containerd. */
 export const sharedMemoryOptions = 'mode=1777,size=64m,nosuid,nodev,noexec';
 
-/** `unshare` keeps the namespace at a file, as `ip netns` does with networks. */
+/** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
 const openScript = `set -e
 mkdir -p "$1"
 : > "$2"
 exec unshare --ipc="$2" mount -t tmpfs -o ${sharedMemoryOptions} shm "$1"`;
 
-/** A killed kubelet may have mounted only a part. */
+/** A kubelet that was killed may have made only one of the mounts. */
 const closeScript = 'umount -q "$1" "$2"; rm -df "$1" "$2"';
 
 export function sharesIpc({ has_several_containers: hasSeveral }: PodSandboxConfig): boolean {
@@ -30,7 +30,7 @@ export function closePodIpc(namespaces: ClusterNamespaces, id: string): Promise<
   return namespaces.run(closeScript, [sharedMemoryOf(id), namespaceOf(id)]);
 }
 
-/** The argument of `nsenter` that leads to the namespace. */
+/** The `nsenter` argument that enters the namespace. */
 export function enterPodIpc(namespaces: ClusterNamespaces, id: string): string {
   return `--ipc=${fromOutside(namespaces, id)}`;
 }
@@ -39,7 +39,7 @@ export function hasPodIpc(namespaces: ClusterNamespaces, id: string): boolean {
   return existsSync(fromOutside(namespaces, id));
 }
 
-/** The path of the pod's `/dev/shm` in the world. */
+/** The path of the pod's `/dev/shm` inside the cluster namespaces. */
 export function sharedMemoryOf(id: string): string {
   return `/run/ipc/${id}.shm`;
 }

@@ -1,4 +1,4 @@
-/** The two ways to give a pod its network: the runtime's own routed links, or the machine's CNI plugins. */
+/** The two ways to connect a pod: the runtime's own routed veth pairs, or the host's CNI plugins. */
 import { endAfter, endAll } from '@flotilla/base';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import type { Cni } from '@flotilla/network';
@@ -7,11 +7,14 @@ import { addPodLink, removePodLink, removePodNetwork } from './pod-network.ts';
 import { type ClusterNamespaces, podNetwork } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLinks {
-  /** Makes the pod's network namespace, and connects it. @returns the pod's addresses */
+  /**
+   * Creates and connects the pod's network namespace.
+   * @returns the pod's IPs
+   */
   add(id: string, metadata: PodSandboxMetadata): Promise<readonly [string, ...string[]]>;
-  /** A pod of an earlier runtime keeps its address. */
+  /** Reserves the IP of a pod that an earlier runtime created. */
   hold(address: string): void;
-  /** `hasNamespace` is false for a pod whose world has ended, and has taken the pod's namespace along. */
+  /** `hasNamespace` is false if the pod's network namespace went away with the cluster namespaces. */
   remove(pod: { readonly id: string; readonly address: string; readonly hasNamespace: boolean }): Promise<void>;
   /** Removes the network namespace of a pod that holds no address. */
   discard(id: string): Promise<void>;
@@ -19,13 +22,13 @@ export interface PodLinks {
 
 export interface Ipv6Links {
   readonly router: string;
-  /** The address of IPv6 that goes with a pod's address of IPv4. */
+  /** The IPv6 address that corresponds to a pod's IPv4 address. */
   addressFor(address: string): string;
 }
 
 interface RoutedLinksOptions {
   readonly addresses: AddressPool;
-  /** The node's address on the links of its pods. */
+  /** The node's address on its pods' veth pairs. */
   readonly router: string;
   /** Present in a dual-stack cluster. */
   readonly ipv6: Ipv6Links | undefined;

@@ -1,6 +1,6 @@
 /**
- * The network of a node in a world: a pod has a network namespace and a link of its own, and the node routes between the links. There is
- * no bridge, so that all traffic between pods passes the node's routing.
+ * A node's pod network: each pod has a network namespace and a veth pair, and the node routes between them. There is no
+ * bridge, so all pod-to-pod traffic passes through the node's routing.
  */
 import { readScript } from '@flotilla/base/child-process';
 import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
@@ -9,7 +9,7 @@ export interface PodLink {
   /** Name of the pod's network namespace. */
   readonly id: string;
   readonly address: string;
-  /** The node's address on the links of its pods. */
+  /** The node's address on its pods' veth pairs. */
   readonly router: string;
   /** The two IPv6 addresses, in a dual-stack cluster. */
   readonly ipv6: { readonly address: string; readonly router: string } | undefined;
@@ -32,7 +32,7 @@ export function addPodLink(namespaces: ClusterNamespaces, { id, address, router,
   return namespaces.run(podScript, [id, address, router, linkName(address), ...second]);
 }
 
-/** The address is free for another pod at once. A pod with `NET_ADMIN` may have deleted its link itself. */
+/** Frees the address for another pod at once. A pod with `NET_ADMIN` may have deleted the link itself. */
 export function removePodLink(
   namespaces: ClusterNamespaces,
   { id, address }: Pick<PodLink, 'id' | 'address'>,
@@ -45,7 +45,7 @@ export function removePodNetwork(namespaces: ClusterNamespaces, id: string): Pro
   return namespaces.run('ip netns delete "$1"', [id]);
 }
 
-/** A link's name has 15 characters at most: `pod` and the address in hexadecimal digits. The proxy knows the links of pods by this beginning. */
+/** `pod` plus the address in hex, because link names have at most 15 characters. The proxy relies on this prefix. */
 function linkName(address: string): string {
   const digits = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return `pod${digits.join('')}`;

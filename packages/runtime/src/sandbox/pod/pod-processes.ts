@@ -1,12 +1,11 @@
 /**
- * The PID namespace that the containers of a pod share if the pod wants so (`shareProcessNamespace`). Its first process
- * does nothing but hold it: a shell, which reaps orphaned processes while it waits for its own child. A container may
- * kill that child.
+ * The pod's shared PID namespace (`shareProcessNamespace`). Its init process only keeps it alive: a shell that reaps
+ * orphans while it waits for its own child. A container may kill that child.
  */
 import { existsSync } from 'node:fs';
 import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
-/** `unshare` keeps the namespace at a file, as `ip netns` does with networks. */
+/** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
 const openScript = `set -e
 mkdir -p /run/pids
 : > "/run/pids/$1"
@@ -22,12 +21,12 @@ export function openPodProcesses(namespaces: ClusterNamespaces, id: string): Pro
   return namespaces.run(openScript, [id]);
 }
 
-/** Ends every process in it. */
+/** Kills every process in the namespace. */
 export function closePodProcesses(namespaces: ClusterNamespaces, id: string): Promise<void> {
   return namespaces.run(closeScript, [id]);
 }
 
-/** The argument of `nsenter` that leads to it. */
+/** The `nsenter` argument that enters the namespace. */
 export function enterPodProcesses(namespaces: ClusterNamespaces, id: string): string {
   return `--pid=${namespacePath(namespaces, id)}`;
 }
