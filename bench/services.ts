@@ -154,7 +154,7 @@ async function inRounds({ round }: Comparison, rounds: number): Promise<Pair> {
   return pairs[Math.floor(rounds / 2)] ?? { ours: NaN, theirs: NaN };
 }
 
-/** A world of its own with so many services, whose endpoint echoes. @returns the node for the proxy, and a pod on it */
+/** Cluster namespaces with so many services, whose endpoint echoes. @returns the node for the proxy, and a pod on it */
 async function openNode(scope: Teardown, count: number): Promise<Record<'node' | 'pod', Actor>> {
   const trial = await tryClusterNamespaces();
   if (!trial.works) throw new OperatingError('BENCH_PLATFORM', `${trial.reason}; ${trial.remedy}`);

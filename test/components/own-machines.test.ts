@@ -1,5 +1,5 @@
 /**
- * `flotilla kubelet` on machines of their own, which are network namespaces of one world. n1 and n2 share a subnet. n3 is behind a router that
+ * `flotilla kubelet` on machines of their own, which are network namespaces on one host. n1 and n2 share a subnet. n3 is behind a router that
  * knows nothing of pods, and has CNI plugins.
  */
 import { spawn } from 'node:child_process';
@@ -153,7 +153,7 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
     const node = (await admin.resource(nodes).list()).items.find(({ metadata }) => metadata.name === name);
     return node?.status?.conditions?.find(({ type }) => type === 'Ready');
   };
-  t.match(await until(() => readiness('n1')), { status: 'False', message: /right to list and watch nodes/ });
+  t.match(await until(() => readiness('n1')), { status: 'False', message: /permission to list and watch nodes/ });
   const apiGroup = 'rbac.authorization.k8s.io';
   const head = { apiVersion: `${apiGroup}/v1`, metadata: { name: 'node-reader' } } as const;
   const rules = [{ apiGroups: [''], resources: ['nodes'], verbs: ['list', 'watch'] }];

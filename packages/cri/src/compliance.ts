@@ -21,8 +21,8 @@ import type { ContainerConfig, ContainerEventResponse, NamespaceMode, RuntimeSer
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 
 export function runtimeCompliance(options: ComplianceOptions): void {
-  const sentence = (words: string, run: (bench: Bench) => Promise<void>): void => {
-    options.register(words, async () => {
+  const test = (title: string, run: (bench: Bench) => Promise<void>): void => {
+    options.register(title, async () => {
       // A container does not keep this process alive, so without a timer the process would exit while the suite awaits
       // one.
       const alive = setInterval(() => undefined, 1 << 30);
@@ -36,19 +36,19 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     });
   };
 
-  sentence('version names the runtime and speaks v1', async ({ runtime }) => {
+  test('version names the runtime and speaks v1', async ({ runtime }) => {
     const version = await runtime.version();
     ok(version.runtime_name.length > 0);
     equal(version.runtime_api_version, 'v1');
   });
 
-  sentence('status says that runtime and network are ready', async ({ runtime }) => {
+  test('status says that runtime and network are ready', async ({ runtime }) => {
     const { status } = await runtime.status();
     const conditions = status.conditions.map(({ type, status: holds }) => [type, holds]);
     deepEqual(Object.fromEntries(conditions), { RuntimeReady: true, NetworkReady: true });
   });
 
-  sentence('a sandbox is ready with an address of its own and keeps what it was given', async (bench) => {
+  test('a sandbox is ready with an address of its own and keeps what it was given', async (bench) => {
     const [first, second] = [await bench.runPod(), await bench.runPod()];
     const { status } = await bench.runtime.podSandboxStatus({ pod_sandbox_id: first });
     const other = await bench.runtime.podSandboxStatus({ pod_sandbox_id: second });
@@ -58,7 +58,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     ok(status.network.ip !== other.status.network.ip);
   });
 
-  sentence('sandboxes are listed by id, state and label', async (bench) => {
+  test('sandboxes are listed by id, state and label', async (bench) => {
     const { runtime } = bench;
     const [first, second] = [await bench.runPod(), await bench.runPod()];
     await runtime.stopPodSandbox({ pod_sandbox_id: second });
@@ -71,7 +71,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual(await ids({ label_selector: { app: 'other' } }), []);
   });
 
-  sentence('a container goes from created to running to exited with its code', async (bench) => {
+  test('a container goes from created to running to exited with its code', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'exit 3');
     equal(await bench.stateOf(id), 'CONTAINER_CREATED');
     await bench.runtime.startContainer({ container_id: id });
@@ -83,7 +83,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     ok(status.started_at > 0n && status.finished_at >= status.started_at);
   });
 
-  sentence('what a container writes is in its log when it has exited', async (bench) => {
+  test('what a container writes is in its log when it has exited', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'echo out; echo err >&2; printf unfinished');
     await bench.runtime.startContainer({ container_id: id });
     await bench.ended(id);
@@ -94,7 +94,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual(entries.sort(), ['stderr F err', 'stdout F out', 'stdout P unfinished']);
   });
 
-  sentence('a container that writes without end has a log of 5 files of 10 MiB at most', async (bench) => {
+  test('a container that writes without end has a log of 5 files of 10 MiB at most', async (bench) => {
     const id = await bench.create(await bench.runPod(), `exec yes ${'x'.repeat(1000)}`);
     await bench.runtime.startContainer({ container_id: id });
     const directory = join(bench.logDirectory, 'main');
@@ -108,7 +108,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     ok(sizes.length <= 5 && sizes.every((size) => size <= logFileMaxBytes), `the files have ${sizes.join(', ')} bytes`);
   });
 
-  sentence('stop asks first: a container may end in its own way', async (bench) => {
+  test('stop asks first: a container may end in its own way', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done');
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'ready');
@@ -116,7 +116,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await bench.runtime.containerStatus({ container_id: id })).status.exit_code, 7);
   });
 
-  sentence('stop ends a container that does not listen, and a shorter call shortens a longer one', async (bench) => {
+  test('stop ends a container that does not listen, and a shorter call shortens a longer one', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'trap "" TERM; echo ready; while :; do sleep 0.05; done');
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'ready');
@@ -126,7 +126,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await bench.runtime.containerStatus({ container_id: id })).status.exit_code, 137);
   });
 
-  sentence('a program that is not there fails to start, and the container has exited with code 128', async (bench) => {
+  test('a program that is not there fails to start, and the container has exited with code 128', async (bench) => {
     const config = { ...containerConfig(options, 'exit'), command: ['/nonexistent/program'] };
     const { container_id: id } = await bench.runtime.createContainer({
       pod_sandbox_id: await bench.runPod(),
@@ -143,7 +143,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(status.reason, 'StartError');
   });
 
-  sentence('a command can be run beside a container', async (bench) => {
+  test('a command can be run beside a container', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     const cmd = options.shell('echo "$COLOUR"; echo oops >&2; exit 4');
@@ -155,7 +155,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await rejects(bench.runtime.execSync(endless), (error) => codeOf(error) === 'EXEC_TIMEOUT');
   });
 
-  sentence('a command has its streams or a terminal, for as long as somebody is there', async (bench) => {
+  test('a command has its streams or a terminal, for as long as somebody is there', async (bench) => {
     const { streaming } = bench.opened.node;
     const id = await bench.create(await bench.runPod(), 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
@@ -172,7 +172,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual([await text(terminal.stdout), await terminal.ended], ['sized\r\n', 0]);
   });
 
-  sentence('visitors of a container hear what it writes, and it hears them', async (bench) => {
+  test('visitors of a container hear what it writes, and it hears them', async (bench) => {
     const { streaming } = bench.opened.node;
     const id = await bench.create(await bench.runPod(), 'while read line; do echo "heard $line"; done', {
       stdin: true,
@@ -188,7 +188,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(await bench.stateOf(id), 'CONTAINER_RUNNING');
   });
 
-  sentence('a command beside a container runs as its user, in its directory', async (bench) => {
+  test('a command beside a container runs as its user, in its directory', async (bench) => {
     const { uid, gid } = options.otherUser ?? { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
     const securityContext = { run_as_user: { value: uid }, run_as_group: { value: gid } };
     const report = 'echo "$(id -u) $(id -g) $(id -G)"; pwd -P';
@@ -202,7 +202,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     if (options.otherUser) equal(lines[0], `${uid} ${gid} ${gid}`);
   });
 
-  sentence('a container and its commands start with descriptors 0, 1 and 2 only', async (bench) => {
+  test('a container and its commands start with descriptors 0, 1 and 2 only', async (bench) => {
     // `ls` itself reads the directory through descriptor 3.
     const cmd = options.shell('echo $(ls /proc/self/fd)');
     const id = await bench.create(await bench.runPod(), 'echo $(ls /proc/self/fd); exec sleep 3600');
@@ -216,9 +216,9 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     }
   });
 
-  if (options.isolates) isolation(sentence);
+  if (options.isolates) isolation(test);
 
-  sentence('a pod is reached at its address', async (bench) => {
+  test('a pod is reached at its address', async (bench) => {
     const port = 20_000 + (process.pid % 20_000);
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, '', { command: options.greeter(port) });
@@ -233,7 +233,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await rejects(bench.opened.node.dial(target), (error) => codeOf(error) === 'ECONNREFUSED');
   });
 
-  sentence('what a container uses is counted while it runs', async (bench) => {
+  test('what a container uses is counted while it runs', async (bench) => {
     const busy = 'i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; exec sleep 3600';
     const id = await bench.create(await bench.runPod(), busy);
     await bench.runtime.startContainer({ container_id: id });
@@ -249,7 +249,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual((await bench.opened.node.stats.listContainerStats({ filter: { id } })).stats, []);
   });
 
-  sentence('the files that a container writes are measured', async (bench) => {
+  test('the files that a container writes are measured', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'head -c 2000000 /dev/zero > file; exec sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     // Some runtimes look only every few seconds.
@@ -257,7 +257,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await until(async () => (await stats.writableLayer({ container_id: id })).bytes >= 2_000_000);
   });
 
-  sentence('a closed runtime leaves its containers running, and the next one has them', async (bench) => {
+  test('a closed runtime leaves its containers running, and the next one has them', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'echo ready; exec sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'ready');
@@ -268,7 +268,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await containers.containerStatus({ container_id: id })).status.state, 'CONTAINER_EXITED');
   });
 
-  sentence('stopping a sandbox ends its containers; it takes no new ones', async (bench) => {
+  test('stopping a sandbox ends its containers; it takes no new ones', async (bench) => {
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
@@ -279,7 +279,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await rejects(bench.create(sandboxId, 'true'), (error) => codeOf(error) === 'SANDBOX_NOT_READY');
   });
 
-  sentence('removing a sandbox removes all of it; stop and remove may be repeated', async (bench) => {
+  test('removing a sandbox removes all of it; stop and remove may be repeated', async (bench) => {
     const { runtime } = bench;
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, 'sleep 3600');
@@ -296,14 +296,14 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await runtime.removePodSandbox(request);
   });
 
-  sentence('removing a running container ends it', async (bench) => {
+  test('removing a running container ends it', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     await bench.runtime.removeContainer({ container_id: id });
     deepEqual((await bench.runtime.listContainers({})).containers, []);
   });
 
-  sentence('a container that uses more memory than it may is ended, and says so', async (bench) => {
+  test('a container that uses more memory than it may is ended, and says so', async (bench) => {
     const pod = await bench.runPod();
     // A shell variable that doubles until the process is killed.
     const program = 'x=0123456789; while :; do x=$x$x; done';
@@ -318,7 +318,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(await bench.stateOf(modest), 'CONTAINER_RUNNING');
   });
 
-  sentence('events tell each step of a container in order', async (bench) => {
+  test('events tell each step of a container in order', async (bench) => {
     const controller = new AbortController();
     const events = bench.runtime.getContainerEvents({ signal: controller.signal })[Symbol.asyncIterator]();
     const id = await bench.create(await bench.runPod(), 'exit 0');
@@ -342,17 +342,17 @@ export function runtimeCompliance(options: ComplianceOptions): void {
 }
 
 /** Tests for runtimes whose containers have their own file system, pids and capabilities. */
-function isolation(sentence: (words: string, run: (bench: Bench) => Promise<void>) => void): void {
+function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) => void): void {
   let attempts = 0;
   /** Containers of one pod have names and logs of their own, in whichever of its sandboxes they are. */
   const another = (): Partial<ContainerConfig> => {
     const attempt = ++attempts;
     return { metadata: { name: 'main', attempt }, log_path: `main/${attempt}.log` };
   };
-  const linesOf = async (bench: Bench, program: string, rights: SecurityContext): Promise<readonly string[]> => {
+  const linesOf = async (bench: Bench, program: string, security: SecurityContext): Promise<readonly string[]> => {
     const id = await bench.create(await bench.runPod(), `${program}; echo end; exec sleep 3600`, {
       ...another(),
-      linux: { security_context: rights },
+      linux: { security_context: security },
     });
     await bench.runtime.startContainer({ container_id: id });
     return (await logHolds(bench, id, 'end')).filter((line) => line !== 'end');
@@ -361,7 +361,7 @@ function isolation(sentence: (words: string, run: (bench: Bench) => Promise<void
     capabilities: { add_capabilities: added, drop_capabilities: dropped },
   });
 
-  sentence('a container has the capabilities that it asks for, and no others', async (bench) => {
+  test('a container has the capabilities that it asks for, and no others', async (bench) => {
     const report = 'while read name value; do case $name in CapEff:) echo $value ;; esac; done </proc/self/status';
     const cases = [
       [capabilities([], []), '00000000a80425fb'],
@@ -369,21 +369,18 @@ function isolation(sentence: (words: string, run: (bench: Bench) => Promise<void
       [capabilities(['NET_ADMIN', 'CHOWN'], ['ALL']), '0000000000001001'],
       [capabilities(['NET_ADMIN'], ['NET_RAW', 'SYS_CHROOT']), '00000000a80015fb'],
     ] as const;
-    for (const [rights, effective] of cases) deepEqual(await linesOf(bench, report, rights), [effective]);
+    for (const [security, effective] of cases) deepEqual(await linesOf(bench, report, security), [effective]);
   });
 
-  sentence(
-    'new privileges and a root directory that can be written to can be taken from a container',
-    async (bench) => {
-      const report =
-        'while read name value; do case $name in NoNewPrivs:) echo $value ;; esac; done </proc/self/status; ' +
-        '(echo x >/made) 2>/dev/null && echo written || echo refused';
-      deepEqual(await linesOf(bench, report, { no_new_privs: true, readonly_rootfs: true }), ['1', 'refused']);
-      deepEqual(await linesOf(bench, report, { no_new_privs: false }), ['0', 'written']);
-    },
-  );
+  test('new privileges and a root directory that can be written to can be taken from a container', async (bench) => {
+    const report =
+      'while read name value; do case $name in NoNewPrivs:) echo $value ;; esac; done </proc/self/status; ' +
+      '(echo x >/made) 2>/dev/null && echo written || echo refused';
+    deepEqual(await linesOf(bench, report, { no_new_privs: true, readonly_rootfs: true }), ['1', 'refused']);
+    deepEqual(await linesOf(bench, report, { no_new_privs: false }), ['0', 'written']);
+  });
 
-  sentence('a container sees the processes of another one, or of its whole pod, if it is to', async (bench) => {
+  test('a container sees the processes of another one, or of its whole pod, if it is to', async (bench) => {
     const { runtime, sandboxConfig } = bench;
     const lookFor =
       'for f in /proc/[0-9]*/cmdline; do read -r line <$f; echo "$line"; done 2>/dev/null; echo end; sleep 3600';

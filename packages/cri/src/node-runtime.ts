@@ -63,7 +63,7 @@ export interface FileOwners {
    * Runs a program as root in the containers' user namespace, with the host's mounts.
    * @throws OperatingError `MOUNT_FAILED`
    */
-  run(words: readonly string[]): Promise<void>;
+  run(argv: readonly string[]): Promise<void>;
 }
 
 /** A message about a pod: an unsupported feature, or a problem that the runtime found, with advice. */

@@ -50,7 +50,7 @@ export function lockDirectory(directory: string): DirectoryLock {
   if (heldHere.has(path) || (holder && holder.pid !== process.pid && isRunning(holder))) {
     throw new OperatingError(
       'DATA_DIR_IN_USE',
-      `the kubelet with process id ${holder?.pid ?? process.pid} uses ${directory}; stop it, or give this one a data directory of its own`,
+      `${directory} is in use by the kubelet with process id ${holder?.pid ?? process.pid}; stop it, or use another data directory`,
     );
   }
   writeJson(path, identify(process.pid));

@@ -45,6 +45,6 @@ function unescapeField(field: string): string {
 
 /** True if `path` is `directory` or lies below it. */
 export function isBelow(path: string, directory: string): boolean {
-  const way = relative(directory, path);
-  return way !== '..' && !way.startsWith(`..${sep}`) && !isAbsolute(way);
+  const rest = relative(directory, path);
+  return rest !== '..' && !rest.startsWith(`..${sep}`) && !isAbsolute(rest);
 }

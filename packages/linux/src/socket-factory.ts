@@ -40,7 +40,7 @@ export function createSocketFactory(enter: readonly string[]): SocketFactory {
     });
     const end = (error?: Error): void => {
       if (child === started) child = undefined;
-      const reason = new OperatingError('NAMESPACE_COMMAND_FAILED', 'the way into the pods’ network ended', {
+      const reason = new OperatingError('NAMESPACE_COMMAND_FAILED', 'the socket helper in the pod network exited', {
         cause: error,
       });
       for (const settle of waiting.values()) settle(reason);
@@ -69,7 +69,7 @@ export function createSocketFactory(enter: readonly string[]): SocketFactory {
         else if (answer.code !== undefined) reject(Object.assign(new Error(answer.message), { code: answer.code }));
         else resolve(handle);
       };
-      const giveUp = (): void => settle(new DOMException('The connection was given up', 'AbortError'));
+      const giveUp = (): void => settle(new DOMException('The connection attempt was aborted', 'AbortError'));
       waiting.set(id, settle);
       channel?.ref();
       if (signal?.aborted === true) return giveUp();
@@ -87,7 +87,7 @@ export function createSocketFactory(enter: readonly string[]): SocketFactory {
     async dial(target, { signal } = {}) {
       const socket = await make('connection', target, signal);
       if (socket instanceof Socket) return socket;
-      throw Object.assign(new Error('the connection ended at once'), { code: 'ECONNRESET' });
+      throw Object.assign(new Error('the connection was reset'), { code: 'ECONNRESET' });
     },
     openDatagrams: (type) => datagrams({ type }),
     listenDatagrams: (target) => datagrams({ type: 'udp4', ...target }),
@@ -103,5 +103,5 @@ export function createSocketFactory(enter: readonly string[]): SocketFactory {
 }
 
 function lost(): OperatingError {
-  return new OperatingError('NAMESPACE_COMMAND_FAILED', 'a socket was lost on its way out of the pods’ network');
+  return new OperatingError('NAMESPACE_COMMAND_FAILED', 'failed to receive a socket from the pod network');
 }

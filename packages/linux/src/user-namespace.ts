@@ -15,7 +15,7 @@ export interface UserNamespace {
   /** True if more than one uid is mapped, so that processes can switch user. */
   readonly hasOtherUsers: boolean;
   /** Wraps an argv so that it runs as root in the user namespace, with the host's mounts. */
-  command(words: readonly string[]): readonly string[];
+  command(argv: readonly string[]): readonly string[];
 }
 
 export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
@@ -28,8 +28,8 @@ export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
   return {
     id: isMachine ? 'machine' : rows.map((row) => row.join('-')).join('_'),
     hasOtherUsers: isMachine || rows.some(([, , count]) => Number(count) > 1),
-    command: (words) =>
-      process.getuid?.() === 0 ? words : ['nsenter', `--user=/proc/${pid}/ns/user`, '--preserve-credentials', ...words],
+    command: (argv) =>
+      process.getuid?.() === 0 ? argv : ['nsenter', `--user=/proc/${pid}/ns/user`, '--preserve-credentials', ...argv],
   };
 }
 
@@ -43,21 +43,21 @@ function hasAllUsers(map: string): boolean {
   return /^\s*0\s+0\s+4294967295\s*$/.test(map);
 }
 
-let lent: boolean | undefined;
+let mapsSubordinateIds: boolean | undefined;
 
 /** The `unshare` arguments that create the user namespace. Empty for root. */
 export function newUserNamespaceArgs(): readonly string[] {
   if (process.getuid?.() === 0) return [];
-  lent ??= isLent();
-  return ['--user', '--map-root-user', ...(lent ? ['--map-auto'] : [])];
+  mapsSubordinateIds ??= hasSubordinateIds();
+  return ['--user', '--map-root-user', ...(mapsSubordinateIds ? ['--map-auto'] : [])];
 }
 
 /**
  * Only a trial shows whether the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
  */
-function isLent(): boolean {
-  const words = ['--user', '--map-root-user', '--map-auto', 'true'];
-  return runProgramSync(['unshare', ...words], { env: toolEnvironment() }).code === 0;
+function hasSubordinateIds(): boolean {
+  const args = ['--user', '--map-root-user', '--map-auto', 'true'];
+  return runProgramSync(['unshare', ...args], { env: toolEnvironment() }).code === 0;
 }
 
 /** Instructions for giving the current user subordinate uids and gids. */

@@ -106,7 +106,7 @@ export async function openCni({ configDirectory, pluginDirectories, directory, l
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const id of readdirSync(directory).filter((one) => !existsSync(read(one)?.namespacePath ?? ''))) {
     await remove(id).catch((error: unknown) => {
-      logger.warn('the address of an ended pod could not be freed', { sandbox: id, reason: messageOf(error) });
+      logger.warn('failed to release the IP of a terminated pod', { sandbox: id, reason: messageOf(error) });
     });
   }
   return { add, remove };
@@ -117,12 +117,12 @@ function readNetwork(directory: string): Network {
   if (file === undefined) throw failure(`there is no CNI configuration in ${directory}`);
   try {
     const config: unknown = JSON.parse(readFileSync(file, 'utf8'));
-    if (!isRecord(config)) throw failure('it holds no object');
+    if (!isRecord(config)) throw failure('it is not a JSON object');
     const plugins: readonly unknown[] = Array.isArray(config['plugins']) ? config['plugins'] : [config];
     if (!plugins.every(isPlugin)) throw failure('each plugin needs a "type"');
     return { name: config['name'], cniVersion: config['cniVersion'], plugins };
   } catch (error) {
-    throw failure(`${file} is no CNI configuration: ${messageOf(error)}`);
+    throw failure(`${file} is not a valid CNI configuration: ${messageOf(error)}`);
   }
 }
 
@@ -140,7 +140,7 @@ function addressesOf(result: unknown): readonly [string, ...string[]] {
   const entries: readonly unknown[] = isRecord(result) && Array.isArray(result['ips']) ? result['ips'] : [];
   const all = entries.filter(isRecord).map((entry) => String(entry['address']).replace(/\/.*/, ''));
   const [first, ...others] = ['IPv4', 'IPv6'].flatMap((family) => all.find((one) => ipFamilyOf(one) === family) ?? []);
-  if (first === undefined) throw failure('the CNI plugins gave the pod no address');
+  if (first === undefined) throw failure('the CNI plugins assigned no IP to the pod');
   return [first, ...others];
 }
 

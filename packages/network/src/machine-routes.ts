@@ -119,9 +119,9 @@ function openTunnel({ nodeAddress, ownRanges }: NodeRanges, { mtu, tunnelMac }: 
 async function setTunnelEnds(ends: readonly { readonly via: string; readonly address: string }[]): Promise<void> {
   const routers = new Set(ends.map(({ via }) => via));
   const addresses = new Set(ends.map(({ address }) => address));
-  const neighbours = await list(`ip -json neighbour show dev ${tunnel} nud permanent`);
+  const neighbors = await list(`ip -json neighbour show dev ${tunnel} nud permanent`);
   await batch('ip', [
-    ...neighbours.filter(({ dst }) => !routers.has(dst)).map(({ dst }) => `neighbour delete ${dst} dev ${tunnel}`),
+    ...neighbors.filter(({ dst }) => !routers.has(dst)).map(({ dst }) => `neighbour delete ${dst} dev ${tunnel}`),
     ...ends.map(({ via, address }) => `neighbour replace ${via} lladdr ${tunnelMacOf(address)} dev ${tunnel}`),
   ]);
   const entries = await list<{ readonly dst: string; readonly mac: string }>(`bridge -json fdb show dev ${tunnel}`);

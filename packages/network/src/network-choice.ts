@@ -46,10 +46,10 @@ export function chooseNetwork(flags: NetworkFlags): NetworkChoice {
     );
   }
   const broken = clusterRanges.find((range) => !parseIpRange(range));
-  if (broken !== undefined) throw invalid(`--cluster-cidr: "${broken}" is no range`);
+  if (broken !== undefined) throw invalid(`--cluster-cidr: "${broken}" is not a CIDR`);
   const ownRanges = (flags['pod-cidr'] ?? '').split(',');
   if (!ownRanges.every((range) => parseIpRange(range) && isWithin(range, clusterRanges))) {
-    throw invalid(`--pod-cidr must name a part of --cluster-cidr (${clusterRanges.join(',')}) that no other node has`);
+    throw invalid(`--pod-cidr must be a subnet of --cluster-cidr (${clusterRanges.join(',')}) that no other node uses`);
   }
   const mode = wanted === 'vxlan' ? 'vxlan' : 'direct';
   return { usesMachine, cni, routes: { mode, nodeAddress, ownRanges, clusterRanges, endWithKubelet: usesMachine } };

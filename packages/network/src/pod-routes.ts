@@ -33,15 +33,15 @@ export interface PodRoutes {
 }
 
 /** The kernel silently drops the routes of a link that goes down, so they are checked this often. */
-const mendEveryMs = 30_000;
+const resyncMs = 30_000;
 const retryMs = 2_000;
 
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const { client, clock, logger } = options;
   const informer = createInformer(client, nodes, { clock, logger });
   let problem: string | undefined =
-    'the other nodes are not known yet; the group system:nodes needs the right to list and watch nodes';
-  let will: CleanupHook | undefined;
+    'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
+  let cleanup: CleanupHook | undefined;
   let nudge = new AbortController();
 
   const tell = (found: string | undefined): void => {
@@ -62,15 +62,15 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     while (!signal.aborted) {
       nudge = new AbortController();
       const failure = await converge().then(() => undefined, messageOf);
-      if (failure !== undefined) logger.warn('the routes to other nodes could not be set', { reason: failure });
+      if (failure !== undefined) logger.warn('failed to set the routes to other nodes', { reason: failure });
       tell(failure);
-      await sleep(clock, failure === undefined ? mendEveryMs : retryMs, AbortSignal.any([signal, nudge.signal]));
+      await sleep(clock, failure === undefined ? resyncMs : retryMs, AbortSignal.any([signal, nudge.signal]));
     }
   };
 
   return {
     start(group) {
-      if (options.endWithKubelet) will = registerCleanupHook(routesRemoval, []);
+      if (options.endWithKubelet) cleanup = registerCleanupHook(routesRemoval, []);
       informer.onChange({
         added: () => nudge.abort(),
         deleted: () => nudge.abort(),
@@ -82,7 +82,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
       group.run('routes to pods', keep);
     },
     problem: () => problem && `pod network not ready: ${problem}`,
-    close: async () => will?.execute(),
+    close: async () => cleanup?.execute(),
   };
 }
 

@@ -17,7 +17,7 @@ export interface BlobSource {
 }
 
 /** The maximum number of consecutive attempts without progress. */
-const mostIdleTries = 3;
+const maxIdleTries = 3;
 const retryMs = 500;
 
 /** @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE` */
@@ -45,7 +45,7 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   rmSync(draft);
   throw new OperatingError(
     'IMAGE_PULL_FAILED',
-    `a blob of the image is damaged: it should be ${blob.digest}, and is ${found}`,
+    `a blob of the image is corrupt: expected ${blob.digest}, got ${found}`,
   );
 }
 
@@ -66,7 +66,7 @@ async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSourc
     } catch (error) {
       if (signal.aborted || error instanceof OperatingError) throw error;
       idleTries = progress.bytes > before ? 0 : idleTries + 1;
-      if (idleTries < mostIdleTries) await sleep(clock, retryMs, signal);
+      if (idleTries < maxIdleTries) await sleep(clock, retryMs, signal);
       else
         throw new OperatingError(
           'IMAGE_PULL_FAILED',
@@ -76,8 +76,7 @@ async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSourc
       continue;
     }
     if (progress.bytes < blob.size) idleTries += 1;
-    if (idleTries >= mostIdleTries)
-      throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sends less of a layer than it has');
+    if (idleTries >= maxIdleTries) throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sent a truncated layer');
   }
 }
 
@@ -96,7 +95,7 @@ async function append(progress: Progress, { stream, offset, size }: Part): Promi
     const fresh = chunk.subarray(Math.max(0, progress.bytes - position));
     position += chunk.length;
     if (progress.bytes + fresh.length > size) {
-      throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sends more of a layer than its manifest says');
+      throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sent a layer that is larger than its manifest says');
     }
     writeSync(progress.file, fresh);
     progress.hash.update(fresh);

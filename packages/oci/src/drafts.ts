@@ -21,7 +21,7 @@ export function draftPath(place: string): string {
 /** Takes over an abandoned draft and returns its path; undefined if there is none. */
 export function takeOverDraft(place: string): string | undefined {
   const own = draftPath(place);
-  for (const draft of draftsOf(place).filter((one) => !hasMaker(one))) {
+  for (const draft of draftsOf(place).filter((one) => !hasWriter(one))) {
     try {
       renameSync(draft, own);
       return own;
@@ -43,13 +43,13 @@ export function releaseDraft(place: string, draft: string): void {
  * draft in the same turn as the last check, so that two callers in one process never both start.
  */
 export function isBeingMade(place: string): boolean {
-  return draftsOf(place).some(hasMaker);
+  return draftsOf(place).some(hasWriter);
 }
 
 /** Whether a draft must be kept: its writer still runs, or another may still take it over. */
 export function isLivingDraft(path: string): boolean {
   if (!draftPattern.test(path)) return false;
-  return hasMaker(path) || Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < keptMs;
+  return hasWriter(path) || Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < keptMs;
 }
 
 const draftPattern = /-draft-(\d+)-(\d+)-\w+$/;
@@ -60,7 +60,7 @@ function draftsOf(place: string): readonly string[] {
   return names.map((name) => join(directory, name));
 }
 
-function hasMaker(draft: string): boolean {
+function hasWriter(draft: string): boolean {
   const [, pid, startTime = ''] = draftPattern.exec(draft) ?? [];
   return Number(pid) > 0 && isRunning({ pid: Number(pid), startTime, bootId: readBootId() });
 }

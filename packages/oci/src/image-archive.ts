@@ -1,6 +1,6 @@
 /**
- * Images from a file: what `docker save`, `podman save`, `skopeo copy … oci-archive:` and others write. All of them are archives of blobs;
- * an `index.json` (OCI) or a `manifest.json` (Docker) says which images there are.
+ * Imports image archives, as written by `docker save`, `podman save`, `skopeo copy … oci-archive:` and others. All are
+ * tar files of blobs, in which an `index.json` (OCI) or a `manifest.json` (Docker) lists the images.
  */
 import { createHash } from 'node:crypto';
 import { createWriteStream, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
@@ -114,7 +114,7 @@ async function unpackMembers(file: string, directory: string): Promise<Members> 
   try {
     await Promise.all([listing, feeding]);
   } catch (error) {
-    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file} is no archive of images: ${messageOf(error)}`, {
+    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file} is not an image archive: ${messageOf(error)}`, {
       cause: error,
     });
   }
@@ -150,7 +150,7 @@ function imagesOf(members: Members, platform: Platform): readonly FoundImage[] {
   throw unusable('it has neither an index.json nor a manifest.json');
 }
 
-/** `docker save` of today writes both files; the index has the whole name in an annotation. */
+/** Recent versions of `docker save` write both files. The index has the full reference in an annotation. */
 const nameAnnotations = ['io.containerd.image.name', 'org.opencontainers.image.ref.name'];
 
 function imagesOfIndex(
@@ -158,7 +158,7 @@ function imagesOfIndex(
   index: ReturnType<typeof parseManifest>,
   platform: Platform,
 ): readonly FoundImage[] {
-  if ('config' in index) throw unusable('its index.json is no index');
+  if ('config' in index) throw unusable('its index.json is not an image index');
   const byDocker = documentAt(members, 'manifest.json');
   const dockerNames = byDocker
     ? dockerEntries(byDocker).map(({ config, names }) => [memberAt(members, config)?.digest, names] as const)

@@ -1,4 +1,4 @@
-/** An image's config has defaults for the containers of the image. This file reads them, and completes a container's config by them. */
+/** Parses an image's config, and applies its defaults to a container's config. */
 import { createHash } from 'node:crypto';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
@@ -10,10 +10,10 @@ export interface ImageConfig {
   readonly command: readonly string[];
   /** `NAME=value`. */
   readonly environment: readonly string[];
-  /** A name or a number, or both of user and group with a colon between them; empty for root. */
+  /** `user` or `user:group`, each a name or a number; empty for root. */
   readonly user: string;
   readonly workingDirectory: string;
-  /** Directories that containers write their data to. */
+  /** The image's VOLUME directories. */
   readonly volumes: readonly string[];
   /** E.g. `SIGQUIT`, or a number; empty for SIGTERM. */
   readonly stopSignal: string;
@@ -27,8 +27,7 @@ export function parseImageConfig(bytes: Uint8Array): ImageConfig {
   const config = isRecord(document['config']) ? document['config'] : {};
   const rootfs = isRecord(document['rootfs']) ? document['rootfs'] : {};
   const diffIds = textsOf(rootfs['diff_ids']);
-  if (!diffIds.every((id) => /^sha256:[0-9a-f]{64}$/.test(id)))
-    throw unusable('its config names no digests of its layers');
+  if (!diffIds.every((id) => /^sha256:[0-9a-f]{64}$/.test(id))) throw unusable('its config lists no layer digests');
   const text = (name: string): string => (typeof config[name] === 'string' ? config[name] : '');
   return {
     entrypoint: textsOf(config['Entrypoint']),
@@ -59,7 +58,7 @@ export function chainIds(diffIds: readonly string[]): readonly string[] {
 /** The pod's settings override the image's. @throws OperatingError `INVALID_CONTAINER` */
 export function applyImage(config: ContainerConfig, image: ImageConfig, accounts: Accounts): ContainerConfig {
   const ownCommand = config.command.length > 0;
-  // A command of the pod's own replaces the image's arguments too.
+  // A `command` in the pod spec also discards the image's CMD.
   const args = config.args.length > 0 || ownCommand ? config.args : image.command;
   const command = ownCommand ? config.command : image.entrypoint;
   if (command.length + args.length === 0) {

@@ -17,7 +17,7 @@ export interface ImageLibraryOptions {
   /** Several processes may share this directory. */
   readonly directory: string;
   readonly registries?: RegistrySettings | undefined;
-  /** Socket in the file system of a proxy that leads to registries. */
+  /** Unix socket of a CONNECT proxy for image pulls. */
   readonly registryProxy?: string | undefined;
   readonly clock: Clock;
 }

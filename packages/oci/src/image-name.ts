@@ -22,7 +22,7 @@ const repositoryMaxLength = 255;
 
 /** @throws OperatingError `IMAGE_NAME_INVALID` */
 export function parseImageName(text: string): ImageName {
-  const refuse = (why: string): OperatingError =>
+  const invalid = (why: string): OperatingError =>
     new OperatingError('IMAGE_NAME_INVALID', `couldn't parse image name "${text}": invalid reference format${why}`);
   const at = text.indexOf('@');
   const digest = at === -1 ? undefined : text.slice(at + 1);
@@ -31,13 +31,13 @@ export function parseImageName(text: string): ImageName {
   const colon = named.indexOf(':', named.lastIndexOf('/') + 1);
   const tag = colon === -1 ? undefined : named.slice(colon + 1);
   const { host, repository } = splitHost(colon === -1 ? named : named.slice(0, colon));
-  if (repository !== repository.toLowerCase()) throw refuse(': repository name must be lowercase');
+  if (repository !== repository.toLowerCase()) throw invalid(': repository name must be lowercase');
   if (!hostPattern.test(host) || !repositoryPattern.test(repository) || repository.length > repositoryMaxLength) {
-    throw refuse('');
+    throw invalid('');
   }
-  if (tag !== undefined && !tagPattern.test(tag)) throw refuse(`: "${tag}" is no tag`);
+  if (tag !== undefined && !tagPattern.test(tag)) throw invalid(`: "${tag}" is not a valid tag`);
   if (digest === undefined) return { host, repository, version: { tag: tag ?? 'latest' } };
-  if (!digestPattern.test(digest)) throw refuse(`: "${digest}" is no digest`);
+  if (!digestPattern.test(digest)) throw invalid(`: "${digest}" is not a valid digest`);
   return { host, repository, version: { digest } };
 }
 

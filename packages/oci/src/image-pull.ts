@@ -34,7 +34,7 @@ export interface PullRequest {
 /** The number of layers that are downloaded at the same time, as in Docker. */
 const parallelLayers = 3;
 /** Maximum nesting depth of indexes. Real images need one or two levels. */
-const mostIndexes = 4;
+const maxIndexDepth = 4;
 
 /**
  * Pulls an image, and records it under the requested name and under its digest. It is not removed before `use` has
@@ -83,19 +83,19 @@ async function findManifest({ registry, platform }: PullOptions, request: Regist
   const { version } = request.name;
   let reference = version.digest ?? version.tag;
   let named: string | undefined;
-  for (let step = 0; step < mostIndexes; step += 1) {
+  for (let step = 0; step < maxIndexDepth; step += 1) {
     const bytes = await registry.manifest(request, reference);
     const digest = digestOf(bytes);
     // A tag may point to any digest, but a requested digest must match.
     if (reference.startsWith('sha256:') && reference !== digest) {
-      throw new OperatingError('IMAGE_PULL_FAILED', `the registry gives ${digest} for ${reference}`);
+      throw new OperatingError('IMAGE_PULL_FAILED', `the registry returned ${digest} for ${reference}`);
     }
     named ??= digest;
     const manifest = parseManifest(bytes);
     if ('config' in manifest) return { manifest, bytes, digest, named };
     reference = choosePlatform(manifest, platform).digest;
   }
-  throw unusable('its index leads from one index to the next');
+  throw unusable('its indexes are nested too deeply');
 }
 
 /** The first failure aborts the others. */

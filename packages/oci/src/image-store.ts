@@ -185,7 +185,8 @@ export function blobsOf({ config, layers }: Manifest): readonly string[] {
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 export function storedImage(manifest: Manifest, config: ImageConfig): StoredImage {
-  if (config.diffIds.length !== manifest.layers.length) throw unusable('its config and its manifest have other layers');
+  if (config.diffIds.length !== manifest.layers.length)
+    throw unusable('its config and its manifest list different numbers of layers');
   return { id: manifest.config.digest, manifest, config, chains: chainIds(config.diffIds) };
 }
 

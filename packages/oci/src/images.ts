@@ -60,7 +60,7 @@ export function createImages({ library, users, clock }: ImagesOptions): Images {
     },
     async layersOf(name, directory) {
       const image = library.find(name)?.stored;
-      if (!image) throw new OperatingError('INVALID_CONTAINER', `the node has no image "${name}"`);
+      if (!image) throw new OperatingError('INVALID_CONTAINER', `image "${name}" is not present on the node`);
       return use(image, directory);
     },
   };

@@ -9,7 +9,7 @@ import type { Extract, Header } from 'tar-stream';
 import { unusable } from './manifest.ts';
 
 /** Owner, mode and mtime of a directory. */
-export interface DirectoryFacts {
+export interface DirectoryMetadata {
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
@@ -19,7 +19,7 @@ export interface DirectoryFacts {
 
 /** Paths have no leading or trailing slash. */
 export interface LayerEntries {
-  readonly directories: Readonly<Record<string, DirectoryFacts>>;
+  readonly directories: Readonly<Record<string, DirectoryMetadata>>;
   readonly files: readonly string[];
   /** Whiteouts: paths deleted from the lower layers. */
   readonly removed: readonly string[];
@@ -41,7 +41,7 @@ const allAccountsMaxBytes = 16 << 20;
  * @throws OperatingError `IMAGE_PULL_FAILED` for a path that escapes the layer, and for too many passwd or group files
  */
 export async function readEntries(archive: Extract): Promise<LayerEntries> {
-  const directories: Record<string, DirectoryFacts> = {};
+  const directories: Record<string, DirectoryMetadata> = {};
   const accounts: Record<string, { text: string } | { link: string }> = {};
   let [bytes, accountsBytes] = [0, 0];
   const [files, removed, opaque]: string[][] = [[], [], []];
@@ -60,7 +60,7 @@ export async function readEntries(archive: Extract): Promise<LayerEntries> {
     if (isAccounts && header.type === 'symlink') accounts[path] = { link: header.linkname };
     else if (isAccounts && header.size <= accountsMaxBytes) {
       accountsBytes += header.size;
-      if (accountsBytes > allAccountsMaxBytes) throw unusable('a layer has more than 16 MiB of files of users');
+      if (accountsBytes > allAccountsMaxBytes) throw unusable('a layer has more than 16 MiB of passwd and group files');
       accounts[path] = { text: await text(entry) };
     }
     entry.resume();
@@ -71,7 +71,7 @@ export async function readEntries(archive: Extract): Promise<LayerEntries> {
 /** Entries that a layer on disk needs beside its own files. */
 export interface LayerAdditions {
   /** Implicit directories, which have no tar entry. They inherit owner, mode and mtime from the lower layers. */
-  readonly directories: Readonly<Record<string, DirectoryFacts>>;
+  readonly directories: Readonly<Record<string, DirectoryMetadata>>;
   /** Paths that hide what is below. */
   readonly whiteouts: readonly string[];
 }
@@ -122,11 +122,11 @@ function parentOf(path: string): string {
 }
 
 function pathOf({ name }: Header): string {
-  if (name.split('/').includes('..')) throw unusable(`its file "${name}" lies outside of it`);
+  if (name.split('/').includes('..')) throw unusable(`its path "${name}" escapes the root directory`);
   const path = posix.join('/', name).slice(1).replace(/\/$/, '');
   return path;
 }
 
-function factsOf({ mode, uid, gid, mtime }: Header): DirectoryFacts {
+function factsOf({ mode, uid, gid, mtime }: Header): DirectoryMetadata {
   return { mode, uid, gid, mtimeMs: mtime.getTime() };
 }

@@ -90,7 +90,7 @@ async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): P
   try {
     const entries = await unpackArchive({ blob, diffId, target, users });
     const additions = additionsTo(entries, below.map(readLayerEntries));
-    await refuseLinks(additions, { target, users });
+    await rejectSymlinks(additions, { target, users });
     const isWhole = await untar(packAdditions(additions), { target, users });
     writeFileSync(join(draft, whiteoutsName), additions.whiteouts.map((path) => `./${path}\0`).join(''));
     const { bytes, accounts } = entries;
@@ -110,13 +110,13 @@ async function unpackLayer({ blob, diffId, path, below, users }: LayerOnDisk): P
  * inaccessible to the kubelet.
  * @throws OperatingError `IMAGE_PULL_FAILED`
  */
-async function refuseLinks({ directories, whiteouts }: LayerAdditions, { target, users }: Target): Promise<void> {
-  const ways = [...new Set([...Object.keys(directories), ...whiteouts].flatMap(ancestorsOf))];
-  if (ways.length === 0) return;
-  const argv = users.command(['xargs', '-0', 'sh', '-c', 'for way; do test ! -L "$way" || exit 255; done', 'sh']);
-  const input = ways.map((way) => `${join(target, way)}\0`).join('');
+async function rejectSymlinks({ directories, whiteouts }: LayerAdditions, { target, users }: Target): Promise<void> {
+  const ancestors = [...new Set([...Object.keys(directories), ...whiteouts].flatMap(ancestorsOf))];
+  if (ancestors.length === 0) return;
+  const argv = users.command(['xargs', '-0', 'sh', '-c', 'for path; do test ! -L "$path" || exit 255; done', 'sh']);
+  const input = ancestors.map((path) => `${join(target, path)}\0`).join('');
   const { code } = await runProgram(argv, { env: toolEnvironment(), input });
-  if (code !== 0) throw unusable('a directory of a layer is a link too');
+  if (code !== 0) throw unusable('a layer has a directory and a symlink at the same path');
 }
 
 function readLayerEntries(path: string): LayerEntries {
@@ -156,7 +156,7 @@ async function unpackArchive({
     throw error;
   });
   const found = `sha256:${hash.digest('hex')}`;
-  if (found !== diffId) throw unusable(`a layer is ${found}, and the config of the image says ${diffId}`);
+  if (found !== diffId) throw unusable(`a layer has the digest ${found}, but the image config says ${diffId}`);
   return entries;
 }
 
@@ -180,20 +180,20 @@ const mayNotMake = /Cannot mknod: Operation not permitted$|Exiting with failure 
 /** Returns false when a device or a whiteout was left out because the user or the file system does not allow it. */
 async function untar(archive: Readable, { target, users }: Target): Promise<boolean> {
   const owners = users.hasOtherUsers ? '--same-owner' : '--no-same-owner';
-  const rights = ['--numeric-owner', '--preserve-permissions', '--delay-directory-restore', owners];
-  const words = ['tar', '--extract', '--file=-', `--directory=${target}`, ...rights, ...attributes, ...leftOut];
-  const [file = '', ...args] = users.command(words);
+  const ownership = ['--numeric-owner', '--preserve-permissions', '--delay-directory-restore', owners];
+  const tar = ['tar', '--extract', '--file=-', `--directory=${target}`, ...ownership, ...attributes, ...leftOut];
+  const [file = '', ...args] = users.command(tar);
   const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
-  const complaints = text(child.stderr);
+  const errorOutput = text(child.stderr);
   // `tar` reads no further than the archive's end.
   child.stdin.on('error', (error) => (codeOf(error) === 'EPIPE' ? archive.resume() : archive.destroy(error)));
   archive.once('error', () => child.stdin.destroy());
   archive.pipe(child.stdin);
   const [code] = (await once(child, 'close')) as [number | null];
   archive.resume();
-  const serious = (await complaints).split('\n').filter((line) => line !== '' && !mayNotMake.test(line));
+  const serious = (await errorOutput).split('\n').filter((line) => line !== '' && !mayNotMake.test(line));
   if (code !== 0 && (code !== 2 || serious.length > 0)) {
-    throw unusable(`a layer can't be unpacked: ${serious[0] ?? `tar ended with ${code}`}`);
+    throw unusable(`a layer can't be unpacked: ${serious[0] ?? `tar exited with code ${code}`}`);
   }
   return code === 0;
 }

@@ -44,7 +44,7 @@ const configTypes = ['application/vnd.oci.image.config.v1+json', 'application/vn
 /** Maximum size of a manifest, index or config, as in registries. */
 export const documentMaxBytes = 4 << 20;
 /** overlayfs allows 500 layers; Docker builds at most 127. */
-const mostLayers = 500;
+const maxLayers = 500;
 
 export function digestOf(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
@@ -56,11 +56,12 @@ export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
   if (Array.isArray(document['manifests'])) return { manifests: document['manifests'].map(descriptorOf) };
   const { config, layers } = document;
   if (!Array.isArray(layers) || config === undefined) {
-    throw unusable('its manifest is of a kind that is neither OCI nor Docker v2 schema 2');
+    throw unusable('its manifest is neither OCI nor Docker v2 schema 2');
   }
   const described = descriptorOf(config);
-  if (!configTypes.includes(described.mediaType)) throw unusable(`it is no container image but ${described.mediaType}`);
-  if (layers.length > mostLayers) throw unusable(`it has ${layers.length} layers, and ${mostLayers} are possible`);
+  if (!configTypes.includes(described.mediaType))
+    throw unusable(`it is not a container image but ${described.mediaType}`);
+  if (layers.length > maxLayers) throw unusable(`it has ${layers.length} layers; the maximum is ${maxLayers}`);
   return { config: described, layers: layers.map(descriptorOf) };
 }
 
@@ -78,7 +79,7 @@ export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Des
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 export function parseDocument(bytes: Uint8Array, what: string): Readonly<Record<string, unknown>> {
   const document = parseJson(bytes, what);
-  if (!isRecord(document)) throw unusable(`its ${what} is no object`);
+  if (!isRecord(document)) throw unusable(`its ${what} is not an object`);
   return document;
 }
 
@@ -87,7 +88,7 @@ export function parseJson(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString());
   } catch (error) {
-    throw unusable(`its ${what} is no JSON`, error);
+    throw unusable(`its ${what} is not valid JSON`, error);
   }
 }
 
@@ -96,7 +97,7 @@ export function unusable(why: string, cause?: unknown): OperatingError {
 }
 
 function descriptorOf(value: unknown): Descriptor {
-  if (!isRecord(value)) throw unusable('a descriptor in its manifest is no object');
+  if (!isRecord(value)) throw unusable('a descriptor in its manifest is not an object');
   const { mediaType = '', digest, size, platform, annotations } = value;
   const isDigest = typeof digest === 'string' && /^sha256:[0-9a-f]{64}$/.test(digest);
   if (typeof mediaType !== 'string' || !isDigest || !Number.isSafeInteger(size) || Number(size) < 0) {

@@ -67,5 +67,5 @@ export function tokenOf(answer: unknown): string {
   const { token, access_token: accessToken } = isRecord(answer) ? answer : {};
   const found = token ?? accessToken;
   if (typeof found === 'string' && found !== '') return found;
-  throw new OperatingError('IMAGE_PULL_FAILED', 'the server that gives out tokens for the registry gave none');
+  throw new OperatingError('IMAGE_PULL_FAILED', 'the token server of the registry returned no token');
 }

@@ -33,7 +33,7 @@ export interface RegistryClient {
 type Response = Dispatcher.ResponseData;
 
 /** Maximum number of redirects. Registries often serve layers from another server. */
-const mostRedirects = 5;
+const maxRedirects = 5;
 /** A registry that does not answer is not asked again for this long, so that a hundred pods do not each wait for it. */
 const unreachableMs = 30_000;
 
@@ -75,7 +75,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
     signal: AbortSignal,
   ): Promise<Response> => {
     let [at, sent] = [url, headers];
-    for (let step = 0; step <= mostRedirects; step += 1) {
+    for (let step = 0; step <= maxRedirects; step += 1) {
       const response = await send(at, { method: 'GET', headers: sent, signal });
       const location = textOf(response.headers['location']);
       if (![301, 302, 303, 307, 308].includes(response.statusCode) || location === undefined) return response;
@@ -87,7 +87,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
       }
       at = next.href;
     }
-    throw new OperatingError('IMAGE_PULL_FAILED', `${url} leads from one address to the next without end`);
+    throw new OperatingError('IMAGE_PULL_FAILED', `too many redirects from ${url}`);
   };
 
   /** The `Authorization` header that answers a challenge, if there is one. */
@@ -144,7 +144,7 @@ export function createRegistryClient({ settings, proxySocket, clock }: RegistryC
       try {
         const response = await askOne(endpoint, what, request);
         if (response.statusCode === 200 || response.statusCode === 206) return response;
-        failures.push(await refusalOf(response, `${host}/${repository}`));
+        failures.push(await rejectionOf(response, `${host}/${repository}`));
       } catch (error) {
         if (request.signal.aborted || error instanceof OperatingError) throw error;
         const { origin } = new URL(endpoint.base);
@@ -196,21 +196,21 @@ async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {
   for await (const chunk of body) {
     size += chunk.length;
     if (size > documentMaxBytes)
-      throw new OperatingError('IMAGE_PULL_FAILED', 'the registry answers with far too much');
+      throw new OperatingError('IMAGE_PULL_FAILED', 'the response of the registry is too large');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
 }
 
-async function refusalOf({ statusCode, body }: Response, image: string): Promise<OperatingError> {
+async function rejectionOf({ statusCode, body }: Response, image: string): Promise<OperatingError> {
   await body.dump();
   const reasons: Readonly<Record<number, string>> = {
-    401: 'pull access denied, repository does not exist or may require authorization: name a pull secret for it',
-    403: 'pull access denied: the credential does not allow it',
+    401: 'pull access denied, repository does not exist or may require authorization: add an image pull secret for it',
+    403: 'pull access denied: the credential lacks permission',
     404: 'not found',
-    429: 'too many requests: the registry wants a credential, or to be left alone for a while',
+    429: 'too many requests: the rate limit of the registry was reached; log in, or try again later',
   };
-  const reason = reasons[statusCode] ?? `the registry answers with status ${statusCode}`;
+  const reason = reasons[statusCode] ?? `the registry responded with status ${statusCode}`;
   return new OperatingError('IMAGE_PULL_FAILED', `${image}: ${reason}`);
 }
 
@@ -218,7 +218,7 @@ function reasonOf(error: unknown): string {
   const message = messageOf(error) || (codeOf(error) ?? 'no answer');
   // The cluster's own proxy gives no details with this status. Other proxies may.
   return message.startsWith('Proxy response (502)')
-    ? 'nobody answers at its address, or its name is not known'
+    ? 'the host is unreachable, or its name cannot be resolved'
     : message;
 }
 
@@ -228,7 +228,7 @@ function speaksNoTls(error: unknown): boolean {
 }
 
 function noEndpoint(host: string): OperatingError {
-  return new OperatingError('REGISTRY_UNAVAILABLE', `no address of the registry ${host} is known`);
+  return new OperatingError('REGISTRY_UNAVAILABLE', `the registry ${host} has no endpoint`);
 }
 
 function textOf(header: string | string[] | undefined): string | undefined {

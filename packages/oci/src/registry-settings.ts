@@ -115,18 +115,18 @@ const tlsFields = ['ca_file', 'cert_file', 'key_file'] as const;
 
 function entriesOf(value: unknown, path: string, problems: string[]): [string, unknown][] {
   if (isRecord(value)) return Object.entries(value);
-  problems.push(`${path} is no map of registries`);
+  problems.push(`${path} must be a map of registries`);
   return [];
 }
 
 function readEndpoints(mirror: unknown, path: string, problems: string[]): readonly string[] {
   const { endpoint, ...others } = isRecord(mirror) ? mirror : {};
-  for (const name of Object.keys(others)) problems.push(`${path}: "${name}" is not known, only endpoint`);
+  for (const name of Object.keys(others)) problems.push(`${path}: unknown field "${name}"; only endpoint is supported`);
   const urls: readonly unknown[] = Array.isArray(endpoint) ? endpoint : [];
-  if (urls.length === 0) problems.push(`${path}.endpoint is no list of addresses such as https://mirror.example.com`);
+  if (urls.length === 0) problems.push(`${path}.endpoint must be a list of URLs such as https://mirror.example.com`);
   return urls.flatMap((url) => {
     if (typeof url === 'string' && URL.canParse(url) && /^https?:/.test(url)) return [url];
-    problems.push(`${path}.endpoint: ${JSON.stringify(url)} is no address such as https://mirror.example.com`);
+    problems.push(`${path}.endpoint: ${JSON.stringify(url)} is not a URL such as https://mirror.example.com`);
     return [];
   });
 }
@@ -139,11 +139,11 @@ interface FieldContext<Name extends string> {
 
 function readTexts<Name extends string>(value: unknown, { path, known, problems }: FieldContext<Name>) {
   const texts: Partial<Record<Name, string>> = {};
-  if (!isRecord(value)) problems.push(`${path} is no map`);
+  if (!isRecord(value)) problems.push(`${path} must be a map`);
   for (const [name, text] of Object.entries(isRecord(value) ? value : {})) {
     const field = known.find((one) => one === name);
-    if (field === undefined) problems.push(`${path}: "${name}" is none of ${known.join(', ')}`);
-    else if (typeof text !== 'string') problems.push(`${path}.${name} is no text`);
+    if (field === undefined) problems.push(`${path}: "${name}" is not one of ${known.join(', ')}`);
+    else if (typeof text !== 'string') problems.push(`${path}.${name} must be a string`);
     else texts[field] = text;
   }
   return texts;
@@ -158,7 +158,7 @@ interface TlsContext {
 
 function readTls(value: unknown, { path, directory, problems }: TlsContext): RegistryTls {
   const { insecure_skip_verify: insecure = false, ...files } = isRecord(value) ? value : {};
-  if (typeof insecure !== 'boolean') problems.push(`${path}.insecure_skip_verify is neither true nor false`);
+  if (typeof insecure !== 'boolean') problems.push(`${path}.insecure_skip_verify must be true or false`);
   const texts = readTexts(files, { path, known: tlsFields, problems });
   const read = (name: (typeof tlsFields)[number]): string | undefined => {
     const file = texts[name];

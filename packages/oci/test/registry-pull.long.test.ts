@@ -182,7 +182,7 @@ t.test('an image that was changed in its registry is refused', withImageTools, a
       writeFileSync(path, Buffer.alloc(size));
   }
   const library = openLibrary(t);
-  await t.rejects(library.pull(`${host}/small:1`, { signal }), { code: 'IMAGE_PULL_FAILED', message: /damaged/ });
+  await t.rejects(library.pull(`${host}/small:1`, { signal }), { code: 'IMAGE_PULL_FAILED', message: /corrupt/ });
   t.same(library.list(), []);
 });
 

@@ -5,12 +5,12 @@ import type { FileOwners } from '@flotilla/cri';
 import { toolEnvironment } from '@flotilla/linux';
 
 /** @param asRoot wraps an argv so that it runs as root in the containers' user namespace */
-export function fileOwners(asRoot: (words: readonly string[]) => readonly string[]): FileOwners {
+export function fileOwners(asRoot: (argv: readonly string[]) => readonly string[]): FileOwners {
   return {
-    async run(words) {
-      const { code, stderr } = await runProgram(asRoot(words), { env: toolEnvironment() });
+    async run(argv) {
+      const { code, stderr } = await runProgram(asRoot(argv), { env: toolEnvironment() });
       if (code === 0) return;
-      throw new OperatingError('MOUNT_FAILED', stderr.trim() || `${words[0]} ended with ${code}`);
+      throw new OperatingError('MOUNT_FAILED', stderr.trim() || `${argv[0]} exited with code ${code}`);
     },
   };
 }

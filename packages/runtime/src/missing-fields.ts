@@ -3,7 +3,7 @@
  * the same fields, and a test compares the two.
  */
 
-const refusedEverywhere: readonly string[] = [
+const rejectedEverywhere: readonly string[] = [
   'PodSpec.hostUsers',
   'PodSpec.resourceClaims',
   'PodSecurityContext.supplementalGroupsPolicy',
@@ -11,8 +11,8 @@ const refusedEverywhere: readonly string[] = [
   'ResourceRequirements.claims',
 ];
 
-const refusedWithoutContainerd: readonly string[] = [
-  ...refusedEverywhere,
+const rejectedWithoutContainerd: readonly string[] = [
+  ...rejectedEverywhere,
   'PodSecurityContext.sysctls',
   'AppArmorProfile.localhostProfile',
   'SeccompProfile.localhostProfile',
@@ -20,10 +20,10 @@ const refusedWithoutContainerd: readonly string[] = [
 
 /** A pod that sets one of these is rejected: none of its containers is started. */
 export const rejectedFieldsOf = {
-  containerd: refusedEverywhere,
-  sandbox: [...refusedWithoutContainerd, 'PodSpec.hostIPC', 'PodSpec.hostPID', 'VolumeMount.mountPropagation'],
+  containerd: rejectedEverywhere,
+  sandbox: [...rejectedWithoutContainerd, 'PodSpec.hostIPC', 'PodSpec.hostPID', 'VolumeMount.mountPropagation'],
   // Containers are host processes, so they share the host's PID and mount namespaces anyway.
-  process: refusedWithoutContainerd,
+  process: rejectedWithoutContainerd,
 } as const;
 
 /** Kubernetes ignores these too, on Linux without SELinux. */

@@ -3,22 +3,22 @@ import { createAsyncQueue, type AsyncQueue } from '@flotilla/base';
 import type { RuntimeNotice } from '@flotilla/cri';
 
 /** Queue capacity. A healthy kubelet never reaches it. */
-const mostWaiting = 1000;
+const queueCapacity = 1000;
 
-export interface ToldNotices {
+export interface NoticeQueue {
   tell(notice: RuntimeNotice): void;
   /** Yields the notices reported from now on, merged with `found`. Ends when the signal is aborted. */
   read(signal: AbortSignal, found?: AsyncIterable<RuntimeNotice>): AsyncIterable<RuntimeNotice>;
 }
 
-export function createToldNotices(): ToldNotices {
+export function createNoticeQueue(): NoticeQueue {
   const readers = new Set<AsyncQueue<RuntimeNotice>>();
   return {
     tell(notice) {
       for (const reader of readers) reader.push(notice);
     },
     read(signal, found) {
-      const reader = createAsyncQueue<RuntimeNotice>(mostWaiting);
+      const reader = createAsyncQueue<RuntimeNotice>(queueCapacity);
       const end = (error?: unknown): void => {
         readers.delete(reader);
         if (error instanceof Error) reader.fail(error);

@@ -75,7 +75,7 @@ await t.test(
   },
 );
 
-await t.test('no cgroup is left when the owner of a world is killed', withCgroups, async (test) => {
+await t.test('no cgroup is left when the owner of the namespaces is killed', withCgroups, async (test) => {
   const parent = ownParent(test);
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
   test.teardown(() => rmSync(directory, { recursive: true }));
@@ -87,7 +87,7 @@ await t.test('no cgroup is left when the owner of a world is killed', withCgroup
   await until(() => cgroupsIn(parent).length === 0);
 });
 
-await t.test('a new world removes the cgroups of ended worlds, and no others', withCgroups, async (test) => {
+await t.test('opening namespaces removes abandoned cgroups, and no others', withCgroups, async (test) => {
   const cgroupParent = ownParent(test);
   const [living, ended] = [
     await openClusterNamespaces({ cgroupParent }),

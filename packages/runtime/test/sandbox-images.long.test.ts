@@ -125,7 +125,7 @@ await t.test(
     test.same(await bench.output('reader:1', { command, mounts }), ['out', 'small', 'new', 'weights', 'refused']);
     await test.rejects(
       bench.start('reader:1', { command, mounts: [{ ...whole, image_sub_path: 'out' }] }),
-      /leads out of the volume/,
+      /escapes the volume/,
     );
   },
 );
@@ -194,7 +194,7 @@ await check('an image that leads out of itself is refused, and changes nothing',
   const bench = await openFor(test);
   const name = '../../../outside';
   await bench.bring('climber', { layers: [[...base, { name, text: 'x' }]] });
-  await test.rejects(bench.start('climber:1'), { code: 'INVALID_CONTAINER', message: /lies outside of it/ });
+  await test.rejects(bench.start('climber:1'), { code: 'INVALID_CONTAINER', message: /escapes the root directory/ });
   // A whiteout below a link of the same layer must not touch the link's target.
   const victim = join(bench.directory, 'victim');
   mkdirSync(victim);
@@ -205,7 +205,7 @@ await check('an image that leads out of itself is refused, and changes nothing',
   // `tar` takes the name of this link from a header that the listing does not know.
   const disguised: LayerEntry = { name: 'other', type: 'symlink', linkname: victim, pax: { 'GNU.sparse.name': 'a' } };
   await bench.bring('disguiser', { layers: [base, [disguised, { name: 'a/.wh.precious' }]] });
-  await test.rejects(bench.start('disguiser:1'), { message: /is a link too/ });
+  await test.rejects(bench.start('disguiser:1'), { message: /a directory and a symlink at the same path/ });
   test.equal(readFileSync(join(victim, 'precious'), 'utf8'), 'kept');
   // Links lead to nothing but the image: a volume below one is in the image.
   const link: LayerEntry = { name: 'run/secrets', type: 'symlink', linkname: '/usr/secrets' };

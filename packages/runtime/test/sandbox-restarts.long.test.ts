@@ -1,4 +1,4 @@
-/** A thousand starts of containers leave nothing: neither in a world that lives on, nor on the machine when the world is killed. */
+/** A thousand container starts leak nothing: neither in namespaces that live on, nor on the host once they are killed. */
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { sized } from '@flotilla/base/test/support/test-run';
@@ -7,8 +7,8 @@ import { containerConfig, createContainer, sandboxConfig, until } from './suppor
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 
-const [worlds, podsAWorld, startsAPod] = [sized({ small: 3, full: 25 }), 4, 10];
-/** A world holds itself open by a shell and its `cat`. */
+const [lives, podsPerLife, startsAPod] = [sized({ small: 3, full: 25 }), 4, 10];
+/** The namespaces are kept alive by a shell and its `cat`. */
 const ownProcesses = 2;
 /** Each container leaves an orphan in a session of its own. Every other container ends by itself. */
 const programs = ['setsid sleep 3600 & exit 1', 'setsid sleep 3600 & exec sleep 3600'] as const;
@@ -70,19 +70,19 @@ function openFiles(directory: string): readonly string[] {
 }
 
 await t.test(
-  `${worlds * podsAWorld * startsAPod} restarts and ${worlds} killed worlds leave nothing`,
+  `${lives * podsPerLife * startsAPod} restarts and ${lives} kills of the namespaces leave nothing`,
   whereAllowed,
   async (test) => {
     const directory = temporaryDirectory(test);
-    for (let life = 0; life < worlds; life++) {
+    for (let life = 0; life < lives; life++) {
       const bench = await openSandboxBench({ directory });
       const { node, namespaces } = bench;
-      // As a kubelet does, with the pod of the world that was killed.
+      // As a kubelet does, with the pod of the namespaces that were killed.
       for (const { id } of (await node.containers.listPodSandbox({})).items) {
         await node.containers.removePodSandbox({ pod_sandbox_id: id });
       }
       const before = contentsOf(bench);
-      await Promise.all(Array.from({ length: podsAWorld }, (_, index) => restartOften(bench, `pod-${index}`)));
+      await Promise.all(Array.from({ length: podsPerLife }, (_, index) => restartOften(bench, `pod-${index}`)));
       // The kernel ends a killed process a moment after the signal.
       await until(() => contentsOf(bench).processes === ownProcesses);
       test.strictSame(contentsOf(bench), { ...before, processes: ownProcesses, records: [] });

@@ -121,12 +121,12 @@ await t.test('a link in the place of a subPath, or on the way to it, fails the s
   test.same(readdirSync(place('volume/part')), ['other', 'word']);
   for (const name of ['link', 'link/word', 'word']) {
     const config = containerConfig(['true'], { mounts: [mountOf(name)] });
-    await test.rejects(startPod(bench, 'pod', config), { message: /a link has taken its place/ }, name);
+    await test.rejects(startPod(bench, 'pod', config), { message: /it was replaced by a symlink/ }, name);
   }
 });
 
 await t.test(
-  'orphans leave no zombies, in a pod that shares its processes and in the world',
+  'orphans leave no zombies, in a pod that shares its processes and in the cluster namespaces',
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -296,7 +296,7 @@ function networkOf(pid: number): string | undefined {
   }
 }
 
-await t.test('nothing of a world is left when its owner is killed', whereAllowed, async (test) => {
+await t.test('nothing of the namespaces is left when their owner is killed', whereAllowed, async (test) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
   test.teardown(() => rmSync(directory, { recursive: true }));
   const mountsBefore = readFileSync('/proc/self/mountinfo', 'utf8');
@@ -308,17 +308,17 @@ await t.test('nothing of a world is left when its owner is killed', whereAllowed
     },
   );
   await once(owner.stdout, 'data');
-  const ofWorld = descendantsOf(owner.pid ?? 0)
+  const inside = descendantsOf(owner.pid ?? 0)
     .map((pid) => ({ pid, network: networkOf(pid) }))
     .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
-  test.ok(ofWorld.length >= 5, 'the world, two programs of a container, who waits for them, the way into the network');
+  test.ok(inside.length >= 5, 'init, two programs of a container, their parent, the socket helper');
   owner.kill('SIGKILL');
-  await until(() => ofWorld.every(({ pid, network }) => networkOf(pid) !== network));
+  await until(() => inside.every(({ pid, network }) => networkOf(pid) !== network));
   // Mounts and links belong to namespaces, which end with their last process.
   test.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mountsBefore);
 });
 
-/** The namespaces of pods that a world keeps. */
+/** The pods' namespaces that the cluster namespaces hold. */
 function namespacesOf({ namespaces }: SandboxBench): readonly string[] {
   const kept = readdirSync(`/proc/${namespaces.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
   return kept.filter((name) => /^(netns|pids)\//.test(name));
@@ -380,9 +380,9 @@ await t.test('where a sandbox is forbidden, the setting that forbids it is named
   test.end();
 });
 
-await t.test('a kept world outlives its owner, and ends when its file is gone', whereAllowed, async (test) => {
+await t.test('kept namespaces outlive their owner, and end when their file is gone', whereAllowed, async (test) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));
-  const file = join(directory, 'world.json');
+  const file = join(directory, 'namespaces.json');
   const namespaces = await keepNamespaces({ namespaces: await openClusterNamespaces(), layout: 'plain' }, file);
   await namespaces.close();
   const found = findKeptNamespaces(file);

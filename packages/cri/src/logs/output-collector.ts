@@ -73,8 +73,8 @@ const readBuffer = Buffer.allocUnsafe(chunkBytes);
  */
 const lookMs = 5;
 const restFactor = 4;
-const leastRestMs = 10;
-const mostRestMs = 100;
+const minRestMs = 10;
+const maxRestMs = 100;
 /** On a file system without change notifications, the files are checked this often. */
 const pollMs = 1000;
 /** With notifications, polling only makes up for lost ones. */
@@ -144,14 +144,14 @@ export class OutputCollector {
     const size = this.#rawBytes();
     if (this.#collect({ ended: false })) {
       const lookedMs = clock.monotonicMs() - startedAtMs;
-      const restMs = Math.min(mostRestMs, Math.max(leastRestMs, restFactor * lookedMs));
+      const restMs = Math.min(maxRestMs, Math.max(minRestMs, restFactor * lookedMs));
       this.#timer = clock.after(restMs, () => this.#look(), { unref: true });
       return;
     }
     this.#watch = watchDirectory(this.#options.rawDirectory, () => this.#look());
     // Output from before the watch began causes no event.
     if (this.#rawBytes() !== size) {
-      this.#timer = clock.after(leastRestMs, () => this.#look(), { unref: true });
+      this.#timer = clock.after(minRestMs, () => this.#look(), { unref: true });
       return;
     }
     // Most containers are quiet most of the time: they keep their watch, and their files stay closed.
@@ -210,7 +210,7 @@ export class OutputCollector {
     } catch (error) {
       if (codeOf(error) === undefined) throw error;
       if (!this.#failing)
-        this.#options.logger.warn('a log cannot be written', { log: this.#options.logPath, err: error });
+        this.#options.logger.warn('failed to write a container log', { log: this.#options.logPath, err: error });
       this.#failing = true;
       // A part of an entry may have got into the log; the record does not count it.
       ftruncateSync(this.#log.fd, this.#position.log);
@@ -283,12 +283,12 @@ export class OutputCollector {
   #skipToNewest(fd: number, stream: LogStream): void {
     const { size } = fstatSync(fd);
     let start = size;
-    for (let roomBytes = this.#keptBytes(); start > this.#position[stream];) {
+    for (let remainingBytes = this.#keptBytes(); start > this.#position[stream];) {
       const from = Math.max(this.#position[stream], start - chunkBytes);
       const chunk = readBuffer.subarray(0, readSync(fd, readBuffer, 0, start - from, from));
-      roomBytes -= chunk.length + countLines(chunk) * entryOverheadBytes;
+      remainingBytes -= chunk.length + countLines(chunk) * entryOverheadBytes;
       // The newest chunk is kept whatever it holds.
-      if (roomBytes < 0 && start < size) {
+      if (remainingBytes < 0 && start < size) {
         this.#position[stream] = start;
         return;
       }

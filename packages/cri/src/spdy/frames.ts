@@ -81,7 +81,7 @@ export function decodeHeaders(block: Buffer): HeaderFields {
   const next = (): number => block.readUInt32BE((position += 4) - 4);
   const text = (): string => {
     const length = next();
-    if (position + length > block.length) throw new RangeError('a header is longer than its block');
+    if (position + length > block.length) throw new RangeError('a header block is truncated');
     return block.toString('utf8', position, (position += length));
   };
   const fields = new Map<string, string>();

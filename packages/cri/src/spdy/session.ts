@@ -37,9 +37,9 @@ export class SpdyStream extends Duplex {
   async receive({ bytes, isLast }: Pick<DataFrame, 'bytes' | 'isLast'>): Promise<void> {
     if (this.destroyed || this.#isWhole) return;
     this.#isWhole = isLast;
-    const hasRoom = bytes.length === 0 || this.push(bytes);
+    const canTakeMore = bytes.length === 0 || this.push(bytes);
     if (isLast) this.push(null);
-    if (hasRoom || isLast) return;
+    if (canTakeMore || isLast) return;
     await new Promise<void>((resolve) => {
       this.#onRead = resolve;
     });
@@ -93,15 +93,15 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
   const codec = createHeaderCodec();
   const streams = new Map<number, SpdyStream>();
   const opened = createAsyncQueue<SpdyStream>(waitingMax);
-  const waitingForRoom: (() => void)[] = [];
+  const drainWaiters: (() => void)[] = [];
   let nextId = 1;
 
   const send = async (frame: Buffer): Promise<void> => {
     if (connection.destroyed || connection.writableEnded) return;
-    if (!connection.write(frame)) await new Promise<void>((resolve) => void waitingForRoom.push(resolve));
+    if (!connection.write(frame)) await new Promise<void>((resolve) => void drainWaiters.push(resolve));
   };
   const wakeSenders = (): void => {
-    for (const wake of waitingForRoom.splice(0)) wake();
+    for (const wake of drainWaiters.splice(0)) wake();
   };
   connection.on('drain', wakeSenders).on('close', wakeSenders);
   const streamOf = (streamId: number, headers: HeaderFields): SpdyStream => {
@@ -114,7 +114,8 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
 
   const accept = async ({ isLast, payload }: ControlFrame): Promise<void> => {
     const streamId = payload.readUInt32BE(0);
-    if (streams.size >= openMax || streams.has(streamId)) throw new RangeError('a stream too many');
+    if (streams.size >= openMax || streams.has(streamId))
+      throw new RangeError('too many streams, or a duplicate stream id');
     const stream = streamOf(streamId, await codec.decode(payload.subarray(10)));
     const reply = Buffer.concat([uint32(streamId), await codec.encode(new Map())]);
     await send(controlFrame({ type: FrameType.synReply, isLast: false, payload: reply }));

@@ -153,7 +153,7 @@ t.test('a link in the place of a subPath does not lead its mount elsewhere', wit
 
   for (const name of ['part', 'part/word']) {
     const mounts = [mountOf('moved/word'), mountOf(name)];
-    await test.rejects(bench.create(sandbox, 'true', { mounts }), { message: /a link has taken its place/ });
+    await test.rejects(bench.create(sandbox, 'true', { mounts }), { message: /it was replaced by a symlink/ });
   }
   test.same(readdirSync(containerd.subPathDirectory), [], 'no pin is left');
   test.same(readdirSync(place('moved')), ['word']);

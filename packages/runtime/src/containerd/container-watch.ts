@@ -19,10 +19,10 @@ import type { CriClient } from './cri-client.ts';
 
 const restMs = 10;
 /** The relist period when idle. Without containerd's events, this bounds how late a change is noticed. */
-const calmPauseMs = 10_000;
-const blindPauseMs = 1_000;
+const idleRelistMs = 10_000;
+const eventlessRelistMs = 1_000;
 /** Queue capacity. A healthy kubelet never reaches it. */
-const mostWaiting = 10_000;
+const queueCapacity = 10_000;
 
 const subscription = {
   filters: ['namespace==k8s.io,topic~="^/(containers/(create|delete)|tasks/(start|exit|oom))$"'],
@@ -42,7 +42,7 @@ interface Known {
   step: Step;
   readonly sandbox: PodSandboxStatus;
   /** The number of the last relist that had begun when the container became known. */
-  readonly sinceLook: number;
+  readonly sinceRelist: number;
 }
 
 export interface ContainerWatchOptions {
@@ -67,7 +67,7 @@ export class ContainerWatch {
   }
 
   events(signal: AbortSignal): AsyncIterable<ContainerEventResponse> {
-    const reader = createAsyncQueue<ContainerEventResponse>(mostWaiting);
+    const reader = createAsyncQueue<ContainerEventResponse>(queueCapacity);
     this.#readers.add(reader);
     const end = (): void => {
       this.#readers.delete(reader);
@@ -90,7 +90,7 @@ export class ContainerWatch {
   /** Reports a container that the caller has created. */
   created(id: string, sandbox: PodSandboxStatus): void {
     if (this.#known.has(id)) return;
-    this.#known.set(id, { step: 'CREATED', sandbox, sinceLook: this.#looks });
+    this.#known.set(id, { step: 'CREATED', sandbox, sinceRelist: this.#looks });
     this.#tell(id, 'CREATED', sandbox);
   }
 
@@ -128,7 +128,8 @@ export class ContainerWatch {
       this.reached(id, stepOfState[state]);
     }
     const listed = new Set(containers.map(({ id }) => id));
-    for (const [id, { sinceLook }] of this.#known) if (sinceLook < look && !listed.has(id)) this.reached(id, 'DELETED');
+    for (const [id, { sinceRelist }] of this.#known)
+      if (sinceRelist < look && !listed.has(id)) this.reached(id, 'DELETED');
     for (const [id, sandbox] of this.#readySandboxes) {
       if (ready.has(id)) continue;
       this.#readySandboxes.delete(id);
@@ -140,21 +141,21 @@ export class ContainerWatch {
   async follow(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     let pauseMs = restMs;
-    let isAway = false;
+    let isUnreachable = false;
     while (!signal.aborted) {
       this.#hasNews = false;
       try {
         await this.look();
-        isAway = false;
+        isUnreachable = false;
       } catch (error) {
         // A pod may vanish between two calls. If containerd is unreachable, that is logged once.
-        if (!isAway && !signal.aborted) logger.warn('containers could not be listed', { reason: messageOf(error) });
-        isAway = true;
+        if (!isUnreachable && !signal.aborted) logger.warn('failed to list containers', { reason: messageOf(error) });
+        isUnreachable = true;
       }
       // One relist covers all changes that happen together.
       await sleep(clock, restMs, signal);
       await this.#news(pauseMs, signal);
-      const longestMs = this.#isBlind || isAway ? blindPauseMs : calmPauseMs;
+      const longestMs = this.#isBlind || isUnreachable ? eventlessRelistMs : idleRelistMs;
       pauseMs = this.#hasNews ? restMs : Math.min(pauseMs * 2, longestMs);
     }
   }
@@ -175,7 +176,7 @@ export class ContainerWatch {
         }
       }
       this.announce();
-      await sleep(clock, blindPauseMs, signal);
+      await sleep(clock, eventlessRelistMs, signal);
     }
   }
 

@@ -6,7 +6,7 @@ import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, mess
 import { defaultOutputLimits, type NodeRuntime, type OutputLimits } from '@flotilla/cri';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
-import { createToldNotices } from '../notice-queue.ts';
+import { createNoticeQueue } from '../notice-queue.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { createCriContainers } from './cri-containers.ts';
 import { failed, openCriClient } from './cri-client.ts';
@@ -40,7 +40,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const { endpoint, podCidr, outputLimits: limits = defaultOutputLimits, clock, logger } = options;
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
-  const notices = createToldNotices();
+  const notices = createNoticeQueue();
   const images = createImageService(client);
   const { service, watch } = createCriContainers({ ...options, client, images, pins, tell: notices.tell });
   try {
@@ -51,9 +51,13 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   } catch (error) {
     client.close();
     const reason = messageOf(error);
-    throw new OperatingError('RUNTIME_UNAVAILABLE', `${reason}; start containerd, or say where it listens`, {
-      cause: error,
-    });
+    throw new OperatingError(
+      'RUNTIME_UNAVAILABLE',
+      `${reason}; start containerd, or set --container-runtime-endpoint`,
+      {
+        cause: error,
+      },
+    );
   }
   const group = createTaskGroup();
   group.run('container events', (signal) => watch.listen(signal));
@@ -81,7 +85,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     },
     streaming: criStreaming(client, service),
     // Only root can connect to containerd, so this process needs no other program to act as root.
-    fileOwners: fileOwners((words) => words),
+    fileOwners: fileOwners((argv) => argv),
     podsHaveOwnPorts: true,
     ignores: ignoredFieldsOf.containerd,
     rejects: rejectedFieldsOf.containerd,

@@ -34,9 +34,9 @@ export function isNotFound(error: unknown): boolean {
 
 /** Converts a failed call's error: `RUNTIME_UNAVAILABLE` if containerd was unreachable, and `code` otherwise. */
 export function failure(error: unknown, code: string): OperatingError {
-  const isAway = isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.CANCELLED);
-  const message = isAway ? `containerd can't be reached: ${messageOf(error)}` : messageOf(error);
-  return new OperatingError(isAway ? 'RUNTIME_UNAVAILABLE' : code, message, { cause: error });
+  const isUnreachable = isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.CANCELLED);
+  const message = isUnreachable ? `containerd can't be reached: ${messageOf(error)}` : messageOf(error);
+  return new OperatingError(isUnreachable ? 'RUNTIME_UNAVAILABLE' : code, message, { cause: error });
 }
 
 /** Awaits a call. A failure gets the code `code`, or `absence` if containerd reports "not found". */

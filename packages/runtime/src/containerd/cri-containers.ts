@@ -44,7 +44,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       'RUNTIME_FAILED',
       'SANDBOX_NOT_FOUND',
     );
-    if (!status) throw new OperatingError('SANDBOX_NOT_FOUND', `containerd says nothing of the sandbox ${id}`);
+    if (!status) throw new OperatingError('SANDBOX_NOT_FOUND', `containerd returned no status for the sandbox ${id}`);
     return sandboxStatusFromWire(status, nodeAddress);
   };
 
@@ -103,7 +103,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     async createContainer({ pod_sandbox_id, config, sandbox_config }) {
       const status = await statusOf(pod_sandbox_id);
       if (status.state !== 'SANDBOX_READY') {
-        throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${pod_sandbox_id} takes no containers any more`);
+        throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${pod_sandbox_id} is not ready`);
       }
       mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
       const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
@@ -181,7 +181,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     );
     const pod = watch.podOf(id)?.metadata;
     if (!pod || !status || status.stop_signal !== 0) return;
-    const message = `this version of containerd can't be told to stop a container with ${wanted}: the image's own signal is used`;
+    const message = `this version of containerd does not support the stop signal ${wanted}: the image's own signal is used`;
     tell({ pod, type: 'Warning', reason: 'StopSignalNotSupported', message });
   };
 

@@ -20,8 +20,8 @@ export function createImageService({ images }: CriClient): ImageService {
       checkName(image.image);
       const metadata = sandbox && { sandbox_config: { metadata: sandbox.metadata } };
       const pull = images.PullImage({ image, ...(auth && { auth }), ...metadata }).catch((error: unknown) => {
-        const isAway = messageOf(error).startsWith('RegistryUnavailable');
-        throw failure(error, isAway ? 'REGISTRY_UNAVAILABLE' : 'IMAGE_PULL_FAILED');
+        const isUnreachable = messageOf(error).startsWith('RegistryUnavailable');
+        throw failure(error, isUnreachable ? 'REGISTRY_UNAVAILABLE' : 'IMAGE_PULL_FAILED');
       });
       return { image_ref: (await unlessAborted(pull, signal)).image_ref };
     },

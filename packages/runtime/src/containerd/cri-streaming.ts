@@ -37,8 +37,8 @@ export function criStreaming({ runtime }: CriClient, containers: RuntimeService)
       const error = await session.open(new Map(Object.entries({ ...named, streamtype: 'error' })));
       error.end();
       const data = await session.open(new Map(Object.entries({ ...named, streamtype: 'data' })));
-      const complaint = text(error);
-      complaint.then(
+      const errorOutput = text(error);
+      errorOutput.then(
         (why) => void (why !== '' && data.destroy(new OperatingError('DIAL_FAILED', why))),
         () => data.destroy(),
       );

@@ -7,7 +7,7 @@ import { renameSync, rmSync, statSync } from 'node:fs';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import { closedLogFiles, closedLogPath, type OutputLimits } from '@flotilla/cri';
 
-const calmPauseMs = 1_000;
+const idleRelistMs = 1_000;
 const busyPauseMs = 50;
 
 export interface LogRotationOptions {
@@ -38,10 +38,11 @@ export async function rotateLogs(options: LogRotationOptions, signal: AbortSigna
         log.size = size;
         if (size >= limits.logMaxBytes) await closeLog(options, { id, path: log.path });
       } catch (error) {
-        if (!signal.aborted) logger.warn('a log could not be shortened', { container: id, reason: messageOf(error) });
+        if (!signal.aborted)
+          logger.warn('failed to rotate a container log', { container: id, reason: messageOf(error) });
       }
     }
-    await sleep(clock, isBusy ? busyPauseMs : calmPauseMs, signal);
+    await sleep(clock, isBusy ? busyPauseMs : idleRelistMs, signal);
   }
 }
 

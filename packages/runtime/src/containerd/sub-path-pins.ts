@@ -32,7 +32,7 @@ export async function openSubPathPins(directory: string, logger: Logger): Promis
   const unpinAll = async (pins: readonly string[]): Promise<void> => {
     for (const path of pins) {
       await unpin(path).catch((error: unknown) =>
-        logger.warn('the mount of a subPath stays', { path, reason: messageOf(error) }),
+        logger.warn('failed to unmount a subPath', { path, reason: messageOf(error) }),
       );
     }
   };
@@ -71,7 +71,8 @@ async function pin({ host_path: source, container_path: target }: Mount, path: s
     const file = await open(source, pathOnly | constants.O_NOFOLLOW);
     try {
       const [opened, found] = [`/proc/${process.pid}/fd/${file.fd}`, await file.stat()];
-      if (found.isSymbolicLink() || (await readlink(opened)) !== source) throw new Error('a link has taken its place');
+      if (found.isSymbolicLink() || (await readlink(opened)) !== source)
+        throw new Error('it was replaced by a symlink');
       await (found.isDirectory() ? mkdir(path) : writeFile(path, ''));
       made.push(path);
       await run('mount', ['--no-canonicalize', '--bind', opened, path]);

@@ -59,7 +59,7 @@ function imageUserToWire({
   return username === '' ? { run_as_user: uid } : { run_as_username: username };
 }
 
-export interface ContainerPlace {
+export interface ContainerContext {
   readonly sandbox: PodSandboxConfig;
   readonly seccompDirectory: string;
   /** The image whose user applies to a container that sets a group but no user. containerd rejects a group alone. */
@@ -69,7 +69,7 @@ export interface ContainerPlace {
 /** Marks containers that have a terminal: CRI's status does not say so. */
 export const terminalAnnotation = 'flotilla.terminal';
 
-export function containerConfigToWire(config: ContainerConfig, place: ContainerPlace): WireContainerConfig {
+export function containerConfigToWire(config: ContainerConfig, place: ContainerContext): WireContainerConfig {
   const { sandbox, seccompDirectory, userFrom } = place;
   const { metadata, image, working_dir, labels, annotations, log_path, linux } = config;
   const {
@@ -78,10 +78,10 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerP
     capabilities,
     seccomp,
     apparmor,
-    ...rights
+    ...security
   } = linux?.security_context ?? {};
-  const { privileged = false, readonly_rootfs = false, no_new_privs = false, unmasked_proc = false } = rights;
-  const options = rights.namespace_options ?? sandbox.linux?.security_context?.namespace_options;
+  const { privileged = false, readonly_rootfs = false, no_new_privs = false, unmasked_proc = false } = security;
+  const options = security.namespace_options ?? sandbox.linux?.security_context?.namespace_options;
   return {
     metadata,
     image,
@@ -102,7 +102,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerP
     linux: {
       security_context: {
         namespace_options: namespaceOptions(options),
-        supplemental_groups: [...(rights.supplemental_groups ?? [])],
+        supplemental_groups: [...(security.supplemental_groups ?? [])],
         privileged,
         readonly_rootfs,
         no_new_privs,

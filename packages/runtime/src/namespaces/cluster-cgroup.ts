@@ -44,14 +44,14 @@ export async function makeClusterCgroup(
   if (parent === undefined) return undefined;
   await removeAbandoned(parent);
   const path = join(parent, nameOf(namespaces));
-  const will = registerCleanupHook(removal, [path]);
+  const cleanup = registerCleanupHook(removal, [path]);
   try {
     mkdirSync(path);
     const wanted = controllersBelow(parent).filter((name) => name === 'cpu' || name === 'memory');
     writeFileSync(join(path, 'cgroup.subtree_control'), wanted.map((name) => `+${name}`).join(' '));
-    return { path, lifeline: will.lifeline, remove: () => will.execute() };
+    return { path, lifeline: cleanup.lifeline, remove: () => cleanup.execute() };
   } catch (error) {
-    await will.execute();
+    await cleanup.execute();
     if (codeOf(error) === undefined) throw error;
     // The kernel refused, e.g. because of `cgroup.max.descendants`. Pods run without a cgroup and get an event.
     return undefined;

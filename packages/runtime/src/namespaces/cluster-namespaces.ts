@@ -109,13 +109,13 @@ export async function openClusterNamespaces({
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  const complaint = text(child.stderr);
+  const errorOutput = text(child.stderr);
   const begins = await Promise.race([once(child.stdout, 'data'), once(child.stdout, 'end')]).catch(messageOf);
   if (child.pid === undefined || begins.length === 0) {
     await exited;
     throw new OperatingError(
       'NAMESPACES_FAILED',
-      (await complaint).trim() || 'the program "unshare" cannot be started',
+      (await errorOutput).trim() || 'the program "unshare" cannot be started',
     );
   }
   const identity = identifyChild(child.pid);
@@ -181,7 +181,7 @@ export function joinClusterNamespaces(pid: number, nodeName: string): ClusterNam
   const identity = identify(pid);
   const isOwn = statSync(network, { throwIfNoEntry: false })?.ino === statSync('/proc/self/ns/net').ino;
   if (!identity || !isOwn) {
-    const message = `this process is not in the network that node ${nodeName} has in the namespaces of process ${pid}`;
+    const message = `this process is not in the network namespace of node ${nodeName} (cluster namespaces of process ${pid})`;
     throw new OperatingError('NAMESPACES_FOREIGN', message);
   }
   return {
@@ -229,8 +229,9 @@ interface Script {
 
 async function runInNamespaces(place: Place, { script, args }: Script): Promise<void> {
   if (!isRunning(place.identity))
-    throw new OperatingError('NAMESPACE_COMMAND_FAILED', 'the world of the pods has ended');
+    throw new OperatingError('NAMESPACE_COMMAND_FAILED', 'the cluster namespaces no longer exist');
   const argv = ['nsenter', ...enterNamespaces(place), 'sh', '-c', script, 'sh', ...args];
   const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
-  if (code !== 0) throw new OperatingError('NAMESPACE_COMMAND_FAILED', stderr.trim() || `a command ended with ${code}`);
+  if (code !== 0)
+    throw new OperatingError('NAMESPACE_COMMAND_FAILED', stderr.trim() || `a command exited with code ${code}`);
 }

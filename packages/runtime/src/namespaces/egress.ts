@@ -29,8 +29,11 @@ export interface Egress {
  * its loopback or its links. `::/64` contains `::1` and `::ffff:127.0.0.1`, which a pod can reach with a raw socket.
  */
 const families = {
-  IPv4: { words: ['ip', '-4', '127.0.0.1'], staying: ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.255'] },
-  IPv6: { words: ['ip6', '-6', '[::1]'], staying: ['::/64', 'fe80::/10', 'ff00::/8'] },
+  IPv4: {
+    args: ['ip', '-4', '127.0.0.1'],
+    neverForwarded: ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.255'],
+  },
+  IPv6: { args: ['ip6', '-6', '[::1]'], neverForwarded: ['::/64', 'fe80::/10', 'ff00::/8'] },
 } as const;
 
 const script = readScript(new URL('./egress.sh', import.meta.url));
@@ -48,9 +51,9 @@ export async function openEgress(
   try {
     const datagrams = await openTransparentDatagrams(namespaces, family);
     endings.push(() => datagrams.close());
-    const { words, staying } = families[family];
-    const kept = [...own.filter((range) => ipFamilyOf(range) === family), ...staying].join(', ');
-    await namespaces.run(script, [...words, String(port), String(datagrams.port), kept, ...outside]);
+    const { args, neverForwarded } = families[family];
+    const internal = [...own.filter((range) => ipFamilyOf(range) === family), ...neverForwarded].join(', ');
+    await namespaces.run(script, [...args, String(port), String(datagrams.port), internal, ...outside]);
     return { connections: server, datagrams };
   } catch (error) {
     return await endAfter(new OperatingError('EGRESS_FAILED', messageOf(error), { cause: error }), endings);

@@ -77,7 +77,10 @@ export async function endKeptNamespaces(file: string, clock: Clock): Promise<voi
   const endMs = clock.monotonicMs() + endTimeoutMs;
   while (record && isRunning(record.namespaces)) {
     if (clock.monotonicMs() > endMs) {
-      throw new OperatingError('NAMESPACES_FAILED', `the kept pods below process ${record.namespaces.pid} do not end`);
+      throw new OperatingError(
+        'NAMESPACES_FAILED',
+        `timed out waiting for the kept pods below process ${record.namespaces.pid} to exit`,
+      );
     }
     await sleep(clock, endPollMs);
   }

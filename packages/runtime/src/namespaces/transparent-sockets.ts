@@ -53,7 +53,7 @@ export async function openTransparentListener(
   const handed = once(child, 'message') as Promise<[{ readonly port: number }, unknown]>;
   const [{ port }, server] = await unlessEnded(child, handed);
   if (server instanceof Server) return { server, port };
-  throw new OperatingError('EGRESS_FAILED', 'no listener came out of the world');
+  throw new OperatingError('EGRESS_FAILED', 'failed to open the egress listener');
 }
 
 /** @throws OperatingError `EGRESS_FAILED` */
@@ -98,8 +98,8 @@ function startPerl(namespaces: ClusterNamespaces, args: readonly string[], stdio
 
 /** @throws OperatingError `EGRESS_FAILED` with the child's stderr, if the child exits before it is ready */
 async function unlessEnded<T extends object>(child: ChildProcess, ready: Promise<T>): Promise<T> {
-  const complaint = child.stderr ? text(child.stderr) : Promise.resolve('');
+  const errorOutput = child.stderr ? text(child.stderr) : Promise.resolve('');
   const found = await Promise.race([ready, once(child, 'close').then(() => undefined)]);
   if (found) return found;
-  throw new OperatingError('EGRESS_FAILED', (await complaint).trim() || 'no socket came out of the world');
+  throw new OperatingError('EGRESS_FAILED', (await errorOutput).trim() || 'failed to open the egress socket');
 }

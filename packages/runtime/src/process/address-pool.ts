@@ -25,7 +25,7 @@ export interface AddressPool {
  */
 export function parseCidr(cidr: string): AddressRange {
   const range = parseIpv4Range(cidr);
-  if (!range) throw new OperatingError('INVALID_POD_CIDR', `"${cidr}" is no IPv4 range; write it like 127.20.1.0/24`);
+  if (!range) throw new OperatingError('INVALID_POD_CIDR', `"${cidr}" is not an IPv4 CIDR such as 127.20.1.0/24`);
   const { first, size } = range;
   return size > 2 ? { first: first + 1, count: size - 2 } : { first, count: size };
 }

@@ -13,14 +13,14 @@ export interface ContainerCgroup {
   /** Wraps a program so that it joins the cgroup before it does anything else. */
   enter(program: Program): Program;
   /** True if the kernel has OOM-killed a process of the container. */
-  ranOutOfMemory(): boolean;
+  wasOomKilled(): boolean;
   /** Kills the processes that are left. @returns false while the cgroup is still there */
   remove(): boolean;
 }
 
 /** The kernel's minimum CFS quota, in microseconds. */
-const leastQuota = 1000;
-const mostShares = 262_144;
+const minQuota = 1000;
+const maxShares = 262_144;
 
 /** The controllers that are enabled for a cgroup's children. */
 export function controllersBelow(parent: string): readonly string[] {
@@ -44,7 +44,7 @@ export function containerCgroup({ parent, id }: { readonly parent: string; reado
       file: 'sh',
       args: ['-c', 'echo 0 > "$1/cgroup.procs" && shift && exec "$@"', 'sh', path, program.file, ...program.args],
     }),
-    ranOutOfMemory: () => /^oom_kill [1-9]/m.test(readIfThere(join(path, 'memory.events'))),
+    wasOomKilled: () => /^oom_kill [1-9]/m.test(readIfThere(join(path, 'memory.events'))),
     remove() {
       try {
         set('cgroup.kill', '1');
@@ -70,14 +70,14 @@ function settingsOf(resources: LinuxContainerResources): Readonly<Record<string,
     'memory.oom.group': '1',
     'memory.swap.max': '0',
     'memory.max': bytes > 0 ? String(bytes) : 'max',
-    'cpu.max': `${quota > 0 ? Math.max(leastQuota, quota) : 'max'} ${period || 100_000}`,
+    'cpu.max': `${quota > 0 ? Math.max(minQuota, quota) : 'max'} ${period || 100_000}`,
     ...(shares >= 2 && { 'cpu.weight': String(weightOf(shares)) }),
   };
 }
 
 /** Maps shares (2 to 262144) to weights (1 to 10000). */
 function weightOf(shares: number): number {
-  return 1 + Math.floor(((Math.min(shares, mostShares) - 2) * 9999) / (mostShares - 2));
+  return 1 + Math.floor(((Math.min(shares, maxShares) - 2) * 9999) / (maxShares - 2));
 }
 
 /** Empty for a cgroup that was removed, before the read or during it. */

@@ -17,7 +17,8 @@ export function prepareRoot(root: string, mounts: readonly Mount[]): void {
   for (const { container_path: containerPath, host_path: hostPath } of mounts) {
     const link = insideRoot(root, containerPath);
     if (existsSync(link)) continue;
-    if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} is not there`);
+    if (!existsSync(hostPath))
+      throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
     mkdirSync(dirname(link), { recursive: true });
     symlinkSync(hostPath, link);
   }
@@ -34,7 +35,7 @@ export function prepareWorkingDirectory(root: string, config: ContainerConfig): 
     if (statSync(directory).isDirectory()) return directory;
   } catch (error) {
     const reason = codeOf(error) ?? messageOf(error);
-    throw new OperatingError('INVALID_CONTAINER', `the working directory ${directory} cannot be made: ${reason}`, {
+    throw new OperatingError('INVALID_CONTAINER', `the working directory ${directory} cannot be created: ${reason}`, {
       cause: error,
     });
   }

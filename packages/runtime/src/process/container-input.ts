@@ -29,7 +29,7 @@ export function openContainerInput(
   if (!stdin && !tty) return undefined;
   const path = pathIn(directory);
   if (!existsSync(path) && runProgramSync(['mkfifo', '-m', '600', path]).code !== 0) {
-    throw new OperatingError('INVALID_CONTAINER', 'the standard input cannot be made: mkfifo failed');
+    throw new OperatingError('INVALID_CONTAINER', 'failed to create stdin: mkfifo failed');
   }
   // A reader that also holds the pipe open for writing never reads EOF.
   const holder = openSync(path, 'r+');

@@ -30,10 +30,10 @@ import type { ContainerCgroup } from './container-cgroup.ts';
 import { type ContainerInput, openContainerInput, writeToContainer } from './container-input.ts';
 import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import { markerVariable } from './environment.ts';
-import type { Command, ContainerPlace, Isolation, Program } from './isolation.ts';
+import type { Command, ContainerContext, Isolation, Program } from './isolation.ts';
 import { watchMemory } from './memory-limit.ts';
 
-export interface ContainerSurroundings {
+export interface ContainerDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: OutputLimits;
@@ -55,7 +55,7 @@ export interface ContainerSurroundings {
 const unwatchedExit: ContainerExit = {
   exitCode: 137,
   reason: 'ContainerStatusUnknown',
-  message: 'The process ended while no kubelet watched it; its exit code is not known',
+  message: 'The process exited while no kubelet was watching it; its exit code is unknown',
 };
 
 const outOfMemoryExit: ContainerExit = { exitCode: 137, reason: 'OOMKilled', message: '' };
@@ -67,7 +67,7 @@ const killTimeoutMs = 10_000;
 
 export class ContainerProcess {
   #record: ContainerRecord;
-  readonly #surroundings: ContainerSurroundings;
+  readonly #dependencies: ContainerDependencies;
   readonly #rawDirectory: string;
   readonly #ended: Promise<void>;
   #settleEnded: () => void = () => undefined;
@@ -80,10 +80,10 @@ export class ContainerProcess {
   #kill: { readonly atMs: number; readonly timer: Timer } | undefined;
   readonly #closed = new AbortController();
 
-  constructor(record: ContainerRecord, surroundings: ContainerSurroundings) {
+  constructor(record: ContainerRecord, dependencies: ContainerDependencies) {
     this.#record = record;
-    this.#surroundings = surroundings;
-    this.#rawDirectory = join(surroundings.directory, 'output');
+    this.#dependencies = dependencies;
+    this.#rawDirectory = join(dependencies.directory, 'output');
     this.#ended = new Promise((resolveEnded) => {
       this.#settleEnded = resolveEnded;
     });
@@ -95,16 +95,16 @@ export class ContainerProcess {
   }
 
   get logPath(): string {
-    return resolve(this.#surroundings.pod.config.log_directory, this.#record.config.log_path);
+    return resolve(this.#dependencies.pod.config.log_directory, this.#record.config.log_path);
   }
 
   /**
    * The program that execs a command in the running container.
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER`
    */
-  programBeside(command: Command): Program {
-    const { isolation, cgroup } = this.#surroundings;
-    const program = isolation.programBeside(this.#place, command, this.leader);
+  programForExec(command: Command): Program {
+    const { isolation, cgroup } = this.#dependencies;
+    const program = isolation.programForExec(this.#context, command, this.leader);
     return cgroup?.enter(program) ?? program;
   }
 
@@ -112,7 +112,7 @@ export class ContainerProcess {
   get leader(): ProcessIdentity {
     const { id, phase } = this.#record;
     if (phase.state === 'running') return phase.process;
-    throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${id} does not run`);
+    throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${id} is not running`);
   }
 
   /** Resolves when all its processes have exited and its log is complete. */
@@ -130,7 +130,7 @@ export class ContainerProcess {
 
   /** The container's stdin, if it has one. */
   write(): Writable | undefined {
-    return writeToContainer(this.#surroundings.directory);
+    return writeToContainer(this.#dependencies.directory);
   }
 
   /** Closes stdin: when the container exits, or with `stdinOnce` when its client's input ends. */
@@ -141,13 +141,13 @@ export class ContainerProcess {
   /** @throws OperatingError `CONTAINER_START_FAILED`; the container is then exited with code 128. */
   async start(): Promise<void> {
     assert(this.#record.phase.state === 'created', 'a container is started once');
-    const startedAtMs = this.#surroundings.clock.wallMs();
+    const startedAtMs = this.#dependencies.clock.wallMs();
     try {
       this.#enter({ state: 'starting', startedAtMs });
       await this.#spawn(startedAtMs);
     } catch (error) {
       const message = messageOf(error);
-      await this.#repeatUntil(() => this.#surroundings.cgroup?.remove() ?? true);
+      await this.#repeatUntil(() => this.#dependencies.cgroup?.remove() ?? true);
       await this.#exit({ exitCode: 128, reason: 'StartError', message });
       throw new OperatingError('CONTAINER_START_FAILED', message, { cause: error });
     }
@@ -164,7 +164,7 @@ export class ContainerProcess {
     }
     this.#enter({ state: 'running', startedAtMs: phase.startedAtMs, process: leader });
     this.#limitMemory(leader);
-    this.#poll = this.#surroundings.clock.every(
+    this.#poll = this.#dependencies.clock.every(
       adoptedPollMs,
       () => {
         if (!isRunning(leader)) void this.#leaderEnded(this.#adoptedExit);
@@ -183,7 +183,7 @@ export class ContainerProcess {
   }): Promise<void> {
     const { phase } = this.#record;
     if (phase.state !== 'running') return;
-    if (timeoutMs > 0 && !this.#kill) this.#surroundings.isolation.signal(phase.process, this.#stopSignal);
+    if (timeoutMs > 0 && !this.#kill) this.#dependencies.isolation.signal(phase.process, this.#stopSignal);
     this.#killAfter(timeoutMs, phase.process);
     await this.#endedOr(signal);
   }
@@ -192,7 +192,7 @@ export class ContainerProcess {
   limit(resources: LinuxContainerResources): void {
     const { leader } = this;
     const { config, phase } = this.#record;
-    this.#surroundings.cgroup?.limit(resources);
+    this.#dependencies.cgroup?.limit(resources);
     const score = config.linux?.resources?.oom_score_adj;
     const linux = {
       ...config.linux,
@@ -220,7 +220,7 @@ export class ContainerProcess {
 
   /** The timer of the nearest deadline counts; a later one never delays an earlier one. */
   #killAfter(timeoutMs: number, leader: ProcessIdentity): void {
-    const { clock, isolation } = this.#surroundings;
+    const { clock, isolation } = this.#dependencies;
     const atMs = clock.monotonicMs() + timeoutMs;
     if (this.#kill && this.#kill.atMs <= atMs) return;
     this.#kill?.timer.cancel();
@@ -228,22 +228,25 @@ export class ContainerProcess {
   }
 
   async #endedOr(signal: AbortSignal | undefined): Promise<void> {
-    const { clock } = this.#surroundings;
+    const { clock } = this.#dependencies;
     for (;;) {
       const remainingMs = (this.#kill?.atMs ?? 0) + killTimeoutMs - clock.monotonicMs();
-      const patience = new AbortController();
-      const stops = [patience.signal, this.#closed.signal, ...(signal ? [signal] : [])];
+      const timeout = new AbortController();
+      const stops = [timeout.signal, this.#closed.signal, ...(signal ? [signal] : [])];
       await Promise.race([this.#ended, sleep(clock, Math.max(0, remainingMs), AbortSignal.any(stops))]);
-      patience.abort();
+      timeout.abort();
       if (this.#record.phase.state === 'exited' || this.#closed.signal.aborted || signal?.aborted === true) return;
       if ((this.#kill?.atMs ?? 0) + killTimeoutMs <= clock.monotonicMs()) {
-        throw new OperatingError('CONTAINER_STOP_FAILED', `the processes of ${this.#record.id} do not end on SIGKILL`);
+        throw new OperatingError(
+          'CONTAINER_STOP_FAILED',
+          `the processes of ${this.#record.id} did not exit after SIGKILL`,
+        );
       }
     }
   }
 
   get #adoptedExit(): ContainerExit {
-    const code = this.#surroundings.isolation.notedExitCode?.(this.#place);
+    const code = this.#dependencies.isolation.notedExitCode?.(this.#context);
     return code === undefined ? unwatchedExit : exitOf(code, null);
   }
 
@@ -251,14 +254,14 @@ export class ContainerProcess {
     return parseSignal(this.#record.config.stop_signal ?? 'SIGTERM');
   }
 
-  get #place(): ContainerPlace {
-    const { directory, marker, pod } = this.#surroundings;
+  get #context(): ContainerContext {
+    const { directory, marker, pod } = this.#dependencies;
     return { config: this.#record.config, directory, marker, pod };
   }
 
-  get #target(): Pick<ContainerPlace, 'target'> {
+  get #target(): Pick<ContainerContext, 'target'> {
     const { pid, target_id: id } = this.#record.config.linux?.security_context?.namespace_options ?? {};
-    return pid === 'TARGET' && id !== undefined ? { target: this.#surroundings.leaderOf(id) } : {};
+    return pid === 'TARGET' && id !== undefined ? { target: this.#dependencies.leaderOf(id) } : {};
   }
 
   /** Programs that log to /dev/stdout open the file again, maybe as another user. The directory keeps others out. */
@@ -269,13 +272,13 @@ export class ContainerProcess {
   }
 
   async #spawn(startedAtMs: number): Promise<void> {
-    const { isolation, cgroup } = this.#surroundings;
-    const program = isolation.firstProgram({ ...this.#place, ...this.#target });
+    const { isolation, cgroup } = this.#dependencies;
+    const program = isolation.firstProgram({ ...this.#context, ...this.#target });
     cgroup?.limit(this.#record.config.linux?.resources ?? {});
     const { file, args, launch, reportsStart } = cgroup?.enter(program) ?? program;
     mkdirSync(this.#rawDirectory, { recursive: true, mode: 0o700 });
     const [stdout, stderr] = [this.#openOutput('stdout'), this.#openOutput('stderr')];
-    this.#input = openContainerInput(this.#surroundings.directory, this.#record.config);
+    this.#input = openContainerInput(this.#dependencies.directory, this.#record.config);
     const stdin = this.#input?.fd ?? ('ignore' as const);
     let exited: Promise<ContainerExit>;
     try {
@@ -293,7 +296,7 @@ export class ContainerProcess {
       if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
       if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
       await started;
-      if (reportsStart) await programBegan(child.stdio[3]);
+      if (reportsStart) await programStarted(child.stdio[3]);
     } finally {
       for (const fd of [stdin, stdout, stderr]) if (fd !== 'ignore') closeSync(fd);
     }
@@ -301,27 +304,27 @@ export class ContainerProcess {
     const { phase } = this.#record;
     if (phase.state === 'running') this.#limitMemory(phase.process);
     this.#collect();
-    this.#surroundings.changed(this, 'started');
+    this.#dependencies.changed(this, 'started');
   }
 
   #limitMemory(leader: ProcessIdentity): void {
     const limitBytes = this.#record.config.linux?.resources?.memory_limit_in_bytes ?? 0;
-    if (limitBytes === 0 || this.#surroundings.cgroup?.limitsMemory === true) return;
+    if (limitBytes === 0 || this.#dependencies.cgroup?.limitsMemory === true) return;
     this.#memory = watchMemory({
       leader: leader.pid,
       limitBytes,
-      clock: this.#surroundings.clock,
+      clock: this.#dependencies.clock,
       exceeded: (usedBytes) => {
-        const message = `The container used ${mebibytes(usedBytes)} MiB of memory, and may use ${mebibytes(limitBytes)}`;
+        const message = `The container used ${mebibytes(usedBytes)} MiB of memory; its limit is ${mebibytes(limitBytes)} MiB`;
         this.#ending = { ...outOfMemoryExit, message };
-        this.#surroundings.isolation.signal(leader, 'SIGKILL');
+        this.#dependencies.isolation.signal(leader, 'SIGKILL');
       },
     });
   }
 
   #collect(): void {
     if (this.#collector || this.#closed.signal.aborted || this.#record.phase.state === 'exited') return;
-    const { clock, limits, directory, logger } = this.#surroundings;
+    const { clock, limits, directory, logger } = this.#dependencies;
     mkdirSync(this.#rawDirectory, { recursive: true });
     const positionPath = join(directory, 'position.json');
     this.#collector = new OutputCollector({
@@ -337,8 +340,8 @@ export class ContainerProcess {
   async #leaderEnded(exit: ContainerExit): Promise<void> {
     this.#poll?.cancel();
     this.#memory?.cancel();
-    const { cgroup, marker } = this.#surroundings;
-    if (exit.exitCode !== 0 && cgroup?.ranOutOfMemory() === true) this.#ending = outOfMemoryExit;
+    const { cgroup, marker } = this.#dependencies;
+    if (exit.exitCode !== 0 && cgroup?.wasOomKilled() === true) this.#ending = outOfMemoryExit;
     await this.#repeatUntil(
       () => killMarked({ variable: markerVariable, prefix: marker }) && (cgroup?.remove() ?? true),
     );
@@ -351,7 +354,7 @@ export class ContainerProcess {
   async #repeatUntil(succeeds: () => boolean): Promise<void> {
     const { signal } = this.#closed;
     for (let waitMs = 5; !signal.aborted && !succeeds(); waitMs = Math.min(1000, waitMs * 2)) {
-      await sleep(this.#surroundings.clock, waitMs, signal);
+      await sleep(this.#dependencies.clock, waitMs, signal);
     }
   }
 
@@ -363,10 +366,10 @@ export class ContainerProcess {
     assert(phase.state === 'starting' || phase.state === 'running', 'a container ends once');
     this.#kill?.timer.cancel();
     this.endInput();
-    const finishedAtMs = this.#surroundings.clock.wallMs();
+    const finishedAtMs = this.#dependencies.clock.wallMs();
     this.#enter({ state: 'exited', startedAtMs: phase.startedAtMs, finishedAtMs, exit });
     this.#settleEnded();
-    this.#surroundings.changed(this, 'stopped');
+    this.#dependencies.changed(this, 'stopped');
   }
 
   /**
@@ -376,11 +379,15 @@ export class ContainerProcess {
   #enter(phase: ContainerPhase): void {
     this.#record = { ...this.#record, phase };
     try {
-      this.#surroundings.save(this.#record);
+      this.#dependencies.save(this.#record);
     } catch (error) {
       if (phase.state === 'starting') throw error;
-      const { logger } = this.#surroundings;
-      logger.error('a container could not be recorded', { container: this.#record.id, state: phase.state, err: error });
+      const { logger } = this.#dependencies;
+      logger.error('failed to record the state of a container', {
+        container: this.#record.id,
+        state: phase.state,
+        err: error,
+      });
     }
   }
 }
@@ -401,7 +408,7 @@ const reportMaxBytes = 64 << 10;
  * Reads the report of a container's setup (see `Program.reportsStart`), and resolves when its program starts.
  * @throws OperatingError `INVALID_CONTAINER` with the reported error
  */
-async function programBegan(report: Readable | Writable | null | undefined): Promise<void> {
+async function programStarted(report: Readable | Writable | null | undefined): Promise<void> {
   assert(report instanceof Readable, 'file descriptor 3 is a pipe');
   let text = '';
   for await (const chunk of report as AsyncIterable<Buffer>) {
@@ -410,5 +417,5 @@ async function programBegan(report: Readable | Writable | null | undefined): Pro
     if (text.endsWith('\0')) return;
     if (text.length > reportMaxBytes) break;
   }
-  throw new OperatingError('INVALID_CONTAINER', text.trim() || 'the container was ended before its program began');
+  throw new OperatingError('INVALID_CONTAINER', text.trim() || 'the container was killed before its program started');
 }

@@ -10,7 +10,7 @@ import type { Program } from './isolation.ts';
 
 /** CRI's limit for each stream, in bytes. The rest is dropped. */
 const outputMaxBytes = 16 << 20;
-const lastWordsMs = 1000;
+const drainMs = 1000;
 
 export interface ExecOptions {
   readonly cmd: readonly string[];
@@ -31,7 +31,7 @@ export function execSync({ cmd, program, timeoutMs, clock, signal }: ExecOptions
     const stdout = collect(child.stdout);
     const stderr = collect(child.stderr);
     let failure: OperatingError | undefined;
-    let lastWords: Timer | undefined;
+    let drainTimer: Timer | undefined;
     const end = (reason: OperatingError): void => {
       failure ??= reason;
       if (pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -45,7 +45,7 @@ export function execSync({ cmd, program, timeoutMs, clock, signal }: ExecOptions
               new OperatingError('EXEC_TIMEOUT', `command ${JSON.stringify(cmd)} timed out after ${timeoutMs / 1000}s`),
             ),
           );
-    const abort = (): void => end(new OperatingError('EXEC_FAILED', 'the command was given up'));
+    const abort = (): void => end(new OperatingError('EXEC_FAILED', 'the command was aborted'));
     signal?.addEventListener('abort', abort, { once: true });
     const release = (): void => {
       timer?.cancel();
@@ -58,13 +58,13 @@ export function execSync({ cmd, program, timeoutMs, clock, signal }: ExecOptions
     // A child that the command left behind may keep the pipes open, so they get only a moment to drain.
     child.once('exit', () => {
       release();
-      lastWords = clock.after(lastWordsMs, () => {
+      drainTimer = clock.after(drainMs, () => {
         child.stdout.destroy();
         child.stderr.destroy();
       });
     });
     child.once('close', (code, byName) => {
-      lastWords?.cancel();
+      drainTimer?.cancel();
       if (failure) reject(failure);
       else resolve({ stdout: stdout(), stderr: stderr(), exit_code: byName ? exitCodeOfSignal(byName) : (code ?? 0) });
     });

@@ -28,18 +28,18 @@ export interface Isolation {
    * Populates a new container's existing directory, and completes its config.
    * @throws OperatingError `INVALID_CONTAINER`
    */
-  prepare(container: Omit<ContainerPlace, 'marker'>): Promise<ContainerConfig>;
+  prepare(container: Omit<ContainerContext, 'marker'>): Promise<ContainerConfig>;
   /** @throws OperatingError `INVALID_CONTAINER` */
-  firstProgram(place: ContainerPlace): Program;
+  firstProgram(context: ContainerContext): Program;
   /** Called right after the container's init process was spawned. */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
    * The program that execs a command in the container of `leader`.
    * @throws OperatingError `INVALID_CONTAINER`
    */
-  programBeside(place: ContainerPlace, command: Command, leader: ProcessIdentity): Program;
+  programForExec(context: ContainerContext, command: Command, leader: ProcessIdentity): Program;
   /** The recorded exit code of a container that was not this kubelet's child, if there is one. */
-  notedExitCode?(place: ContainerPlace): number | undefined;
+  notedExitCode?(context: ContainerContext): number | undefined;
   /** Absent or undefined: containers have no cgroups. */
   cgroupOf?(containerId: string): ContainerCgroup | undefined;
   /** Sends a stop or kill signal to the container. */
@@ -54,7 +54,7 @@ export interface PodAddress {
   readonly ownAddress: boolean;
 }
 
-export interface ContainerPlace {
+export interface ContainerContext {
   readonly config: ContainerConfig;
   /** The container's directory: record, raw output, root. */
   readonly directory: string;
@@ -67,7 +67,7 @@ export interface ContainerPlace {
 
 /** A command to exec in a container. */
 export interface Command {
-  readonly words: readonly string[];
+  readonly argv: readonly string[];
   /** Allocates a terminal. */
   readonly tty: boolean;
 }

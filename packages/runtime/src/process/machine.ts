@@ -7,7 +7,7 @@ import { adjustOomScore, readBootId, signalGroup } from '@flotilla/linux';
 import type { AddressPool } from './address-pool.ts';
 import { prepareRoot, prepareWorkingDirectory } from './container-directory.ts';
 import { processEnvironment } from './environment.ts';
-import type { Command, ContainerPlace, Isolation, Launch, Program } from './isolation.ts';
+import type { Command, ContainerContext, Isolation, Launch, Program } from './isolation.ts';
 import { onTerminal, terminalType } from './terminal.ts';
 
 export interface MachineOptions {
@@ -42,38 +42,38 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
         'the process runtime has no images, so the container needs a "command" that is installed on the node',
       );
     },
-    firstProgram(place) {
-      const { command: words, args, mounts } = place.config;
-      const [command = '', ...more] = [...words, ...args];
-      const root = rootOf(place);
+    firstProgram(context) {
+      const { command: argv, args, mounts } = context.config;
+      const [command = '', ...more] = [...argv, ...args];
+      const root = rootOf(context);
       prepareRoot(root, mounts);
-      const launch = launchOf(place);
+      const launch = launchOf(context);
       if (launch.uid !== undefined || launch.gid !== undefined) chownSync(root, launch.uid ?? 0, launch.gid ?? 0);
-      const program = isAbsolute(command) ? mountedCommand(place, command) : command;
-      return spawned({ words: [program, ...more], tty: place.config.tty === true }, launch);
+      const program = isAbsolute(command) ? mountedCommand(context, command) : command;
+      return spawned({ argv: [program, ...more], tty: context.config.tty === true }, launch);
     },
     spawned(pid, { linux }) {
       const score = linux?.resources?.oom_score_adj;
       if (score !== undefined) adjustOomScore(pid, score);
     },
-    programBeside: (place, command) => spawned(command, launchOf(place)),
+    programForExec: (context, command) => spawned(command, launchOf(context)),
     signal: signalGroup,
   };
 }
 
-function spawned({ words, tty }: Command, launch: Launch): Program {
-  const [file = '', ...args] = tty ? onTerminal(words) : words;
+function spawned({ argv, tty }: Command, launch: Launch): Program {
+  const [file = '', ...args] = tty ? onTerminal(argv) : argv;
   return { file, args, launch: tty ? { ...launch, env: { TERM: terminalType, ...launch.env } } : launch };
 }
 
-function rootOf({ directory }: ContainerPlace): string {
+function rootOf({ directory }: ContainerContext): string {
   return join(directory, 'root');
 }
 
 /** The spawn options of a container's init process and of its execs. */
-function launchOf(place: ContainerPlace): Launch {
-  const { config, marker, pod } = place;
-  const root = rootOf(place);
+function launchOf(context: ContainerContext): Launch {
+  const { config, marker, pod } = context;
+  const root = rootOf(context);
   const address = pod.ownAddress ? pod.address : undefined;
   return {
     cwd: prepareWorkingDirectory(root, config),
@@ -83,9 +83,9 @@ function launchOf(place: ContainerPlace): Launch {
 }
 
 /** A program in a volume: `/app/run` with a mount at `/app` is found in the container's directory. */
-function mountedCommand(place: ContainerPlace, command: string): string {
-  const inside = place.config.mounts.some((mount) => command.startsWith(`${mount.container_path}/`));
-  return inside ? join(rootOf(place), command) : command;
+function mountedCommand(context: ContainerContext, command: string): string {
+  const inside = context.config.mounts.some((mount) => command.startsWith(`${mount.container_path}/`));
+  return inside ? join(rootOf(context), command) : command;
 }
 
 /** @throws OperatingError `INVALID_CONTAINER` when this kubelet can't start processes of that user */

@@ -264,7 +264,7 @@ export class ProcessContainers implements RuntimeService {
     const container = this.#container(request.container_id);
     return execSync({
       cmd: request.cmd,
-      program: container.programBeside({ words: request.cmd, tty: false }),
+      program: container.programForExec({ argv: request.cmd, tty: false }),
       timeoutMs: request.timeout * 1000,
       clock: this.#options.clock,
       signal: options?.signal,
@@ -336,7 +336,7 @@ export class ProcessContainers implements RuntimeService {
   #sweep(sandbox: string): void {
     const { isolation, logger } = this.#options;
     isolation.sweepPod?.(sandbox).catch((error: unknown) => {
-      logger.warn('parts of an ended sandbox stay', { sandbox, reason: messageOf(error) });
+      logger.warn('failed to clean up a sandbox', { sandbox, reason: messageOf(error) });
     });
   }
 
@@ -358,7 +358,7 @@ export class ProcessContainers implements RuntimeService {
       const leader = leaderOf(record, marked.get(marker) ?? []);
       if (leader) marked.delete(marker);
       container.adopt(leader);
-      this.#options.logger.info(leader ? 'adopted a container' : 'a container ended while nobody watched', {
+      this.#options.logger.info(leader ? 'adopted a container' : 'a container exited while no kubelet was watching', {
         container: record.config.metadata.name,
         pod: sandbox.record.config.metadata.name,
         namespace: sandbox.record.config.metadata.namespace,
@@ -379,9 +379,9 @@ export class ProcessContainers implements RuntimeService {
   }
 
   #forget(directory: string): void {
-    this.#options.logger.warn('removed a damaged record', { directory });
+    this.#options.logger.warn('removed a corrupt record', { directory });
     removeTree(directory).catch((error: unknown) => {
-      this.#options.logger.warn('a damaged record stays', { directory, reason: messageOf(error) });
+      this.#options.logger.warn('failed to remove a corrupt record', { directory, reason: messageOf(error) });
     });
   }
 
@@ -426,7 +426,7 @@ export class ProcessContainers implements RuntimeService {
 
   #sandbox(id: string): Sandbox {
     const sandbox = this.#sandboxes.get(id);
-    if (!sandbox) throw new OperatingError('SANDBOX_NOT_FOUND', `there is no pod sandbox ${id}`);
+    if (!sandbox) throw new OperatingError('SANDBOX_NOT_FOUND', `pod sandbox ${id} not found`);
     return sandbox;
   }
 
@@ -438,7 +438,7 @@ export class ProcessContainers implements RuntimeService {
 
   #container(id: string): ContainerProcess {
     const container = this.#containers.get(id);
-    if (!container) throw new OperatingError('CONTAINER_NOT_FOUND', `there is no container ${id}`);
+    if (!container) throw new OperatingError('CONTAINER_NOT_FOUND', `container ${id} not found`);
     return container;
   }
 }

@@ -25,16 +25,16 @@ export async function* processNotices(
   containers: ProcessContainers,
   { clock, signal, portsAreShared, limitsCpu }: NoticesOptions,
 ): AsyncGenerator<RuntimeNotice> {
-  const listeners = portsAreShared ? new ListenersOnAllAddresses(containers, clock) : undefined;
-  let told = new Set<string>();
+  const listeners = portsAreShared ? new WildcardListeners(containers, clock) : undefined;
+  let reported = new Set<string>();
   while (!signal.aborted) {
     const found = new Map([
       ...(listeners?.look() ?? []),
       ...droppedOutput(containers),
       ...(limitsCpu ? [] : unlimited(containers)),
     ]);
-    for (const [key, notice] of found) if (!told.has(key)) yield notice;
-    told = new Set(found.keys());
+    for (const [key, notice] of found) if (!reported.has(key)) yield notice;
+    reported = new Set(found.keys());
     await sleep(clock, checkMs, signal);
   }
 }
@@ -45,7 +45,7 @@ type Findings = Iterable<readonly [string, RuntimeNotice]>;
 /**
  * Finds programs that listen on all addresses. It checks soon after a container has started, then less and less often.
  */
-class ListenersOnAllAddresses {
+class WildcardListeners {
   readonly #containers: ProcessContainers;
   readonly #clock: Clock;
   /** Markers of the containers that were checked. */
@@ -93,8 +93,8 @@ function* unlimited(containers: ProcessContainers): Findings {
   for (const { record, pod } of containers.running().values()) {
     if ((record.config.linux?.resources?.cpu_quota ?? 0) === 0) continue;
     const message =
-      'limits of processor time are not enforced on this node: that takes the sandbox runtime and cgroup v2, as root or under ' +
-      '"systemd-run --user --scope -p Delegate=yes"; a container above its limit of memory is ended, as elsewhere';
+      'CPU limits are not enforced on this node: they need the sandbox runtime and cgroup v2, as root or under ' +
+      '"systemd-run --user --scope -p Delegate=yes"; memory limits are still enforced';
     yield ['processor limits', { pod, type: 'Warning', reason: 'CPULimitNotEnforced', message }];
     return;
   }
@@ -104,7 +104,7 @@ function* droppedOutput(containers: ProcessContainers): Findings {
   for (const [marker, { record, pod, droppedBytes }] of containers.running()) {
     if (droppedBytes === 0) continue;
     const message =
-      `container ${record.config.metadata.name} writes faster than its log can take: a part of its output is not in the log; ` +
+      `container ${record.config.metadata.name} writes faster than it can be logged, so some of its output was dropped; ` +
       'let it write less';
     yield [`${marker} output`, { pod, type: 'Warning', reason: 'OutputDropped', message }];
   }

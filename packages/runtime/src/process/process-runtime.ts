@@ -45,7 +45,8 @@ export interface ProcessRuntimeOptions {
  */
 export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime {
   if (process.platform === 'win32') {
-    const text = 'pods need process groups, `ps` and symbolic links, which Windows does not give: run Flotilla in WSL';
+    const text =
+      'pods need process groups, `ps` and symbolic links, which Windows does not provide: run Flotilla in WSL';
     throw new OperatingError('NOT_SUPPORTED', text);
   }
   const { directory, owner, podCidr, hostAddress, clock } = options;
@@ -75,7 +76,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
         return dialTcp({ host: status.network.ip, port }, options);
       },
     }),
-    fileOwners: isRootOfMachine() ? fileOwners((words) => words) : undefined,
+    fileOwners: isRootOfMachine() ? fileOwners((argv) => argv) : undefined,
     podsHaveOwnPorts: false,
     ignores: ignoredFieldsOf.process,
     rejects: rejectedFieldsOf.process,

@@ -20,7 +20,7 @@ export function processStreaming({ containers, clock, dialPod }: ProcessStreamin
   return {
     // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
     async exec({ container_id: id, cmd, tty, stdin }) {
-      const program = containers.find(id).programBeside({ words: cmd, tty });
+      const program = containers.find(id).programForExec({ argv: cmd, tty });
       return connectCommand(program, { tty, stdin, clock });
     },
     // eslint-disable-next-line typescript/require-await -- as above

@@ -6,9 +6,9 @@ import type { TerminalSize } from '@flotilla/cri';
 import { descendantsOf, toolEnvironment } from '@flotilla/linux';
 
 /** Returns the command that runs a program on a terminal. The command exits with the program's exit code. */
-export function onTerminal(words: readonly string[]): readonly string[] {
-  if (process.platform !== 'linux') return ['script', '-q', '/dev/null', ...words];
-  const command = `exec ${words.map(quote).join(' ')}`;
+export function onTerminal(argv: readonly string[]): readonly string[] {
+  if (process.platform !== 'linux') return ['script', '-q', '/dev/null', ...argv];
+  const command = `exec ${argv.map(quote).join(' ')}`;
   return ['script', '--quiet', '--flush', '--return', '--echo', 'always', '--command', command, '/dev/null'];
 }
 
@@ -21,7 +21,7 @@ function quote(word: string): string {
 
 const lookMs = 20;
 /** The longest wait for a terminal. Normally it appears at once, or never. */
-const patienceMs = 5_000;
+const timeoutMs = 5_000;
 
 /** Sets the window size of the terminal below process `pid`, as soon as there is one. The kernel sends SIGWINCH. */
 export async function resizeTerminal(
@@ -29,7 +29,7 @@ export async function resizeTerminal(
   { width, height }: TerminalSize,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
-  const untilMs = clock.monotonicMs() + patienceMs;
+  const untilMs = clock.monotonicMs() + timeoutMs;
   while (!signal.aborted && clock.monotonicMs() < untilMs) {
     const terminal = descendantsOf(pid)
       .map((child) => `/proc/${child}/fd/0`)

@@ -20,8 +20,8 @@ import {
   podNetwork,
 } from '../namespaces/cluster-namespaces.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
-import type { ContainerPlace, Isolation } from '../process/isolation.ts';
-import { firstProgram, followsMachine, notedExitCode, programBeside } from './container/container-program.ts';
+import type { ContainerContext, Isolation } from '../process/isolation.ts';
+import { firstProgram, followsMachine, notedExitCode, programForExec } from './container/container-program.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import { pathsToCover } from './container/machine-files.ts';
@@ -52,7 +52,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
   const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
   /** The `nsenter` argument for a shared PID namespace; empty for a container that has its own. */
-  const processesOf = ({ pod, target }: ContainerPlace): readonly string[] => {
+  const processesOf = ({ pod, target }: ContainerContext): readonly string[] => {
     const first = target && initOfNamespace(target);
     if (first !== undefined) return [`--pid=/proc/${first}/ns/pid`];
     return sharesProcesses(pod.config) ? [enterPodProcesses(namespaces, pod.id)] : [];
@@ -99,24 +99,27 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       if (image || config.command.length > 0) return image?.config ?? config;
       throw new OperatingError(
         'INVALID_CONTAINER',
-        `the node has no image "${config.image.image}", and without one the container needs a "command" that the machine has`,
+        `image "${config.image.image}" is not present on the node, and without it the container needs a "command" that is installed on the machine`,
       );
     },
-    firstProgram(place) {
-      const network = place.pod.ownAddress ? podNetwork(namespaces, place.pod.id) : namespaces.network;
-      const ipc = sharesIpc(place.pod.config) ? [enterPodIpc(namespaces, place.pod.id)] : [];
+    firstProgram(context) {
+      const network = context.pod.ownAddress ? podNetwork(namespaces, context.pod.id) : namespaces.network;
+      const ipc = sharesIpc(context.pod.config) ? [enterPodIpc(namespaces, context.pod.id)] : [];
       const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
-      const shared = processesOf(place);
+      const shared = processesOf(context);
       // If an `nsenter` flag is repeated, the last one wins.
-      const doorway = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
-      return firstProgram({ ...place, covered: pathsToCover(options.privatePaths) }, doorway);
+      const entry = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
+      return firstProgram({ ...context, covered: pathsToCover(options.privatePaths) }, entry);
     },
-    programBeside(place, command, leader) {
+    programForExec(context, command, leader) {
       const first = initOfNamespace(leader);
       if (first === undefined) {
-        throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${place.config.metadata.name} does not run`);
+        throw new OperatingError(
+          'CONTAINER_NOT_RUNNING',
+          `the container ${context.config.metadata.name} is not running`,
+        );
       }
-      return programBeside(place, command, { enter: enterContainer(namespaces.identity, first), hasOtherUsers });
+      return programForExec(context, command, { enter: enterContainer(namespaces.identity, first), hasOtherUsers });
     },
     notedExitCode,
     cgroupOf: (id) =>
@@ -160,6 +163,6 @@ function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): R
 
 /** Many images, such as nginx and databases, start as root and switch user. Their config does not reveal that. */
 function oneUserNotice(pod: PodSandboxMetadata, container: string): RuntimeNotice {
-  const message = `container ${container} can't change its user, and fails if its image wants that: ${subordinateIdsRemedy()}`;
+  const message = `container ${container} cannot switch user, and will fail if its image tries to: ${subordinateIdsRemedy()}`;
   return { pod, type: 'Warning', reason: 'OnlyOneUser', message };
 }

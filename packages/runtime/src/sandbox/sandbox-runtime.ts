@@ -18,7 +18,7 @@ import { type RegistrySettings, createImages, imageDirectoryFor, openImageLibrar
 import { fileOwners } from '../file-owners.ts';
 import { groupFields, ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
-import { createToldNotices } from '../notice-queue.ts';
+import { createNoticeQueue } from '../notice-queue.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
 import { controllersBelow } from '../process/container-cgroup.ts';
 import { ProcessContainers } from '../process/process-containers.ts';
@@ -72,7 +72,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
   claimDirectory(directory, owner);
   const lock = lockDirectory(directory);
   const users = userNamespaceOf(namespaces.identity);
-  const notices = createToldNotices();
+  const notices = createNoticeQueue();
   const library = openImageLibrary({ directory: imageDirectory, registries, registryProxy, clock });
   const images = createImages({ library, users, clock });
   let containers: ProcessContainers;
@@ -103,7 +103,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     mountsImages: true,
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
     streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers) }),
-    fileOwners: users.hasOtherUsers ? fileOwners((words) => users.command(words)) : undefined,
+    fileOwners: users.hasOtherUsers ? fileOwners((argv) => users.command(argv)) : undefined,
     podsHaveOwnPorts: true,
     ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
     rejects: rejectedFieldsOf.sandbox,

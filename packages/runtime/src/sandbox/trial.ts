@@ -36,7 +36,7 @@ export async function tryClusterNamespaces(): Promise<
   }
   const missing = missingPackages();
   if (missing.length > 0) {
-    const reason = `programs of ${missing.join(', ')} are not installed`;
+    const reason = `required programs are not installed (${missing.join(', ')})`;
     return { works: false, reason, remedy: `install the packages ${missing.join(', ')}` };
   }
   try {
@@ -63,8 +63,8 @@ const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; don
 async function startTrialPod(namespaces: OwnedNamespaces): Promise<void> {
   // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
   const directory = join(tmpdir(), `flotilla-trial-${randomUUID()}`);
-  const will = registerCleanupHook(removal, [directory]);
-  const endings: EndStep[] = [() => will.execute()];
+  const cleanup = registerCleanupHook(removal, [directory]);
+  const endings: EndStep[] = [() => cleanup.execute()];
   try {
     mkdirSync(directory, { mode: 0o700 });
     const runtime = await openSandboxRuntime({

@@ -1,5 +1,5 @@
 /**
- * A containerd of its own for tests: Debian's containerd, runc and CNI plugins, in a world of processes and mounts that ends with the
+ * A containerd of its own for tests: Debian's containerd, runc and CNI plugins, in PID and mount namespaces that end with the
  * test. Pods get addresses of a range that is routed on this machine for so long.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';

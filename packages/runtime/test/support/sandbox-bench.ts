@@ -1,4 +1,4 @@
-/** The tests of the sandbox runtime share this: a world, and a runtime in it on a directory of its own. */
+/** Fixtures of the sandbox runtime's tests: cluster namespaces, and a runtime in them with a directory of its own. */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ export interface SandboxBench {
   readonly logDirectory: string;
   readonly namespaces: OwnedNamespaces;
   readonly node: NodeRuntime;
-  /** A second runtime in the same world, as after a restart of the kubelet. */
+  /** A second runtime in the same namespaces, as after a restart of the kubelet. */
   reopen(): Promise<NodeRuntime>;
   /** Ends everything. */
   close(): Promise<void>;

@@ -1,4 +1,4 @@
-/** The owner of a world in a process of its own, for a test that kills it: starts a pod and says that. */
+/** Owns cluster namespaces in a process of its own, for a test that kills it. Starts a pod and reports that. */
 import { openSandboxBench } from './sandbox-bench.ts';
 import { containerConfig, createContainer, sandboxConfig } from './runtime-bench.ts';
 
@@ -8,7 +8,7 @@ const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandbox
 const program = `setsid sleep 3600 & exec sleep 3600`;
 const id = await createContainer(containers, pod, containerConfig(['/bin/sh', '-c', program]));
 await containers.startContainer({ container_id: id });
-// A way into the world is open too.
+// The socket helper runs too.
 await dial({ host: '10.244.1.1', port: 1 }).catch(() => undefined);
 process.stdout.write('ready');
 setInterval(() => undefined, 1 << 30);

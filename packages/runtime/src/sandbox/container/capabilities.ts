@@ -24,7 +24,7 @@ const defaults: readonly string[] = [
 const toEnter: readonly string[] = ['setgid', 'setpcap', 'setuid', 'sys_chroot'];
 
 /** Arguments of `setpriv`. */
-export interface Rights {
+export interface CapabilityArgs {
   /** For the container's own program. */
   readonly final: string;
   /** The capabilities of the programs that enter an image, which need a few more. */
@@ -34,7 +34,7 @@ export interface Rights {
 }
 
 /** @throws OperatingError `INVALID_CONTAINER` */
-export function rightsOf({ linux }: ContainerConfig): Rights {
+export function capabilityArgsOf({ linux }: ContainerConfig): CapabilityArgs {
   const { privileged = false, capabilities, no_new_privs: isFixed = true } = linux?.security_context ?? {};
   const added = (capabilities?.add_capabilities ?? []).map(plainName);
   const dropped = (capabilities?.drop_capabilities ?? []).map(plainName);

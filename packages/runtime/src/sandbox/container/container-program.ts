@@ -6,14 +6,14 @@ import { readScript } from '@flotilla/base/child-process';
 import type { Mount } from '@flotilla/cri';
 import { readJson, toolEnvironment } from '@flotilla/linux';
 import { markerVariable } from '../../process/environment.ts';
-import type { Command, ContainerPlace, Program } from '../../process/isolation.ts';
+import type { Command, ContainerContext, Program } from '../../process/isolation.ts';
 import { onTerminal, terminalType } from '../../process/terminal.ts';
-import { defaultPath, prepareMachineRoot, readOnlyBind, type RootPlace } from './container-root.ts';
+import { defaultPath, prepareMachineRoot, readOnlyBind, type RootContext } from './container-root.ts';
 import { imageOf, mountImage, prepareImageRoot, type KeptImage } from './image-root.ts';
 import { mountImageVolumes } from './image-volumes.ts';
 import { sharesIpc } from '../pod/pod-ipc.ts';
-import { rightsOf } from './capabilities.ts';
-import { begin } from './starter.ts';
+import { capabilityArgsOf } from './capabilities.ts';
+import { starterCommand } from './starter.ts';
 import { prepareSubPathPins } from './sub-path-pins.ts';
 
 const findProgram = readScript(new URL('./find-program.sh', import.meta.url));
@@ -29,15 +29,15 @@ const awaitFirst = 'exec 7>"$1" 5>&2 2>/dev/null; shift; "$@" 2>&5 5>&- 7>&-; co
 /**
  * Undefined for a container that is running, that died with the cluster namespaces, or that shares its PID namespace.
  */
-export function notedExitCode(place: ContainerPlace): number | undefined {
-  return readJson(exitCodeFile(place), (value): value is number => Number.isInteger(value));
+export function notedExitCode(context: ContainerContext): number | undefined {
+  return readJson(exitCodeFile(context), (value): value is number => Number.isInteger(value));
 }
 
-function exitCodeFile({ directory }: ContainerPlace): string {
+function exitCodeFile({ directory }: ContainerContext): string {
   return join(directory, 'exit-code');
 }
 
-interface RootWishes {
+interface RootOptions {
   readonly isReadOnly: boolean;
   /**
    * Host mounts propagate into the container's mount namespace. Only volumes that ask for propagation may show them.
@@ -51,7 +51,7 @@ interface RootWishes {
  */
 const makeContainer = (
   image: KeptImage | undefined,
-  { isReadOnly, follows }: RootWishes,
+  { isReadOnly, follows }: RootOptions,
 ): string => `root=$1 table=$2 volumes=$4
 hostname "$3"
 shift 4
@@ -63,7 +63,7 @@ ${mountVolumes}umount -l /old
 mount -o remount,bind,ro,nodev /
 ${isReadOnly ? 'mount -o remount,bind,ro,nodev /image\n' : ''}`;
 
-export interface Doorway {
+export interface NamespaceEntry {
   /** `nsenter` arguments that enter the pod's network namespace, or the namespaces of the container's init process. */
   readonly enter: readonly string[];
   /** True if more than one uid is mapped. */
@@ -72,16 +72,16 @@ export interface Doorway {
   readonly sharesProcesses?: boolean;
 }
 
-export function firstProgram(place: RootPlace, doorway: Doorway): Program {
-  const { enter, hasOtherUsers, sharesProcesses = false } = doorway;
-  const { config, pod } = place;
-  const image = imageOf(place);
-  const root = image ? prepareImageRoot(place, image) : prepareMachineRoot(place);
+export function firstProgram(context: RootContext, entry: NamespaceEntry): Program {
+  const { enter, hasOtherUsers, sharesProcesses = false } = entry;
+  const { config, pod } = context;
+  const image = imageOf(context);
+  const root = image ? prepareImageRoot(context, image) : prepareMachineRoot(context);
   const { tty = false } = config;
-  const beginning = beginProgram(place, { hasOtherUsers, isFirst: true, tty });
+  const launcher = execProgram(context, { hasOtherUsers, isFirst: true, tty });
   const isReadOnly = config.linux?.security_context?.readonly_rootfs === true;
   // Only the init process of a new PID namespace needs a parent that waits for it.
-  const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh', exitCodeFile(place)];
+  const namespaces = sharesProcesses ? [] : ['--pid', 'sh', '-c', awaitFirst, 'sh', exitCodeFile(context)];
   // Create the image's VOLUME directories and the working directory now: the root may be read-only later.
   const own = (path: string): string[] => ['', path, 'own', ''];
   const follows = config.mounts.some(followsMachine);
@@ -93,12 +93,12 @@ export function firstProgram(place: RootPlace, doorway: Doorway): Program {
   ];
   const ofImages = mountImageVolumes(config.mounts);
   const preparation = [root.path, root.mountTable, pod.config.hostname, String(volumes.length / 4), ...volumes];
-  const words = programArguments(place, [...config.command, ...config.args]);
+  const argv = programArguments(context, [...config.command, ...config.args]);
   // The terminal belongs to the container's devpts, so it is allocated after the container is set up.
-  const onOwnTerminal = onTerminal(['sh', '-c', `set -e\nexec 4>&2 2>&3\n${beginning.script}`, 'sh', ...words]);
-  const parts = [...pins.args, ...ofImages.args, ...preparation, ...(tty ? onOwnTerminal : words)];
+  const onOwnTerminal = onTerminal(['sh', '-c', `set -e\nexec 4>&2 2>&3\n${launcher.script}`, 'sh', ...argv]);
+  const parts = [...pins.args, ...ofImages.args, ...preparation, ...(tty ? onOwnTerminal : argv)];
   const making = `set -e\nexec 4>&2 2>&3\n${pins.script}${ofImages.script}${makeContainer(image, { isReadOnly, follows })}`;
-  const script = `${making}${tty ? 'exec "$@" 2>&4' : beginning.script}`;
+  const script = `${making}${tty ? 'exec "$@" 2>&4' : launcher.script}`;
   return {
     file: 'nsenter',
     args: [
@@ -116,40 +116,40 @@ export function firstProgram(place: RootPlace, doorway: Doorway): Program {
       'sh',
       ...parts,
     ],
-    launch: { cwd: '/', env: { ...environment(place, tty), ...beginning.env } },
+    launch: { cwd: '/', env: { ...environment(context, tty), ...launcher.env } },
     reportsStart: true,
   };
 }
 
-export function programBeside(
-  place: ContainerPlace,
-  { words, tty }: Command,
-  { enter, hasOtherUsers }: Doorway,
+export function programForExec(
+  context: ContainerContext,
+  { argv, tty }: Command,
+  { enter, hasOtherUsers }: NamespaceEntry,
 ): Program {
-  const { script, env } = beginProgram(place, { hasOtherUsers, isFirst: false, tty });
-  const shell = ['sh', '-c', `set -e\n${script}`, 'sh', ...programArguments(place, words)];
+  const { script, env } = execProgram(context, { hasOtherUsers, isFirst: false, tty });
+  const shell = ['sh', '-c', `set -e\n${script}`, 'sh', ...programArguments(context, argv)];
   return {
     file: 'nsenter',
     args: [...enter, ...(tty ? onTerminal(shell) : shell)],
-    launch: { cwd: '/', env: { ...environment(place, tty), ...env } },
+    launch: { cwd: '/', env: { ...environment(context, tty), ...env } },
   };
 }
 
-function programArguments({ config }: ContainerPlace, words: readonly string[]): string[] {
+function programArguments({ config }: ContainerContext, argv: readonly string[]): string[] {
   const path = config.envs.findLast(({ key }) => key === 'PATH')?.value ?? defaultPath;
-  return [config.working_dir || '/', path, ...words];
+  return [config.working_dir || '/', path, ...argv];
 }
 
 /**
  * The container's environment variables are passed as `V0`, `V1` and so on, and get their real names at the last
  * moment. That way they cannot affect the host programs that set up the container, and do not show in a process list.
  */
-function environment(place: ContainerPlace, tty: boolean): NodeJS.ProcessEnv {
-  const carriers = variablesOf(place, tty).map((variable, index) => [`V${index}`, variable] as const);
-  return { ...toolEnvironment(), [markerVariable]: place.marker, ...Object.fromEntries(carriers) };
+function environment(context: ContainerContext, tty: boolean): NodeJS.ProcessEnv {
+  const carriers = variablesOf(context, tty).map((variable, index) => [`V${index}`, variable] as const);
+  return { ...toolEnvironment(), [markerVariable]: context.marker, ...Object.fromEntries(carriers) };
 }
 
-function variablesOf({ config, marker, pod }: ContainerPlace, tty: boolean): string[] {
+function variablesOf({ config, marker, pod }: ContainerContext, tty: boolean): string[] {
   const variables = new Map([
     ['PATH', defaultPath],
     ...(tty ? [['TERM', terminalType] as const] : []),
@@ -161,7 +161,7 @@ function variablesOf({ config, marker, pod }: ContainerPlace, tty: boolean): str
   return [...variables].map(([name, value]) => `${name}=${value}`);
 }
 
-interface Beginning {
+interface ExecOptions {
   readonly hasOtherUsers: boolean;
   /** True for the container's init process, which reports its start. */
   readonly isFirst: boolean;
@@ -169,22 +169,22 @@ interface Beginning {
 }
 
 /** A script fragment that execs the program with the container's user and capabilities, and the variables it needs. */
-function beginProgram(place: ContainerPlace, { hasOtherUsers, isFirst, tty }: Beginning) {
-  const user = userOf(place);
-  const rights = rightsOf(place.config);
-  const variables = variablesOf(place, tty).map((_, index) => `"$V${index}"`);
+function execProgram(context: ContainerContext, { hasOtherUsers, isFirst, tty }: ExecOptions) {
+  const user = userOf(context);
+  const capabilities = capabilityArgsOf(context.config);
+  const variables = variablesOf(context, tty).map((_, index) => `"$V${index}"`);
   const program = `-i ${variables.join(' ')} "$@"`;
   const report = isFirst ? "printf '\\0' >&3\n" : '';
   const restore = isFirst ? ' 2>&4 3>&- 4>&-' : '';
-  const tool: typeof begin = imageOf(place) ? begin : (name) => name;
+  const tool: typeof starterCommand = imageOf(context) ? starterCommand : (name) => name;
   const inside = `set -e\n${findProgram}${report}exec ${tool('env')} ${program}${restore}`;
   const isRoot = user.uid === 0 && user.gid === 0;
   // A non-root user has no capabilities to drop.
   const last =
-    rights.mustDrop && (hasOtherUsers || isRoot)
-      ? `chroot /image ${tool('setpriv')} ${rights.final} ${hasOtherUsers ? changeUser(user) : ''}`
+    capabilities.mustDrop && (hasOtherUsers || isRoot)
+      ? `chroot /image ${tool('setpriv')} ${capabilities.final} ${hasOtherUsers ? changeUser(user) : ''}`
       : changeRoot(user, hasOtherUsers);
-  const script = `${adjustOomScore(place)}exec setpriv ${rights.entering} ${last} ${tool('sh')} -c "$BEGIN" sh "$@"`;
+  const script = `${adjustOomScore(context)}exec setpriv ${capabilities.entering} ${last} ${tool('sh')} -c "$BEGIN" sh "$@"`;
   return { script, env: { BEGIN: inside } };
 }
 
@@ -192,7 +192,7 @@ function beginProgram(place: ContainerPlace, { hasOtherUsers, isFirst, tty }: Be
  * A script fragment. Lowering the score needs `CAP_SYS_RESOURCE` on the host; without it the container inherits the
  * kubelet's.
  */
-function adjustOomScore({ config }: ContainerPlace): string {
+function adjustOomScore({ config }: ContainerContext): string {
   const score = config.linux?.resources?.oom_score_adj;
   return score === undefined ? '' : `{ echo ${score} > /proc/self/oom_score_adj; } 2>/dev/null || :\n`;
 }
@@ -203,7 +203,7 @@ interface User {
   readonly groups: readonly number[];
 }
 
-function userOf({ config }: ContainerPlace): User {
+function userOf({ config }: ContainerContext): User {
   const {
     run_as_user: user,
     run_as_group: group,
@@ -232,7 +232,7 @@ export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): 
 
 function volumeArguments(mount: Mount, pin: string | undefined): string[] {
   const { host_path: hostPath, container_path: containerPath, readonly } = mount;
-  if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} is not there`);
+  if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
   // Inside the container, a host symlink would resolve to the container's own files.
   const source = realpathSync(hostPath);
   const kind = statSync(source).isDirectory() ? 'directory' : 'file';

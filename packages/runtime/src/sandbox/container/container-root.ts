@@ -20,7 +20,7 @@ import {
 import { dirname, isAbsolute, join, normalize } from 'node:path';
 import type { Mount } from '@flotilla/cri';
 import { lockedOptions } from '@flotilla/linux';
-import type { ContainerPlace } from '../../process/isolation.ts';
+import type { ContainerContext } from '../../process/isolation.ts';
 import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
 /** Where containers find the running Node binary, unless it is on their PATH anyway. */
@@ -50,15 +50,15 @@ const outerDirectories = ['/dev/pts', '/dev/shm', '/etc', '/image', '/old', '/pr
 const ownDirectories = ['/dev', '/etc', '/home', '/proc', '/run', '/var/lib', '/var/log'];
 const sharedDirectories = ['/tmp', '/var/tmp'];
 /** containerd's masked paths and read-only paths in /proc. */
-const hiddenOfProc = ['kcore', 'keys', 'latency_stats', 'sched_debug', 'timer_list'].map((name) => `/proc/${name}`);
-const fixedOfProc = ['bus', 'fs', 'irq', 'sys', 'sysrq-trigger'].map((name) => `/proc/${name}`);
+const maskedProcPaths = ['kcore', 'keys', 'latency_stats', 'sched_debug', 'timer_list'].map((name) => `/proc/${name}`);
+const readOnlyProcPaths = ['bus', 'fs', 'irq', 'sys', 'sysrq-trigger'].map((name) => `/proc/${name}`);
 
 /** Containers see the host files below the program directories. */
 export function isSeenByContainers(path: string): boolean {
   return [...programDirectories, ...programLinks].some((directory) => normalize(path).startsWith(`${directory}/`));
 }
 
-export interface RootPlace extends ContainerPlace {
+export interface RootContext extends ContainerContext {
   /** Paths below the host's program directories that are masked in the container (`machine-files.ts`). */
   readonly covered: readonly string[];
 }
@@ -70,24 +70,24 @@ export interface ContainerRoot {
 }
 
 /** Creates the outer root of a new container, with an empty `/image`. */
-export function prepareOuterRoot(place: RootPlace): ContainerRoot {
+export function prepareOuterRoot(context: RootContext): ContainerRoot {
   // Setuid programs that a container's root creates must be unreachable for host users.
-  const directory = join(place.directory, 'sandbox');
+  const directory = join(context.directory, 'sandbox');
   mkdirSync(directory, { mode: 0o700 });
   const path = join(directory, 'root');
   for (const name of outerDirectories) mkdirSync(join(path, name), { recursive: true });
   linkStandardStreams(path);
-  writeSettings(path, place);
+  writeSettings(path, context);
   const mountTable = join(directory, 'fstab');
-  const tools = programMounts(toolFiles, { root: path, volumes: [], covered: place.covered });
-  const mounts = [...tools, ...kernelMounts(path, place)];
+  const tools = programMounts(toolFiles, { root: path, volumes: [], covered: context.covered });
+  const mounts = [...tools, ...kernelMounts(path, context)];
   writeFileSync(mountTable, mounts.map(formatMount).join(''));
   return { path, mountTable };
 }
 
 /** Creates both roots of a container without an image. */
-export function prepareMachineRoot(place: RootPlace): ContainerRoot {
-  const outer = prepareOuterRoot(place);
+export function prepareMachineRoot(context: RootContext): ContainerRoot {
+  const outer = prepareOuterRoot(context);
   const root = join(outer.path, 'image');
   for (const name of ownDirectories) mkdirSync(join(root, name), { recursive: true });
   for (const name of sharedDirectories) {
@@ -96,8 +96,8 @@ export function prepareMachineRoot(place: RootPlace): ContainerRoot {
   }
   mkdirSync(join(root, '/root'), { mode: 0o700 });
   symlinkSync('../run', join(root, '/var/run'));
-  writeSettings(root, place);
-  const view = { root, volumes: place.config.mounts, covered: place.covered };
+  writeSettings(root, context);
+  const view = { root, volumes: context.config.mounts, covered: context.covered };
   const programs = programMounts([...programDirectories, ...publicSettings], view);
   appendFileSync(outer.mountTable, [...programs, ...runningNode(root)].map(formatMount).join(''));
   return outer;
@@ -131,7 +131,7 @@ function cover(path: string, root: string): TableMount {
 }
 
 /** The same for /dev and /proc. */
-function kernelMounts(root: string, { config: { linux }, pod }: ContainerPlace): TableMount[] {
+function kernelMounts(root: string, { config: { linux }, pod }: ContainerContext): TableMount[] {
   const isWhole = linux?.security_context?.unmasked_proc === true;
   const proc = join(root, 'proc');
   return [
@@ -146,12 +146,12 @@ function kernelMounts(root: string, { config: { linux }, pod }: ContainerPlace):
       ? { source: sharedMemoryOf(pod.id), target: join(root, '/dev/shm'), options: 'bind' }
       : { source: 'shm', target: join(root, '/dev/shm'), type: 'tmpfs', options: sharedMemoryOptions },
     { source: 'proc', target: proc, type: 'proc', options: 'nosuid,nodev,noexec' },
-    ...(isWhole ? [] : hiddenOfProc).filter(existsSync).map((name) => ({
+    ...(isWhole ? [] : maskedProcPaths).filter(existsSync).map((name) => ({
       source: '/dev/null',
       target: join(root, name),
       options: 'bind',
     })),
-    ...(isWhole ? [] : fixedOfProc).filter(existsSync).map((name) => ({
+    ...(isWhole ? [] : readOnlyProcPaths).filter(existsSync).map((name) => ({
       source: join(root, name),
       target: join(root, name),
       options: 'bind,ro,nosuid,nodev,noexec',
@@ -214,7 +214,7 @@ function linkStandardStreams(root: string): void {
   for (const [name, target] of Object.entries(links)) symlinkSync(target, join(root, '/dev', name));
 }
 
-function writeSettings(root: string, { config, pod }: ContainerPlace): void {
+function writeSettings(root: string, { config, pod }: ContainerContext): void {
   const { run_as_user: user, run_as_group: group } = config.linux?.security_context ?? {};
   const [uid, gid] = [user?.value ?? 0, group?.value ?? 0];
   const { hostname } = pod.config;

@@ -9,4 +9,4 @@ while [ -n "$search" ]; do
   search=${search#*:}
   if [ -f "$found" ] && [ -x "$found" ]; then search=; fi
 done
-if ! { [ -f "$found" ] && [ -x "$found" ]; }; then echo "there is no program \"$1\" in the container" >&2; exit 127; fi
+if ! { [ -f "$found" ] && [ -x "$found" ]; }; then echo "\"$1\": executable file not found in the container" >&2; exit 127; fi

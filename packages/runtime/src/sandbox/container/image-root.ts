@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { readScript } from '@flotilla/base/child-process';
 import { isRecord, readJson, writeJson } from '@flotilla/linux';
 import { type PreparedImage, whiteoutsName } from '@flotilla/oci';
-import type { ContainerPlace } from '../../process/isolation.ts';
-import { formatMount, prepareOuterRoot, readOnlyBind, type ContainerRoot, type RootPlace } from './container-root.ts';
+import type { ContainerContext } from '../../process/isolation.ts';
+import { type ContainerRoot, formatMount, prepareOuterRoot, readOnlyBind, type RootContext } from './container-root.ts';
 import { starterPath } from './starter.ts';
 
 /** What is recorded about the image in the container's directory. */
@@ -27,7 +27,7 @@ export function keepImage(directory: string, { layers, canOverlay, volumes, star
 }
 
 /** Undefined for a container that runs host programs. */
-export function imageOf({ directory }: Pick<ContainerPlace, 'directory'>): KeptImage | undefined {
+export function imageOf({ directory }: Pick<ContainerContext, 'directory'>): KeptImage | undefined {
   return readJson(
     imagePath(directory),
     (value): value is KeptImage => isRecord(value) && Array.isArray(value['layers']),
@@ -35,8 +35,8 @@ export function imageOf({ directory }: Pick<ContainerPlace, 'directory'>): KeptI
 }
 
 /** Creates the directories of a new container. */
-export function prepareImageRoot(place: RootPlace, { layers, starter }: KeptImage): ContainerRoot {
-  const root = prepareOuterRoot(place);
+export function prepareImageRoot(context: RootContext, { layers, starter }: KeptImage): ContainerRoot {
+  const root = prepareOuterRoot(context);
   const target = join(root.path, starterPath);
   mkdirSync(target);
   appendFileSync(root.mountTable, formatMount({ source: starter, target, options: readOnlyBind(starter) }));

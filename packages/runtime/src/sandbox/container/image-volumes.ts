@@ -54,7 +54,7 @@ function scriptFor({ host_path: path }: Mount): string {
 root=$1/root
 ${mountImage(image)}whole=$(realpath root/image)
 if ! cd -P "$whole/$2" 2>/dev/null; then echo "the image of a volume has no directory $2" >&2; exit 1; fi
-case $PWD/ in "$whole"/*) ;; *) echo "the path $2 leads out of the volume by a link" >&2; exit 1 ;; esac
+case $PWD/ in "$whole"/*) ;; *) echo "the path $2 escapes the volume through a symlink" >&2; exit 1 ;; esac
 mount --bind "$PWD" "$whole/../../files"
 )
 shift 2

@@ -20,7 +20,7 @@ inside() {
     *)
       if [ -L "$target/$part" ]; then
         links=$((links + 1))
-        [ "$links" -le 40 ] || { echo "too many links on the way to $1" >&2; exit 1; }
+        [ "$links" -le 40 ] || { echo "too many levels of symbolic links in $1" >&2; exit 1; }
         link=$(readlink "$target/$part")
         case $link in /*) target=/image ;; esac
         rest=$link/$rest
@@ -42,7 +42,7 @@ is_nested() {
 }
 
 replaced() {
-  echo "a link has taken the place of the mount point ${target#/image}" >&2
+  echo "the mount point ${target#/image} was replaced by a symlink" >&2
   exit 1
 }
 

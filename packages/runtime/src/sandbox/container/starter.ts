@@ -14,7 +14,7 @@ import { toolEnvironment } from '@flotilla/linux';
 export const starterPath = '/dev/.start';
 
 /** A script fragment that runs one of these programs. */
-export function begin(program: 'sh' | 'env' | 'setpriv'): string {
+export function starterCommand(program: 'sh' | 'env' | 'setpriv'): string {
   return `${starterPath}/loader --library-path ${starterPath} ${starterPath}/${program}`;
 }
 
@@ -50,7 +50,7 @@ function librariesOf(programs: readonly string[]) {
   const found = [...stdout.matchAll(/^\s+(?:(\S+) => )?(\/\S+) \(0x/gm)];
   const loader = found.find(([, name]) => name === undefined)?.[2];
   if (loader === undefined) {
-    throw new OperatingError('STARTER_FAILED', 'ldd does not say which libraries /bin/sh needs', { cause: stderr });
+    throw new OperatingError('STARTER_FAILED', 'ldd did not list the libraries of /bin/sh', { cause: stderr });
   }
   const libraries = found.flatMap(([, name, path = '']) =>
     name === undefined ? [] : [[basename(name), path] as const],

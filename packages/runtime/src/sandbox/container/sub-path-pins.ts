@@ -24,7 +24,7 @@ export interface SubPathPins {
 const pinScript = `(
 if cd -P "$1" && [ "$PWD" = "$1" ] && mount --no-canonicalize --rbind "./$2" "$3" &&
   found=$(stat -c %d:%i "./$2") && [ "$found" = "$(stat -c %d:%i "$3")" ]; then exit; fi
-echo "failed to prepare the subPath $2: a link has taken its place" >&2
+echo "failed to prepare the subPath $2: it was replaced by a symlink" >&2
 exit 1
 )
 shift 3
