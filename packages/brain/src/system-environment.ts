@@ -1,4 +1,4 @@
-/** The world of a member that runs for real: this machine's clock, randomness and files, and gRPC between the members. */
+/** The environment of a real member: this machine's clock, randomness and files, and gRPC between the members. */
 import type { Server } from 'node:net';
 import {
   type Clock,

@@ -24,7 +24,7 @@ import { discoveryFailed } from './discovery-failure.ts';
 import type { DiscoveryService } from '../config/discovery-options.ts';
 import type { ClusterMember } from '../cluster/membership.ts';
 
-/** The pause between two reads of the registered members. */
+/** The interval at which the registered members are polled. */
 const lookMs = 500;
 /** The pause before a retry when no endpoint answered. */
 const retryMs = 2000;
@@ -34,7 +34,10 @@ interface Registered {
   readonly member: string;
 }
 
-/** All members as `--initial-cluster` names them. @throws OperatingError `DISCOVERY_FAILED` when the cluster has no size there, or is full. */
+/**
+ * Returns all members in the format of `--initial-cluster`.
+ * @throws OperatingError `DISCOVERY_FAILED` if no cluster size is registered, or the cluster is full.
+ */
 export async function meetThrough(
   service: DiscoveryService,
   { id, name, peerUrls }: Pick<ClusterMember, 'id' | 'name' | 'peerUrls'>,
@@ -91,7 +94,7 @@ class Registry {
     return kvs[0] && textOf(kvs[0].value);
   }
 
-  /** All below a prefix, the oldest first. */
+  /** All keys with a prefix, oldest first. */
   async readAll(prefix: string): Promise<readonly Registered[]> {
     const key = Buffer.from(prefix);
     const range_end = Buffer.from(key);

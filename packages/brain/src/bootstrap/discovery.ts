@@ -19,8 +19,8 @@ export interface DiscoveringOptions {
 }
 
 /**
- * The settings with the members that were found; as they are when the flags name them.
- * @throws OperatingError `DISCOVERY_FAILED` when they can't be found.
+ * Returns the settings with the discovered members, or unchanged if the flags list the members.
+ * @throws OperatingError `DISCOVERY_FAILED`
  */
 export async function discoverMembers(
   settings: BrainSettings,

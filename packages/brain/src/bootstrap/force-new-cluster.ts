@@ -34,7 +34,7 @@ import type { RecoveredLog } from '../log/recovery.ts';
 import { idText } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
 
-/** @throws OperatingError `FORCE_REFUSED` when there is no data to go on with. */
+/** @throws OperatingError `FORCE_REFUSED` if the member has no data. */
 export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {
   const { dataDir, membership } = settings;
   const owner = await directoryOwner(files, dataDir);
@@ -56,9 +56,9 @@ export interface ForcedMember {
 }
 
 /**
- * Makes the member the only one, in log and state; may be repeated.
- * @returns what the log holds then, all of it committed and applied
- * @throws OperatingError `FORCE_REFUSED` for one that was removed, or that has not learned yet who the members are.
+ * Makes this member the only one, in log and state. Idempotent.
+ * @returns the resulting log, all of it committed and applied
+ * @throws OperatingError `FORCE_REFUSED` if the member was removed, or does not know the membership yet.
  */
 export async function forceNewCluster(found: FittingLog, member: ForcedMember): Promise<FittingLog> {
   const { self, directory, store, log, logger } = member;

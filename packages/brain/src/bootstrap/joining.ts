@@ -26,7 +26,7 @@ export interface KnownCluster {
   readonly clusterId: bigint;
   /** Empty when that member is itself joining, and has no state yet. */
   readonly members: readonly KnownMember[];
-  /** A change of the members is in its log, and not applied. */
+  /** True if its log has a conf change that is not applied yet. */
   readonly isChanging: boolean;
 }
 
@@ -48,8 +48,9 @@ export interface JoiningOptions {
 const pauseMs = 250;
 
 /**
- * The settings with the membership that the member starts with.
- * @throws OperatingError `FORCE_REFUSED` when it is to go on alone and has no data; `JOIN_FAILED` when nobody can be asked, or the cluster and the flags do not agree.
+ * Returns the settings with the membership that the member starts with.
+ * @throws OperatingError `FORCE_REFUSED` for `--force-new-cluster` without data; `JOIN_FAILED` if no peer is reachable,
+ * or the cluster and the flags disagree.
  */
 export async function settleMembership(settings: BrainSettings, options: JoiningOptions): Promise<BrainSettings> {
   if (settings.forceNewCluster) return await settleAlone(settings, options.files);

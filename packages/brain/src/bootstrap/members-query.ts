@@ -11,8 +11,8 @@ import { peerService } from '../transport/peer-service.ts';
 const timeoutMs = 5000;
 
 /**
- * @param tls needed for a URL that is https
- * @throws Error when nobody answers, or with something else.
+ * @param tls required for an https URL
+ * @throws Error if the peer is unreachable or its response is malformed.
  */
 export async function askMembers(peerUrl: string, tls: CallerTls | undefined): Promise<KnownCluster> {
   const channel = new PeerDialer(addressOf(peerUrl), tls).openChannel();

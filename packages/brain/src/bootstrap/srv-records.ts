@@ -30,7 +30,10 @@ const services = [
   { scheme: 'http', service: 'etcd-server' },
 ] as const;
 
-/** All members as `--initial-cluster` names them. @throws OperatingError `DISCOVERY_FAILED` when no record names this one. */
+/**
+ * Returns all members in the format of `--initial-cluster`.
+ * @throws OperatingError `DISCOVERY_FAILED` if no record names this member.
+ */
 export async function membersOfDomain(
   { domain, serviceName }: DiscoveryDomain,
   { name, peerUrls }: Pick<ClusterMember, 'name' | 'peerUrls'>,

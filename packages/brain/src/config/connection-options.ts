@@ -1,4 +1,4 @@
-/** The flags about connections of clients, under etcd's names. */
+/** Flags for client connections, under etcd's names. */
 import { durationMs, durationProblem } from '@flotilla/base';
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { RpcServerOptions } from '@flotilla/wire';

@@ -1,4 +1,4 @@
-/** The flags about finding the members of a new cluster instead of naming them, under etcd's names. */
+/** Flags for cluster discovery, under etcd's names. */
 import { durationMs, durationProblem } from '@flotilla/base';
 import type { OptionTable, OptionValues } from '@flotilla/base';
 

@@ -212,7 +212,7 @@ export const brainOptionTable = {
 
 export type BrainOptionValues = OptionValues<typeof brainOptionTable>;
 
-/** A member's configuration, checked. */
+/** A member's validated configuration. */
 export interface BrainSettings extends MemberTlsSettings {
   readonly name: string;
   readonly dataDir: string;
@@ -220,14 +220,14 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly membership: Membership;
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
-  /** How the members of a new cluster are found; absent: the flags name them. */
+  /** How the members of a new cluster are discovered. Absent if the flags list them. */
   readonly discovery: Discovery | undefined;
   /** The member makes itself the only one. */
   readonly forceNewCluster: boolean;
   /** Nothing is synced to disk. */
   readonly unsafeNoFsync: boolean;
   readonly maxLearners: number;
-  /** Changes of the membership that would endanger the quorum are refused. */
+  /** Rejects membership changes that would endanger the quorum. */
   readonly strictReconfigCheck: boolean;
   readonly listenClientUrls: readonly string[];
   /** If any are given, clients get HTTP/1.1 only on these URLs, and these URLs serve nothing else. */
@@ -245,28 +245,28 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
   readonly preVote: boolean;
-  /** Absent: nothing is compacted unless somebody asks. */
+  /** Absent: no automatic compaction. */
   readonly autoCompaction: AutoCompactionRule | undefined;
   readonly grpcServer: RpcServerKind;
   readonly corruption: CorruptionSettings;
   readonly featureGates: FeatureGates;
-  /** Flags of etcd that were given and change nothing here. */
+  /** etcd flags that were given and have no effect here. */
   readonly idleFlags: readonly string[];
-  /** Calls are timed too. */
+  /** Also records gRPC latency histograms. */
   readonly extensiveMetrics: boolean;
   readonly authToken: TokenSettings;
   readonly authTokenTtlMs: number;
   readonly bcryptCost: number;
   /** The common name of a client's certificate is its user. */
   readonly clientCertAuth: boolean;
-  /** Hosts that requests in clear text may name, `*` for any. */
+  /** Allowed Host headers of plain HTTP requests; `*` for any. */
   readonly hostAllowList: readonly string[];
-  /** Origins whose pages may read answers and call the gateway, `*` for any. */
+  /** Allowed CORS origins; `*` for any. */
   readonly corsOrigins: readonly string[];
 }
 
 /**
- * The settings that a command line and an environment give.
+ * Parses the settings from a command line and an environment.
  * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
  */
 export function parseBrainSettings(input: {
@@ -277,7 +277,7 @@ export function parseBrainSettings(input: {
 }
 
 /**
- * The settings that parsed values give; names left out take their defaults.
+ * Validates option values and applies the defaults.
  * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
  */
 export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings {
@@ -407,7 +407,7 @@ function isAmong(urls: readonly string[], url: string): boolean {
 
 /** A client that reaches a member in clear text can do everything. */
 function openProblem(url: string): string | undefined {
-  // Only processes on this machine can open the file of a socket.
+  // Only processes on this machine can open a Unix socket.
   if (socketOf(url)) return undefined;
   const { host, tls } = addressOf(url);
   if (tls || isLoopback(host)) return undefined;

@@ -8,7 +8,7 @@ import type { Files } from '../log/files.ts';
 import type { BrainMetrics } from '../metrics/metrics.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 
-/** The world outside, as far as a member touches it. */
+/** A member's dependencies on the outside. */
 export interface MemberEnvironment {
   readonly clock: Clock;
   readonly randomness: Randomness;

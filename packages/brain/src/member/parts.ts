@@ -33,7 +33,7 @@ import type { Failure } from './failure.ts';
 import type { HeldState } from './held-state.ts';
 import { answerQuery } from './peer-queries.ts';
 
-/** The foundation under all parts of a member: the content of its disk, and the world around it. */
+/** The foundation under all parts of a member: the content of its disk, and its environment. */
 export interface MemberCore {
   readonly settings: BrainSettings;
   readonly environment: MemberEnvironment;

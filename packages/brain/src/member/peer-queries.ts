@@ -1,4 +1,4 @@
-/** Questions between members beside raft's messages. Each names its kind, and a handler here answers it. */
+/** Queries between members, outside of raft's messages. Each names its kind, which selects the handler here. */
 import type { NodeId } from '@flotilla/raft';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue } from '../transport/frame.ts';
@@ -30,7 +30,7 @@ export async function answerQuery(
   return await (corruption.answer(question) ?? leases.answer(question));
 }
 
-/** @throws RpcError for bytes that are no question. */
+/** @throws RpcError for a malformed query. */
 function kindOf(question: Uint8Array): unknown {
   try {
     return decodeValue(question)['kind'];

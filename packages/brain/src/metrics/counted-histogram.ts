@@ -43,7 +43,7 @@ class Series<L extends string> implements Observer {
     this.#sum += value;
   }
 
-  /** As Prometheus has them: each bucket counts those below it too. */
+  /** Cumulative bucket counts, as in Prometheus. */
   samples(name: string): readonly Sample[] {
     let count = 0;
     const buckets = [...this.#counts].map((added, i) => {

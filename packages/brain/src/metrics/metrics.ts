@@ -1,4 +1,4 @@
-/** A member's metrics, under etcd's names, in a registry of its own. Gauges are read when somebody asks. */
+/** A member's metrics, under etcd's names, in a registry of its own. Gauges are computed when they are scraped. */
 import { Counter, Gauge, Histogram, Registry, addProcessMetrics } from '@flotilla/base/metrics';
 import type { Alarm, MembershipView } from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';
@@ -54,7 +54,7 @@ export interface MetricSources {
 }
 
 export interface MetricsOptions {
-  /** Calls are timed too. */
+  /** Also records gRPC latency histograms. */
   readonly extensive?: boolean;
   /** Feature gates that are on. Default: none. */
   readonly gatesOn?: ReadonlySet<Gate>;

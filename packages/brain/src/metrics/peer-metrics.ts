@@ -44,7 +44,7 @@ export class PeerConnections {
   }
 }
 
-/** All members are known, this one too; a removed one is 0. Read when somebody asks. */
+/** Reports all members, this one included; a removed one is 0. Computed when it is scraped. */
 export function addKnownPeers(registry: Registry, self: bigint, read: () => MembershipView): void {
   const known: Gauge<Pair> = new Gauge({
     name: 'etcd_network_known_peers',

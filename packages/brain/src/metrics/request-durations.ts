@@ -59,11 +59,11 @@ export class RangeDurations {
 }
 
 export interface RequestMetrics {
-  /** From when a member takes a request until it answers it. */
+  /** The latency from receiving a request to responding. */
   readonly answered: RequestDurations;
-  /** The time that entries of the log take to change the state. Entries are applied in runs: each has its share of the run. */
+  /** The time to apply an entry. Entries are applied in batches, and each gets its share of the batch's time. */
   readonly applied: RequestDurations;
-  /** The time of ranges, without the time that they wait for the state to be new enough. */
+  /** The duration of range reads, excluding the wait for the read index. */
   readonly ranges: RangeDurations;
 }
 

@@ -13,8 +13,8 @@ const instances: Instances = {
 };
 
 /**
- * @param loadBalancerRange addresses of this machine, such as `127.12.0.0/16`.
- * @throws OperatingError `INVALID_OPTIONS` when that is no IPv4 range.
+ * @param loadBalancerRange a CIDR of this machine's addresses, such as `127.12.0.0/16`
+ * @throws OperatingError `INVALID_OPTIONS` if that is not an IPv4 CIDR.
  */
 export function localCloud(loadBalancerRange: string): CloudProvider {
   const range = parseIpv4Range(loadBalancerRange);
@@ -51,7 +51,7 @@ function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]
 
 /** @param wanted empty: any address. @throws OperatingError `NO_FREE_ADDRESS` */
 function freeAddress({ first, size }: Ipv4Range, taken: ReadonlySet<string>, wanted: string): string {
-  // The first and the last address of a range stand for the network itself.
+  // Skip the network and broadcast addresses.
   const [lowest, highest] = [first + 1, first + size - 2];
   let address = wanted === '' ? lowest : (ipv4Number(wanted) ?? first);
   if (wanted === '') while (taken.has(ipv4Text(address))) address++;

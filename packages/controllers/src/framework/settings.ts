@@ -1,18 +1,18 @@
 import type { KeyPair } from '@flotilla/base/certificate-signing';
 import type { CloudProvider } from '../cloud/provider.ts';
 
-/** A range of addresses from which each node gets a part for its pods. */
+/** A cluster CIDR, from which each node gets a pod CIDR. */
 export interface ClusterCidr {
   readonly cidr: string;
-  /** The prefix length of one node's range. */
+  /** The prefix length of a node's pod CIDR. */
   readonly nodePrefixLength: number;
 }
 
-/** The place of the volumes of a cluster on one machine. */
+/** Where a single-machine cluster keeps its volumes. */
 export interface LocalVolumes {
   /** An absolute path. */
   readonly directory: string;
-  /** Removes a directory in it, with files of whatever users containers have. Succeeds when there is none. */
+  /** Removes a volume's directory, whichever users own its files. A missing one is no error. */
   remove(path: string): Promise<void>;
 }
 
@@ -24,20 +24,18 @@ export interface ControllerSettings {
   readonly podEvictionSeconds: number;
   /** Finished pods beyond this number are removed, oldest first. */
   readonly terminatedPodThreshold: number;
-  /** Undefined: another program looks after machines, routes and load balancers. */
+  /** Undefined if an external cloud controller manages nodes, routes and load balancers. */
   readonly cloud: CloudProvider | undefined;
-  /**
-   * The ranges of all pods' addresses, one for each family at most; empty: another program gives nodes their ranges.
-   */
+  /** At most one for each IP family. Empty if another component allocates pod CIDRs. */
   readonly clusterCidrs: readonly ClusterCidr[];
-  /** Undefined: another program provides volumes. */
+  /** Undefined if another provisioner provides volumes. */
   readonly localVolumes: LocalVolumes | undefined;
-  /** The authority by which pods verify the API server, PEM; undefined: namespaces get no ConfigMap with it. */
+  /** The CA with which pods verify the API server, as PEM. Undefined: `kube-root-ca.crt` is not published. */
   readonly rootCa: string | undefined;
-  /** The key that signs tokens in Secrets, PEM; undefined: there are no such tokens. */
+  /** The key that signs the tokens in ServiceAccount token Secrets, as PEM. Undefined: no such tokens are issued. */
   readonly serviceAccountKey: string | undefined;
-  /** Signs the certificates that are asked for and approved; undefined: there are none. */
+  /** Signs approved CertificateSigningRequests. Undefined: none are signed. */
   readonly certificateAuthority: KeyPair | undefined;
-  /** The longest life of such a certificate. */
+  /** Maximum lifetime of a signed certificate. */
   readonly certificateLifeMs: number;
 }

@@ -1,6 +1,6 @@
 /**
- * The place that the user looks at. It stands behind the `#` of the address, so links and the back button work:
- * `#/pods?namespace=shop` is a page, `#/Pod/shop/web-1/logs` a tab of an object.
+ * The current route. It is kept in the URL fragment, so links and the back button work: `#/pods?namespace=shop` is a
+ * page, `#/Pod/shop/web-1/logs` a tab of an object.
  */
 import { useEffect, useState } from 'preact/hooks';
 import { type Reference, isKindName } from './kinds.ts';

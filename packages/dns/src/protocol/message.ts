@@ -1,12 +1,12 @@
 /**
- * The few places of a message that must be known to pass an answer on unread: where its question ends, and where its records say how long
- * they last (RFC 1035, section 4). Records of types that nobody here knows stay as they are.
+ * Parses just enough of a DNS message to relay and cache it: the end of its question, and the TTLs of its records (RFC
+ * 1035, section 4). Records of unknown types pass through unchanged.
  */
 
 const headerBytes = 12;
 const optType = 41;
 const soaType = 6;
-/** An answer is not kept longer than this, however long it would last. */
+/** Maximum time for which an answer is cached, whatever its TTL. */
 const keptMaxSeconds = 30;
 const keptMaxBytes = 2048;
 export const responseCodeBits = 0x0f;
@@ -23,8 +23,8 @@ export function questionKey(question: Buffer): string {
 }
 
 /**
- * The question of a message. Its name is compared without regard to case. @throws RangeError for a message that ends
- * too early
+ * The question of a message, with its name compared case-insensitively.
+ * @throws RangeError for a truncated message
  */
 export function questionText(message: Buffer): string {
   const end = questionEnd(message);
@@ -37,7 +37,7 @@ export function isSmallEnoughToKeep({ question, answer }: Readonly<Record<'quest
   return question.length + answer.length <= keptMaxBytes;
 }
 
-/** How long the answer may be kept; 0: not at all. */
+/** How long the answer may be cached; 0 for not at all. */
 export function lifetimeSeconds(answer: Buffer): number {
   const code = answer.readUInt8(3) & responseCodeBits;
   if (isTruncated(answer) || (code !== 0 && code !== unknownName)) return 0;
@@ -81,7 +81,7 @@ export function lifetimes(message: Buffer): readonly Lifetime[] {
   for (let i = 0; i < records; i++) {
     at = nameEnd(message, at);
     const type = message.readUInt16BE(at);
-    // In the record for extensions this field has another meaning.
+    // In an OPT record this field is not a TTL.
     if (type !== optType) found.push({ type, at: at + 4, seconds: message.readUInt32BE(at + 4) });
     at += 10 + message.readUInt16BE(at + 8);
   }
@@ -98,7 +98,7 @@ function nameEnd(message: Buffer, start: number): number {
   for (;;) {
     const length = message.readUInt8(at);
     if (length === 0) return at + 1;
-    // A pointer to a name that stands further up.
+    // A compression pointer to an earlier name.
     if (length >= 0xc0) return at + 2;
     at += 1 + length;
   }

@@ -27,7 +27,7 @@ interface Kept {
 }
 
 const answersMax = 10_000;
-/** The most pending questions. More fail at once. */
+/** Maximum number of pending queries. Further ones fail at once. */
 const waitingMax = 1_000;
 
 export function createForwarder({ servers, serverPort = 53, clock, logger }: ForwarderOptions): Forwarder {

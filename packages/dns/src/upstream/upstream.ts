@@ -1,4 +1,4 @@
-/** One question to one name server. */
+/** Sends one query to one upstream name server. */
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { type Clock, dialTcp } from '@flotilla/base';
@@ -82,7 +82,7 @@ function answers(answer: Buffer, question: Buffer): boolean {
     const isSame = answer.readUInt16BE(0) === question.readUInt16BE(0) && (answer.readUInt8(2) & 0x80) !== 0;
     return isSame && questionText(answer) === questionText(question);
   } catch {
-    // It ends too early.
+    // The message is truncated.
     return false;
   }
 }

@@ -1,4 +1,4 @@
-/** Ranges of numbers, such as addresses and ports. Both ends belong to them. They are big integers, as addresses of IPv6 need. */
+/** Inclusive ranges of numbers, such as addresses and ports. They are `bigint`s because of IPv6. */
 import { type IpFamily, ipFamilyOf, ipNumber, ipText, parseIpRange } from '@flotilla/base';
 
 export interface Range {
@@ -30,7 +30,7 @@ export function without(whole: Range, others: readonly Range[]): readonly Range[
   return from <= whole.last ? [...left, { first: from, last: whole.last }] : left;
 }
 
-/** Nothing for a range of the other family. */
+/** Empty for a CIDR of the other family. */
 export function addressRanges(cidr: string, family: IpFamily): readonly Range[] {
   const range = parseIpRange(cidr.trim());
   return range?.family === family ? [{ first: range.first, last: range.last }] : [];

@@ -1,4 +1,6 @@
-/** An ordinary user may not listen below port 1024. Such a port of a load balancer is then served 8000 higher. */
+/**
+ * An ordinary user may not listen on privileged ports (below 1024). Such a load balancer port is served 8000 higher.
+ */
 import { createServer } from 'node:net';
 import type { Service, ServicePort } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
@@ -12,7 +14,10 @@ export function substitutePortOf({ spec }: Service, { port, protocol = 'TCP' }: 
   return port >= firstFreePort || isTaken === true ? undefined : port + offset;
 }
 
-/** Whether the system refuses the port to this process. Only a try tells: settings and capabilities count besides the user. */
+/**
+ * True if this process may not bind the port. Only trying tells, because sysctls and capabilities count as well as the
+ * user.
+ */
 export function isPortRefused(port: number): Promise<boolean> {
   if (port >= firstFreePort) return Promise.resolve(false);
   return new Promise((resolve) => {

@@ -36,7 +36,7 @@ export interface ClientContext {
   isOver: boolean;
 }
 
-/** Resolves after `delayMs` of the world's time. */
+/** Resolves after `delayMs` of simulated time. */
 export function pass(scheduler: Scheduler, delayMs: number): Promise<void> {
   return new Promise((resolve) => void scheduler.after(delayMs, resolve));
 }

@@ -11,7 +11,7 @@ const shortestTimerMs = 1;
 export class Process {
   readonly name: string;
   readonly #scheduler: Scheduler;
-  /** Milliseconds on the process's clock for each millisecond of the world's time. */
+  /** Milliseconds on the process's clock for each millisecond of simulated time. */
   readonly #pace: number;
   readonly #bornMs: number;
   readonly #turnMs: number;
@@ -65,7 +65,7 @@ export class Process {
 
   readonly endOfTurn = (callback: () => void): void => void this.after(this.#turnMs, callback);
 
-  /** Calls back after `delayMs` of the world's time, if the process still lives, and not while it is paused. */
+  /** Calls back after `delayMs` of simulated time, if the process still lives, and not while it is paused. */
   after(delayMs: number, callback: () => void): Timer {
     let canceled = false;
     const act = (): void => {
@@ -87,7 +87,7 @@ export class Process {
     else callback();
   }
 
-  /** Resolves after `delayMs` of the world's time; never if the process dies before that. */
+  /** Resolves after `delayMs` of simulated time; never if the process dies before that. */
   wait(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve));
   }

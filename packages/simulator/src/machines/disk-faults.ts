@@ -20,7 +20,7 @@ const rejections = new Set([
   'STATE_FORMAT',
 ]);
 
-/** A copy of the disk at the last stop in good order, with the member's promises and known voters at that time. */
+/** A copy of the disk at the last clean shutdown, with the member's promises and known voters at that time. */
 interface Copy {
   readonly volume: VolumeCopy;
   readonly promise: string;
@@ -59,7 +59,7 @@ export class DiskFaults {
     return this.#copy !== undefined;
   }
 
-  /** Copies the disk after the member has stopped in good order. */
+  /** Copies the disk after a clean shutdown. */
   copy(id: NodeId, { raft }: MemberRun): void {
     const config = raft ? configText(raft.config) : '';
     this.#copy = { volume: this.#volume.copy(), promise: this.#runContext.durable.promiseOf(id), config };

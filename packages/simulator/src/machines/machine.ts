@@ -1,4 +1,7 @@
-/** A machine with its disk, and the member that runs on it: started, killed, stopped in good order, left without power. */
+/**
+ * A machine with its disk, and the member that runs on it, which can be started, killed, shut down cleanly or lose
+ * power.
+ */
 import { codeOf, messageOf } from '@flotilla/base';
 import {
   type BrainSettings,
@@ -306,7 +309,7 @@ export class Machine {
     this.volume.losePower(this.#chance, marks);
   }
 
-  /** Damages durable data while the member is stopped. The mark is at the end only after a stop in good order. */
+  /** Corrupts durable data while the member is stopped. The mark is at the end only after a clean shutdown. */
   damage(isAllowed: () => boolean = () => true): void {
     this.stop(() => {
       if (!isAllowed()) return;

@@ -1,4 +1,4 @@
-/** The world that a machine gives a run of its member: virtual clock, files, database and transport, and raft with the checks. */
+/** The environment of one run of a member: virtual clock, files, database and transport, and raft with the checks. */
 import { type LogFields, type Logger, messageOf } from '@flotilla/base';
 import type { MemberEnvironment } from '@flotilla/brain';
 import { ObservedRaft } from '../checks/observed-raft.ts';
@@ -16,7 +16,7 @@ import type { RunContext } from './run-context.ts';
 /** Batches of state, marks of the witness and news come more often than in production, so that a crash finds more moments between them. */
 const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };
 
-/** The world in which a machine lives. */
+/** A machine's dependencies. */
 export interface MachineContext {
   readonly name: string;
   /** A function, because a newcomer learns its id later, before its transport starts. */

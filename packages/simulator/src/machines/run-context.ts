@@ -1,4 +1,4 @@
-/** The surroundings that all machines of a run share. */
+/** The context that all machines of a run share. */
 import type { BrainMetrics } from '@flotilla/brain';
 import type { Transition } from '@flotilla/raft';
 import type { DurableLogs } from '../checks/durable-logs.ts';

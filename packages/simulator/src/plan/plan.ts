@@ -1,4 +1,7 @@
-/** The plan of a run, which the seed decides before anything happens: the cluster, its options, its world, and the amount of faults. */
+/**
+ * The plan of a run, which the seed decides before anything happens: the cluster, its options, its environment, and the
+ * fault rate.
+ */
 import { type BrainSettings, brainSettings } from '@flotilla/brain';
 import type { RaftOptions } from '@flotilla/raft';
 import type { DriveSpeed } from '../disk/drive.ts';
@@ -46,7 +49,7 @@ export interface Plan {
   readonly driveSpeeds: readonly DriveSpeed[];
   /** How long a turn of a member's event loop takes. */
   readonly turnMs: number;
-  /** How far the pace of a member's clock may be from the world's, as a share. */
+  /** Maximum clock drift of a member, as a fraction of simulated time. */
   readonly drift: number;
   readonly segmentBytes: number;
   readonly raftLimits: RaftLimits;

@@ -1,4 +1,4 @@
-/** Chooses the plot of a seed, and adapts the plan to that plot. See `run/scenarios.ts`. */
+/** Chooses a seed's scenario, and adapts the plan to it. See `run/scenarios.ts`. */
 import type { Chance } from '../environment/chance.ts';
 import type { Plan } from './plan.ts';
 
@@ -12,7 +12,7 @@ const scenarioNames = [
 
 export type ScenarioName = (typeof scenarioNames)[number];
 
-/** Plots about newcomers need a changing membership. Plots that replace a leader need two other members. */
+/** Scenarios about newcomers need a changing membership. Scenarios that replace a leader need two other members. */
 export function drawScenario({ membership, settings }: Plan, chance: Chance): ScenarioName | undefined {
   if (!chance.happens(0.25)) return undefined;
   if (membership) return 'newcomers lose power';

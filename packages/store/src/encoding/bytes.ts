@@ -10,7 +10,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** How many first bytes two byte strings share. */
+/** The length of the common prefix of two byte strings. */
 export function commonLength(a: Uint8Array, b: Uint8Array): number {
   const shorter = Math.min(a.length, b.length);
   let length = 0;

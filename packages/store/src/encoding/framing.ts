@@ -7,7 +7,7 @@ export interface Framed {
   readonly content: Uint8Array;
 }
 
-/** Bytes of a field whose content has a length. */
+/** The encoded size of a length-delimited field. */
 export function framedLength(contentLength: number): number {
   return 1 + varintLength(contentLength) + contentLength;
 }

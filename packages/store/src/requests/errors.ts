@@ -124,7 +124,7 @@ export const etcdErrors = {
 
 export type StoreErrorCode = keyof typeof etcdErrors;
 
-/** A refusal that is part of the standard: an outcome, not an exception. It changed nothing. */
+/** One of etcd's standard errors: an outcome, not an exception. The request changed nothing. */
 export interface StoreError {
   readonly code: StoreErrorCode;
 }
@@ -140,7 +140,7 @@ export function textOf(code: StoreErrorCode): string {
   return etcdErrors[code].text;
 }
 
-/** The outcome of a request: an answer with the revision of its header, or a refusal that changed nothing. */
+/** A successful outcome: the response, with the revision for its header. */
 export interface Answer<R> {
   readonly ok: true;
   /** The protobuf message without its header. */

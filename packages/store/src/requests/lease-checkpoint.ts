@@ -26,7 +26,7 @@ export interface LeaseCheckpoint {
 const termBytes = 8;
 const leaseBytes = 16;
 
-/** The most leases of one entry: 16 KiB. */
+/** Maximum number of leases in one entry, which then has 16 KiB. */
 export const maxCheckpointLeases = 1024;
 
 export function encodeLeaseCheckpoint({ term, leases }: LeaseCheckpoint): Uint8Array {

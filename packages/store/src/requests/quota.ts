@@ -6,7 +6,7 @@ import type { EntryType } from './entry.ts';
 const keyOverheadBytes = 256;
 const leaseBytes = 64;
 
-/** An upper limit of an entry's cost. It is cheap to compute, and good enough while there is plenty of room. */
+/** An upper bound of an entry's cost. It is cheap to compute, and good enough while the quota is far away. */
 export function costAtMost(body: Uint8Array, maxTxnOps: number): number {
   return body.length + keyOverheadBytes * Math.max(1, maxTxnOps);
 }

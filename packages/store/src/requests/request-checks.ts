@@ -1,7 +1,7 @@
 /**
- * The checks of a request that need no state. Handlers run them before they propose. Each check returns the
- * refusal, or undefined when the request is sound. Order of the checks is etcd's (`v3rpc/key.go`), because
- * a request with two faults answers with the first.
+ * Stateless validation of requests, which handlers run before they propose. Each check returns the error, or undefined
+ * for a valid request. The order of the checks is etcd's (`v3rpc/key.go`), because a request with two faults gets the
+ * first error.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { StoreError, StoreErrorCode } from './errors.ts';
@@ -40,7 +40,7 @@ export function checkDeleteRange(request: DeleteRangeRequest): StoreError | unde
   return isEmpty(request.key) ? error('keyNotProvided') : undefined;
 }
 
-/** @param maxTxnOps the most compares or operations of one branch; a nested txn gets what its parent left. */
+/** @param maxTxnOps maximum number of compares or operations in one branch; a nested txn gets what its parent left. */
 export function checkTxn(request: TxnRequest, maxTxnOps: number): StoreError | undefined {
   return checkTxnShape(request, maxTxnOps) ?? findDuplicateKey(request);
 }

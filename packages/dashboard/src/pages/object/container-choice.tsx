@@ -1,4 +1,4 @@
-/** The choice among the containers of a pod. */
+/** A selector for the containers of a pod. */
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';

@@ -1,4 +1,4 @@
-/** The end of a container's log, which grows while the container writes. */
+/** Follows the tail of a container's log. */
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';

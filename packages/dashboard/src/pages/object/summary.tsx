@@ -1,4 +1,4 @@
-/** The facts of an object, its conditions, the pods that it holds, and its events. */
+/** An object's summary, conditions, pods and events. */
 import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { type Condition, conditionsOf } from '../../objects/health.ts';

@@ -10,7 +10,7 @@ const codes = new Set(['ENOSPC', 'EDQUOT', 'STATE_DISK_FULL', 'STATE_SPENT']);
 /** The messages of the operating systems under LevelDB, which passes on the text and not the code. */
 const text = /no space left on device|dis[ck] quota exceeded|not enough space on the disk/i;
 
-/** LevelDB found no room, as far as its message tells. */
+/** True if LevelDB's error message says that the disk is full. */
 export function isDiskFullMessage(message: string): boolean {
   return text.test(message);
 }

@@ -43,8 +43,8 @@ export interface LevelDatabase extends Omit<StateDatabase, 'snapshot'> {
 }
 
 /**
- * @throws OperatingError `STATE_LOCKED` when another process has it open, `STATE_DISK_FULL` when its disk has none, `STATE_DAMAGED`
- *   when it cannot be opened, or a table is not as it was written.
+ * @throws OperatingError `STATE_LOCKED` if another process has it open, `STATE_DISK_FULL` if the disk is full,
+ * `STATE_DAMAGED` if it cannot be opened or a table is corrupt.
  */
 export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptions): Promise<LevelDatabase> {
   const { directory, createIfMissing, syncs = true } = options;

@@ -1,6 +1,6 @@
 /**
- * The state database's twin in memory. What it "has on disk" is the list of its batches, so a test or a simulator can
- * remove the batches that a real database may lose, and open it again.
+ * An in-memory state database. Its "disk" is the list of its batches, so a test or a simulator can remove the batches
+ * that a real database may lose, and reopen it.
  */
 import { OperatingError } from '@flotilla/base';
 import { bytesToText, compareBytes } from '../../encoding/bytes.ts';

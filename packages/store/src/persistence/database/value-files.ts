@@ -106,7 +106,7 @@ export class ValueFiles {
     return places;
   }
 
-  /** @throws OperatingError `STATE_DAMAGED` when the file is not there, or ends before that place. */
+  /** @throws OperatingError `STATE_DAMAGED` if the file is missing or too short. */
   check(place: ValuePlace): void {
     const length = this.#lengths.get(place.file);
     if (length === undefined) throw stateDamaged(`${this.pathOf(place.file)} is missing`);

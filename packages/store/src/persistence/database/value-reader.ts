@@ -7,7 +7,7 @@ import type { Row } from './state-database.ts';
 import type { ValueFiles } from './value-files.ts';
 import { type PlacedRow, type ValuePlace, endOf } from './value-place.ts';
 
-/** The most bytes of values in a window, unless a single value is longer. */
+/** Maximum bytes of values in a window, unless a single value is longer. */
 const windowBytes = 4 * 1024 * 1024;
 /** A read brings up to this much, unless a single value is longer. */
 const pieceBytes = 1024 * 1024;
