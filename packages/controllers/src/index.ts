@@ -1,10 +1,9 @@
 /** The controllers: they make the cluster match what its objects describe. */
 export type { ControllerSettings } from './framework/settings.ts';
 export { unknownControllers } from './all-controllers.ts';
-export { controllersOptions } from './options.ts';
 export { type ControllersOptions, type RunningControllers, startControllers } from './start-controllers.ts';
 export type { ControllerHealth } from './health/board.ts';
-export { clusterCidrsOf } from './node-ipam/cluster-cidrs.ts';
+export { clusterCidrsOf, controllersOptions } from './options.ts';
 export { serveControllersHealth } from './health/server.ts';
 export { localCloud } from './cloud/local.ts';
 export type { CloudProvider, Instance, Instances, LoadBalancers, Route, Routes } from './cloud/provider.ts';

@@ -17,10 +17,9 @@ import {
   portEndpoints,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, shortIpv6 } from '@flotilla/base';
-import { substitutePortOf } from './substitute-port.ts';
 import { hostPortRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
-import { type NodePlace, usableEndpoints } from './usable-endpoints.ts';
+import { substitutePortOf } from './substitute-port.ts';
 
 export interface ServiceTableInput {
   readonly services: readonly Service[];
@@ -210,4 +209,32 @@ export function familiesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): readon
 /** A text that sorts stronger claims first. Anybody may write any address into `externalIPs`, also that of the cluster's DNS. */
 function claimOf({ owner: { metadata }, isSelfChosen }: Route): string {
   return `${isSelfChosen === true ? 1 : 0} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
+}
+
+interface NodePlace {
+  readonly name: string;
+  readonly zone: string | undefined;
+}
+
+interface EndpointPolicy {
+  /** Whether only endpoints on the client's node may be used. */
+  readonly isLocal: boolean;
+  /** Undefined outside of the cluster, where no node is near. */
+  readonly node: NodePlace | undefined;
+}
+
+/** Chooses endpoints by traffic policy and topology hints. Terminating endpoints are used only if none is ready. */
+function usableEndpoints(all: readonly PortEndpoint[], { isLocal, node }: EndpointPolicy): readonly PortEndpoint[] {
+  const allowed = isLocal && node ? all.filter(({ nodeName }) => nodeName === node.name) : all;
+  const ready = allowed.filter(({ isReady }) => isReady);
+  if (ready.length === 0) return allowed.filter(({ isServing, isTerminating }) => isServing && isTerminating);
+  return isLocal || !node ? ready : nearest(ready, node);
+}
+
+/** Hints count only when all endpoints have them, and some are for this node: else traffic would be lost. */
+function nearest(ready: readonly PortEndpoint[], { name, zone }: NodePlace): readonly PortEndpoint[] {
+  const ofNode = ready.filter(({ forNodes }) => forNodes?.includes(name));
+  if (ofNode.length > 0 && ready.every(({ forNodes }) => forNodes)) return ofNode;
+  const ofZone = ready.filter(({ forZones }) => zone !== undefined && forZones?.includes(zone));
+  return ofZone.length > 0 && ready.every(({ forZones }) => forZones) ? ofZone : ready;
 }

@@ -2,14 +2,14 @@
  * DefaultPreemption: a pod that fits nowhere takes the place of pods with lower priority. Of all nodes where that is possible it
  * takes the one where it does the least harm.
  */
-import { type Pod, podDisruptionBudgets } from '@flotilla/api';
+import { type Pod, podDisruptionBudgets, pods, timestamp } from '@flotilla/api';
+import { isConflict, isNotFound } from '@flotilla/api-client';
 import { countedReasons } from '../../framework/diagnosis.ts';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { Placement, Plugin, PluginContext, PostFilterResult, UnschedulablePod } from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
-import { isPreempted } from '../../nodes/preempted.ts';
+import { isPreempted, preemptedCondition } from '../../nodes/preempted.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
-import { evict } from './evict.ts';
 
 export interface DefaultPreemptionArgs {
   /** The search ends when it has candidates on this percentage of the nodes. Default: 10. */
@@ -104,4 +104,37 @@ export function defaultPreemption(
       };
     },
   };
+}
+
+/** Deletes a victim, and records the reason in a pod condition and an event. */
+async function evict(
+  victim: Pod,
+  { pod: preemptor, node }: Placement,
+  { client, recorder, clock }: PluginContext,
+  signal: AbortSignal,
+): Promise<void> {
+  const { namespace, name, uid } = victim.metadata;
+  const resource = client.resource(pods);
+  const condition = {
+    ...preemptedCondition,
+    message: `${preemptor.spec.schedulerName}: preempting to accommodate a higher priority pod`,
+    lastTransitionTime: timestamp(clock.wallMs()),
+  };
+  const patch = {
+    type: 'application/strategic-merge-patch+json',
+    body: { metadata: { uid }, status: { conditions: [condition] } },
+  } as const;
+  try {
+    await resource.patch({ namespace, name }, patch, { subresource: 'status', signal });
+    await resource.delete({ namespace, name }, { preconditions: { uid } }, { signal });
+  } catch (error) {
+    // The victim is gone already, or another pod now has its name.
+    if (isNotFound(error) || isConflict(error)) return;
+    throw error;
+  }
+  recorder.record(victim, {
+    type: 'Normal',
+    reason: 'Preempted',
+    message: `Preempted by pod ${preemptor.metadata.uid} on node ${node}`,
+  });
 }
