@@ -1,8 +1,8 @@
 /** Ownership and locking of a kubelet's data directory. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from './atomic-file.ts';
+import { OperatingError, isRecord } from '@flotilla/base';
+import { readJson, writeJson } from './atomic-file.ts';
 import { type ProcessIdentity, identify, isRunning } from './process-table.ts';
 
 export interface DirectoryOwner {

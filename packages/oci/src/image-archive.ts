@@ -7,8 +7,8 @@ import { createWriteStream, mkdirSync, readFileSync, renameSync, statSync } from
 import { join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, OperatingError, messageOf } from '@flotilla/base';
-import { identifyChild, isRecord, removeTree } from '@flotilla/linux';
+import { type Clock, OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { identifyChild, removeTree } from '@flotilla/linux';
 import { extract } from 'tar-stream';
 import { feed, readArchive } from './layer-streams.ts';
 import { draftPath } from './drafts.ts';

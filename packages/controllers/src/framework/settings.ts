@@ -8,7 +8,7 @@ export interface ClusterCidr {
   readonly nodePrefixLength: number;
 }
 
-/** Where a single-machine cluster keeps its volumes. */
+/** The volume directory of a single-machine cluster. */
 export interface LocalVolumes {
   /** An absolute path. */
   readonly directory: string;

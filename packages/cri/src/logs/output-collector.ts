@@ -26,8 +26,8 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { type Clock, type Logger, type Timer, assert, codeOf } from '@flotilla/base';
-import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { type Clock, type Logger, type Timer, assert, codeOf, isRecord } from '@flotilla/base';
+import { readJson, writeJson } from '@flotilla/linux';
 import { type LogStream, entryOverheadBytes, formatEntries, logTime } from './cri-log.ts';
 import { type DirectoryWatch, closedLogFiles, closedLogPath, watchDirectory } from './log-files.ts';
 

@@ -23,7 +23,7 @@ import { lockedOptions } from '@flotilla/linux';
 import type { ContainerContext } from '../../process/isolation.ts';
 import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
-/** Where containers find the running Node binary, unless it is on their PATH anyway. */
+/** The directory in which containers find the running Node binary, unless it is on their PATH anyway. */
 const nodeDirectory = '/node';
 /** The PATH of containers that set none. */
 export const defaultPath = `/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${nodeDirectory}`;

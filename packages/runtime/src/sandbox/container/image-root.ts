@@ -6,14 +6,15 @@
  */
 import { appendFileSync, chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { isRecord } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
-import { isRecord, readJson, writeJson } from '@flotilla/linux';
+import { readJson, writeJson } from '@flotilla/linux';
 import { type PreparedImage, whiteoutsName } from '@flotilla/oci';
 import type { ContainerContext } from '../../process/isolation.ts';
 import { type ContainerRoot, formatMount, prepareOuterRoot, readOnlyBind, type RootContext } from './container-root.ts';
 import { starterPath } from './starter.ts';
 
-/** What is recorded about the image in the container's directory. */
+/** The record of the image in the container's directory. */
 export interface KeptImage extends Omit<PreparedImage, 'config'> {
   /** The directory of the programs that start the container's own program. */
   readonly starter: string;
