@@ -1,4 +1,4 @@
-/** The API server: REST and gRPC over one registry. The only door of the package. */
+/** The Kubernetes API server: REST and gRPC over one registry. */
 export { foreseeingKinds, foreseenPod } from './admission/plugins/foreseen-pod.ts';
 export type { ClusterDial } from './egress/dial.ts';
 export { type ApiServerFlags, apiServerOptionTable, apiServerOptions } from './server/flags.ts';

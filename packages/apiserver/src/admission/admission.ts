@@ -1,5 +1,5 @@
 /**
- * Admission: checks and changes a write, in addition to authorisation (`auth/`) and validation (`@flotilla/api`). It is
+ * Admission: checks and changes a write, in addition to authorization (`auth/`) and validation (`@flotilla/api`). It is
  * a list of plugins in Kubernetes' order, which all get the same attributes. Mutating plugins run before the object is
  * validated. Validating plugins run after that, so they see what will be stored. All run on each attempt of a write,
  * right before the transaction, so a write that is retried after a conflict is checked again.
@@ -14,16 +14,16 @@ import {
 } from './plugin.ts';
 
 export interface Admission {
-  /** @throws ApiError of the first plugin that refuses. */
+  /** @throws ApiError of the first plugin that rejects. */
   screen(attributes: AdmissionAttributes): void;
-  /** @throws ApiError of the first plugin that refuses. */
+  /** @throws ApiError of the first plugin that rejects. */
   mutate(attributes: AdmissionAttributes, cluster: ClusterReader): Promise<KubeObject>;
-  /** @throws ApiError of the first plugin that refuses. */
+  /** @throws ApiError of the first plugin that rejects. */
   validate(attributes: AdmissionAttributes, cluster: ClusterReader): Promise<void>;
   /**
    * The caller must call `over` of each reservation when the transaction is over.
    * @param after the object that the write leaves in the store; undefined when the object is removed.
-   * @throws ApiError of the first plugin that refuses.
+   * @throws ApiError of the first plugin that rejects.
    */
   reserve(
     attributes: AdmissionAttributes,

@@ -2,7 +2,7 @@
  * Reads other kinds for admission, from the watch caches: without a request to the store, and without parsing an object
  * twice. What it returns is at least as new as the last write of the same kind through this server.
  *
- * A cache may allow a request, but never refuse it. One plugin may refuse an object because another plugin read an
+ * A cache may allow a request, but never reject it. One plugin may reject an object because another plugin read an
  * outdated cache. So the whole decision is made again if anything that it read turns out to be outdated.
  */
 import { ApiError, type Kind, type KubeObject, type Resource, type Target } from '@flotilla/api';
@@ -13,7 +13,7 @@ import { collectionPrefix, objectKey } from '../store/keys.ts';
 import type { ClusterReader } from './plugin.ts';
 
 export interface ClusterReaders {
-  /** Returns a reader for lookups that never lead to a refusal. */
+  /** Returns a reader for lookups that never lead to a rejection. */
   open(signal: AbortSignal): ClusterReader;
   /**
    * Calls `decision` once or twice.

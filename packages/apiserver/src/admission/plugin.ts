@@ -1,6 +1,6 @@
 /**
- * One plugin of admission, as a row of the list in `order.ts`: the input that it gets, and what it may do. A plugin reads other
- * kinds through a `ClusterReader` only. That reader answers from caches, and a refusal that was decided on an old state is decided
+ * One plugin of admission, as a row of the list in `plugins/order.ts`: the input that it gets, and what it may do. A plugin reads other
+ * kinds through a `ClusterReader` only. That reader answers from caches, and a rejection that was decided on an old state is decided
  * again on a new one (`cluster-reader.ts`), so a plugin need not care how new its answers are.
  */
 import {
@@ -86,7 +86,7 @@ export interface ClusterReader {
 
 /**
  * The namespace whose labels decide about a request. A namespace that the cache lacks must not count as one without labels.
- * @throws ApiError NotFound. Like every refusal, this one is decided again on a newer cache.
+ * @throws ApiError NotFound. Like every rejection, this one is decided again on a newer cache.
  */
 export async function existingNamespace(cluster: ClusterReader, name: string): Promise<Namespace> {
   const found = await cluster.get(namespaces, name);
@@ -145,8 +145,8 @@ export function isCreation({ operation, subresource }: AdmissionAttributes): boo
   return operation === 'CREATE' && subresource === '';
 }
 
-/** The refusal of a plugin, in Kubernetes' words. */
-export function refusal({ resource, name }: AdmissionAttributes, detail: string): ApiError {
+/** The rejection of a plugin, in Kubernetes' words. */
+export function rejection({ resource, name }: AdmissionAttributes, detail: string): ApiError {
   return forbidden(resource, name, detail);
 }
 

@@ -129,7 +129,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     };
     followed.set(api.metadata.name, one);
     const signal = AbortSignal.any([context.signal, one.end.signal]);
-    tasks.run(`the server of ${api.metadata.name}`, () => follow(one, { ...context, signal }));
+    tasks.run(`availability check of ${api.metadata.name}`, () => follow(one, { ...context, signal }));
   };
 
   /** Examines a server again and again. */
@@ -158,7 +158,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
         else waitMs = backoff.nextMs();
       } catch (error) {
         if (signal.aborted) break;
-        logger.warn('a server behind this one could not be judged', {
+        logger.warn('failed to check the availability of an APIService', {
           apiService: one.api.metadata.name,
           error: messageOf(error),
         });
@@ -211,7 +211,10 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       try {
         return [{ document: await access.ask('/openapi/v2'), roots }];
       } catch (error) {
-        logger.warn('a server behind this one publishes no OpenAPI', { host: access.host, error: messageOf(error) });
+        logger.warn('failed to fetch the OpenAPI spec of an APIService', {
+          host: access.host,
+          error: messageOf(error),
+        });
         return [];
       }
     });
@@ -245,7 +248,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
           await sleep(clock, listEveryMs, AbortSignal.any([signal, changed]));
         } catch (error) {
           if (signal.aborted) break;
-          logger.warn('the APIServices could not be followed', { error: messageOf(error) });
+          logger.warn('failed to sync APIServices', { error: messageOf(error) });
           await sleep(clock, retryMs, signal);
         }
       }

@@ -1,8 +1,8 @@
-/** OpenAPI v2 is one document about everything: what aggregated servers publish about their group versions is joined to our own. */
+/** OpenAPI v2 is a single document, so the specs of aggregated API servers are merged into ours. */
 import { type OpenApiV2Document, deepEqual } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 
-/** The document of another server, and the paths below which it answers. */
+/** The spec of an aggregated API server, and the path prefixes that it serves. */
 export interface PublishedElsewhere {
   readonly document: unknown;
   /** Such as `/apis/example.com/v1`. */
@@ -46,7 +46,10 @@ function reachable(paths: unknown, document: Json): ReadonlySet<string> {
   return found;
 }
 
-/** When two definitions have one name and different content, the later one is renamed. Types of the protocol are the same everywhere. */
+/**
+ * If two definitions have the same name but differ, the later one is renamed. The apimachinery types are the same
+ * everywhere.
+ */
 function renamed(
   theirs: Json,
   wanted: ReadonlySet<string>,

@@ -68,7 +68,7 @@ export async function keepOwnApiServices(options: OwnApiServicesOptions): Promis
       before = wanted;
     } catch (error) {
       if (signal.aborted) break;
-      logger.warn('the APIServices of this server could not be kept', { error: messageOf(error) });
+      logger.warn('failed to reconcile local APIServices', { error: messageOf(error) });
       waitMs = retryMs;
     }
     await sleep(clock, waitMs, AbortSignal.any(ends));

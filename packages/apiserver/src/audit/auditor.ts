@@ -26,7 +26,7 @@ export interface AuditedRequest {
   readonly id: string;
   /** Reports the user as whom the caller acts. */
   impersonated(user: User): void;
-  /** Reports that authorisation has allowed the request, and why, which may be empty. */
+  /** Reports that authorization has allowed the request, and why, which may be empty. */
   allowed(reason: string): void;
   /** Adds an annotation of a plugin. */
   annotate(key: string, text: string): void;
@@ -36,7 +36,7 @@ export interface AuditedRequest {
   answered(object: () => unknown): void;
   /** Reports that the head of a stream was sent. */
   started(code: number): void;
-  /** @param failure the Status of a refusal. */
+  /** @param failure the Status of a rejection. */
   complete(code: number, failure?: Status): void;
 }
 

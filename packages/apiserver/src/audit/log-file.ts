@@ -39,7 +39,7 @@ export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
   try {
     if (path !== '-') await (await openFile(path)).handle.close();
   } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `the audit log can't be written: ${messageOf(error)}`, {
+    throw new OperatingError('INVALID_OPTIONS', `cannot write the audit log: ${messageOf(error)}`, {
       cause: error,
     });
   }
@@ -57,7 +57,7 @@ export function openAuditLog(options: AuditLogOptions, { clock, logger }: { cloc
     timer?.cancel();
     timer = undefined;
     writing = writing.then(writeWaiting).catch((error: unknown) => {
-      logger.error('the audit log could not be written', { error: messageOf(error) });
+      logger.error('failed to write the audit log', { error: messageOf(error) });
     });
     return writing;
   };
@@ -67,7 +67,7 @@ export function openAuditLog(options: AuditLogOptions, { clock, logger }: { cloc
     const bytes = Buffer.from(waiting.join(''));
     waiting = [];
     waitingBytes = 0;
-    if (lost > 0) logger.error('events of the audit log were lost: they came faster than they were written', { lost });
+    if (lost > 0) logger.error('audit buffer is full; events were dropped', { lost });
     lost = 0;
     if (options.path === '-') {
       process.stdout.write(bytes);

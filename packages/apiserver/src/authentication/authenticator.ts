@@ -1,7 +1,7 @@
 /**
- * Authentication: finds the user by the credentials of a connection and a request. A verified client certificate names the user (CN) and
- * the groups (O). Without one, a bearer token does: the authenticators of tokens are asked in turn, and the first that knows it answers. A
- * client without credentials is anonymous.
+ * Authentication. A verified client certificate gives the user (CN) and the groups (O). Otherwise the token
+ * authenticators are tried in order on the bearer token, and the first that recognizes it wins. A client without
+ * credentials is anonymous.
  */
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, unauthorized } from '@flotilla/api';
@@ -9,15 +9,15 @@ import { decodeJwt } from 'jose';
 import { type User, anonymous, authenticated } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
 
-/** The answer of an authenticator about a token of its own kind. */
+/** An authenticator's result for a token of its type. */
 export type TokenVerdict =
   | {
       readonly type: 'known';
       readonly user: User;
-      /** The asked audiences that the token is valid for. */
+      /** The requested audiences that the token is valid for. */
       readonly audiences: readonly string[];
     }
-  | { readonly type: 'refused'; readonly why: string };
+  | { readonly type: 'rejected'; readonly why: string };
 
 export interface TokenQuestion {
   readonly token: string;
@@ -26,7 +26,7 @@ export interface TokenQuestion {
   readonly signal: AbortSignal;
 }
 
-/** Returns undefined for a token that is not of this authenticator's kind. */
+/** Returns undefined for a token of another type. */
 export type TokenAuthenticator = (
   question: TokenQuestion,
 ) => TokenVerdict | undefined | Promise<TokenVerdict | undefined>;
@@ -43,9 +43,9 @@ export function forThisServer(own: readonly string[], authenticator: TokenAuthen
 export interface Authenticator {
   /** The audiences of this API server. */
   readonly audiences: readonly string[];
-  /** Finds the user of a request. @throws ApiError Unauthorized for an invalid credential. */
+  /** @throws ApiError Unauthorized for an invalid credential. */
   authenticate(credentials: Credentials, signal: AbortSignal): User | Promise<User>;
-  /** Finds the user of a token, for a server that received the token from its own client (TokenReview). */
+  /** Authenticates a token on behalf of another server (TokenReview). */
   review(question: TokenQuestion): Promise<TokenVerdict>;
 }
 
@@ -54,7 +54,7 @@ export interface AuthenticatorOptions {
   readonly audiences: readonly string[];
   /** Whether clients without a credential are accepted, as `system:anonymous`. */
   readonly anonymousAuth: boolean;
-  /** Undefined: they may ask for any path. */
+  /** The paths that allow anonymous requests. Default: all. */
   readonly anonymousPaths: readonly string[] | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -68,7 +68,7 @@ export function createAuthenticator({
   clock,
   logger,
 }: AuthenticatorOptions): Authenticator {
-  /** An authenticator that can't judge a token at present refuses it; the others are still asked. */
+  /** An authenticator that fails rejects the token; the remaining ones are still tried. */
   const verdictOf = async (
     authenticator: TokenAuthenticator,
     question: TokenQuestion,
@@ -78,25 +78,25 @@ export function createAuthenticator({
     } catch (error) {
       if (error instanceof ApiError) throw error;
       const why = messageOf(error);
-      logger.warn('a token could not be judged', { error: why });
-      return { type: 'refused', why };
+      logger.warn('token authenticator failed', { error: why });
+      return { type: 'rejected', why };
     }
   };
   const review = async (question: TokenQuestion): Promise<TokenVerdict> => {
-    const refusals = ['invalid bearer token'];
+    const rejections = ['invalid bearer token'];
     for (const authenticator of tokens) {
       const verdict = await verdictOf(authenticator, question);
       if (verdict?.type === 'known') return verdict;
-      if (verdict) refusals.push(verdict.why);
+      if (verdict) rejections.push(verdict.why);
     }
-    return { type: 'refused', why: refusals.length > 1 ? `[${refusals.join(', ')}]` : (refusals[0] ?? '') };
+    return { type: 'rejected', why: rejections.length > 1 ? `[${rejections.join(', ')}]` : (rejections[0] ?? '') };
   };
 
   const userOfToken = async (token: string, signal: AbortSignal): Promise<User> => {
     const verdict = await review({ token, audiences, signal });
     if (verdict.type === 'known') return verdict.user;
     // The caller must not learn why.
-    logger.debug('a token was refused', { why: verdict.why });
+    logger.debug('token rejected', { why: verdict.why });
     throw unauthorized();
   };
 
@@ -122,12 +122,12 @@ export function createAuthenticator({
   };
 }
 
-/** The issuer that a token names, without a check of its signature; undefined for a token of another form. */
+/** The unverified `iss` claim of a JWT; undefined for any other token. */
 export function claimedIssuer(token: string): string | undefined {
   try {
     return decodeJwt(token).iss;
   } catch {
-    // Other authenticators have tokens of other forms.
+    // Not a JWT: it may belong to another authenticator.
     return undefined;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Bootstrap tokens, by which a machine that has no credential yet asks for one: `ID.SECRET`, as the Secret `bootstrap-token-ID` in kube-system
- * says. A token is unknown unless its Secret says all that it must.
+ * Bootstrap tokens, with which a joining node requests its credentials: `ID.SECRET`, backed by the Secret
+ * `bootstrap-token-ID` in kube-system. A token is unknown unless its Secret has all required fields.
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
@@ -36,7 +36,7 @@ export function bootstrapTokens(objects: KnownObjects, clock: Clock): TokenAuthe
   };
 }
 
-/** The user of a token; undefined when this Secret does not vouch for it. */
+/** The token's user; undefined if the Secret does not validate the token. */
 function secretUser(secret: Secret, shown: ShownToken, nowMs: number): User | undefined {
   const token = bootstrapTokenOf(secret);
   if (!token || secret.metadata.deletionTimestamp !== undefined) return undefined;

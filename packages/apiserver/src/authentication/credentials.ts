@@ -6,9 +6,9 @@ import type { User } from '../request/user.ts';
 import type { FrontProxies } from './front-proxy/front-proxies.ts';
 
 export interface Credentials {
-  /** The user that a front proxy names. */
+  /** The user asserted by a front proxy. */
   readonly proxied?: User | undefined;
-  /** The caller's, or that of the proxy which names the caller. */
+  /** The client certificate of the caller, or of the front proxy. */
   readonly certificate: ClientCertificate | undefined;
   /** The value of the Authorization header. */
   readonly authorization: string | undefined;
@@ -16,7 +16,7 @@ export interface Credentials {
   readonly path: string | undefined;
 }
 
-/** @throws ApiError Unauthorized for a certificate of an unknown authority, unless there is another credential beside it. */
+/** @throws ApiError Unauthorized for a certificate from an untrusted CA, unless the request has another credential. */
 export function requestCredentials(request: HttpRequest, frontProxies: FrontProxies | undefined): Credentials {
   const socket = request.socket as TLSSocket;
   const { authorization } = request.headers;
@@ -28,7 +28,7 @@ export function requestCredentials(request: HttpRequest, frontProxies: FrontProx
   return { proxied, certificate: undefined, authorization, path };
 }
 
-/** A certificate that no trusted authority signed counts as none. */
+/** A certificate from an untrusted CA is ignored. */
 export function callCredentials(context: CallContext): Credentials {
   return { certificate: context.clientCertificate, authorization: context.metadata('authorization'), path: undefined };
 }

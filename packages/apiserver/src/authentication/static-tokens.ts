@@ -1,6 +1,6 @@
 /**
- * The static token file of kube-apiserver's `--token-auth-file`: CSV lines `token,user,uid[,"group1,group2"]`. Tokens are
- * kept and compared as digests, so that the time of a comparison tells nothing.
+ * The static token file (`--token-auth-file`): CSV lines `token,user,uid[,"group1,group2"]`. Tokens are stored and
+ * compared as digests, to prevent timing attacks.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError } from '@flotilla/base';

@@ -1,4 +1,4 @@
-/** Refuses what is not allowed, in Kubernetes' words. */
+/** Turns an authorization decision into a Forbidden error, with Kubernetes' wording. */
 import { ApiError, forbidden, internalError } from '@flotilla/api';
 import {
   type Attributes,
@@ -10,7 +10,10 @@ import {
 import type { User } from '../request/user.ts';
 import type { Authorizer } from './authorizer.ts';
 
-/** @returns why it is allowed; may be empty. @throws ApiError Forbidden, or InternalError when a mode could not decide. */
+/**
+ * @returns the reason for allowing the request; may be empty.
+ * @throws ApiError Forbidden, or InternalError if an authorizer failed.
+ */
 export async function authorize(
   authorizer: Authorizer,
   user: User,
@@ -19,7 +22,7 @@ export async function authorize(
 ): Promise<string> {
   const { verdict, reason, problem } = await authorizer.allows(user, attributes, signal);
   if (verdict === 'allowed') return reason;
-  // No mode has refused this user: the next try may succeed.
+  // No authorizer has denied the request, so a retry may succeed.
   if (problem !== undefined) throw internalError(problem);
   const why = reason === '' ? '' : `: ${reason}`;
   if (attributes.type === 'resource') throw forbiddenResource(user, attributes, why);

@@ -1,7 +1,7 @@
 /**
- * Authorization: decides whether a user may do something. Several modes are asked in turn: the first that allows or denies decides, and an
- * action that no mode allows is refused. Caches may allow an action, but never refuse it: before a refusal, the modes that decide by stored
- * objects wait until their caches are as new as the request, and decide again.
+ * Authorization. The modes are consulted in order: the first that allows or denies wins, and a request that none allows
+ * is forbidden. A stale cache may allow a request, but never reject it: before a rejection, the modes that depend on
+ * stored objects wait for their caches to catch up with the request, and decide again.
  */
 import type { Kind } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
@@ -10,11 +10,11 @@ import type { User } from '../request/user.ts';
 import type { Rule } from './rules.ts';
 
 export interface Decision {
-  /** `unknown`: the mode neither allows nor denies the action. */
+  /** `unknown`: the mode has no opinion. */
   readonly verdict: 'allowed' | 'denied' | 'unknown';
-  /** Empty where there is nothing to say. */
+  /** May be empty. */
   readonly reason: string;
-  /** An error that happened during the decision, if there was one. */
+  /** The evaluation error, if any. */
   readonly problem?: string;
 }
 
@@ -25,28 +25,28 @@ export interface UserRules {
 }
 
 export interface AuthorizationMode {
-  /** The kinds of the stored objects that the mode decides by. */
+  /** The kinds that the mode's decisions depend on. */
   readonly kinds: readonly Kind[];
   decide(user: User, attributes: Attributes): Decision | Promise<Decision>;
-  /** @param namespace empty: everywhere. */
+  /** @param namespace empty for cluster-wide rules. */
   rulesFor(user: User, namespace: string): UserRules;
 }
 
 export interface Authorizer {
-  /** Answers at once where the cached roles and bindings allow the action. */
+  /** Synchronous if the cached roles and bindings allow the action. */
   allows(user: User, attributes: Attributes, signal?: AbortSignal): Decision | Promise<Decision>;
-  /** The rules of everything that a user may do in a namespace, at least as new as the call. */
+  /** All rules that apply to a user in a namespace, at least as fresh as the call. */
   rulesFor(user: User, namespace: string, signal?: AbortSignal): Promise<UserRules>;
 }
 
 export interface AuthorizerOptions {
   readonly modes: readonly AuthorizationMode[];
   readonly objects: KnownObjects;
-  /** Resolves when the standard roles exist. */
+  /** Resolves when the default roles exist. */
   readonly ready: Promise<void>;
 }
 
-/** Members of this group may do everything, whatever roles are stored: so an operator can repair broken roles. */
+/** Members of this group bypass authorization, so that an operator can repair broken roles. */
 export const mastersGroup = 'system:masters';
 
 export const unknown: Decision = { verdict: 'unknown', reason: '' };
@@ -83,7 +83,9 @@ export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): 
   };
 }
 
-/** A mode that decides by no stored objects gives one request one answer: newer caches would not change it. */
+/**
+ * A mode that depends on no stored objects is consulted once per request: fresher caches would not change its decision.
+ */
 function answeredOnce(mode: AuthorizationMode): AuthorizationMode {
   if (mode.kinds.length > 0) return mode;
   let decision: Decision | Promise<Decision> | undefined;

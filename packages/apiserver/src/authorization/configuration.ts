@@ -1,4 +1,7 @@
-/** The file of `--authorization-config`: an AuthorizationConfiguration, which may name several webhooks, each with conditions. */
+/**
+ * Reads `--authorization-config`: an AuthorizationConfiguration, which may have several webhooks, each with match
+ * conditions.
+ */
 import { dirname, resolve } from 'node:path';
 import { accessReviewScope } from '@flotilla/api';
 import { durationMs } from '@flotilla/base';
@@ -59,7 +62,7 @@ export async function readAuthorizers(file: string): Promise<readonly Authorizer
   const choices: AuthorizerChoice[] = [];
   const seen = new Set<string>();
   for (const { type, name, webhook: settings } of authorizers) {
-    // Only webhooks can be there more than once.
+    // Only the Webhook type may appear more than once.
     const key = type === 'Webhook' ? `Webhook ${name}` : type;
     if (seen.has(key)) throw invalidConfiguration(file, `the authorizer ${JSON.stringify(key)} is there twice`);
     seen.add(key);

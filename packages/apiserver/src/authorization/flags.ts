@@ -1,4 +1,4 @@
-/** The flags of authorisation. */
+/** The `--authorization-*` flags. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
 import { webhookSettings } from '../egress/review-webhook.ts';
 import { readAuthorizers } from './configuration.ts';
@@ -10,37 +10,37 @@ export const authorizationOptionTable = {
     kind: 'list',
     default: ['Node', 'RBAC'],
     placeholder: 'NAME,…',
-    help: `What decides on access, in this order: ${modeNames.join(', ')}`,
+    help: `Ordered list of authorizers, from: ${modeNames.join(', ')}`,
   },
   'authorization-config': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'An AuthorizationConfiguration; it replaces the other flags of authorisation',
+    help: 'AuthorizationConfiguration; replaces the other --authorization-* flags',
   },
   'authorization-webhook-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'The server that the mode Webhook asks, as a kubeconfig',
+    help: 'Kubeconfig of the authorization webhook',
   },
   'authorization-webhook-version': {
     kind: 'string',
     default: 'v1beta1',
     placeholder: 'VERSION',
-    help: 'The version of the SubjectAccessReview that it is sent: v1 or v1beta1',
+    help: 'API version of the SubjectAccessReview sent to the webhook: v1 or v1beta1',
   },
   'authorization-webhook-cache-authorized-ttl': {
     kind: 'string',
     default: '5m',
     placeholder: 'DURATION',
     check: durationProblem,
-    help: 'How long its answers stay good that allow something',
+    help: 'How long to cache authorized responses from the webhook',
   },
   'authorization-webhook-cache-unauthorized-ttl': {
     kind: 'string',
     default: '30s',
     placeholder: 'DURATION',
     check: durationProblem,
-    help: 'How long all its other answers stay good',
+    help: 'How long to cache unauthorized responses from the webhook',
   },
 } as const satisfies OptionTable;
 
@@ -59,27 +59,27 @@ export async function authorizerChoices(flags: Flags, problems: string[]): Promi
     }
     return readAuthorizers(file);
   }
-  const words = flags['authorization-mode'];
-  const wrong = words.filter((word) => !isModeName(word)).join(', ');
-  if (wrong !== '') problems.push(`--authorization-mode: ${wrong} is none of ${modeNames.join(', ')}`);
+  const modes = flags['authorization-mode'];
+  const wrong = modes.filter((mode) => !isModeName(mode)).join(', ');
+  if (wrong !== '') problems.push(`--authorization-mode: ${wrong} is not one of ${modeNames.join(', ')}`);
   const webhook = await accessWebhookSettings(flags, problems);
-  return words.filter(isModeName).flatMap((mode): readonly AuthorizerChoice[] => {
+  return modes.filter(isModeName).flatMap((mode): readonly AuthorizerChoice[] => {
     if (mode !== 'Webhook') return [{ mode }];
     return webhook ? [{ mode, webhook }] : [];
   });
 }
 
-/** Undefined: no webhook decides. */
+/** Undefined if no webhook is configured. */
 async function accessWebhookSettings(flags: Flags, problems: string[]): Promise<AccessWebhookSettings | undefined> {
   const file = flags['authorization-webhook-config-file'];
-  const isAsked = flags['authorization-mode'].includes('Webhook');
-  if (isAsked && file === undefined) {
+  const hasWebhookMode = flags['authorization-mode'].includes('Webhook');
+  if (hasWebhookMode && file === undefined) {
     problems.push("authorization-mode Webhook's authorization config file not passed");
   }
-  if (!isAsked && file !== undefined) {
+  if (!hasWebhookMode && file !== undefined) {
     problems.push('cannot specify --authorization-webhook-config-file without mode Webhook');
   }
-  if (!isAsked || file === undefined) return undefined;
+  if (!hasWebhookMode || file === undefined) return undefined;
   const version = flags['authorization-webhook-version'];
   const common = await webhookSettings({ file, version, role: 'webhook authorizer' }, problems);
   return (

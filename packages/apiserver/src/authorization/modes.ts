@@ -1,4 +1,4 @@
-/** The authorisers, by Kubernetes' names. */
+/** The authorization modes, under Kubernetes' names. */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
@@ -7,13 +7,13 @@ import { clusterRoles } from './bootstrap/cluster-roles.ts';
 import { nodeMode } from './node.ts';
 import { podsOfNodes } from './pods-of-nodes.ts';
 import { rbacMode } from './rbac.ts';
-import { createRoleBook } from './role-book.ts';
+import { createRoleIndex } from './role-index.ts';
 import { type AccessWebhookSettings, webhookMode } from './webhook.ts';
 
 export const modeNames = ['Node', 'RBAC', 'Webhook', 'AlwaysAllow', 'AlwaysDeny'] as const;
 export type ModeName = (typeof modeNames)[number];
 
-/** One authoriser and its settings. */
+/** One authorizer and its settings. */
 export type AuthorizerChoice =
   | { readonly mode: Exclude<ModeName, 'Webhook'> }
   | { readonly mode: 'Webhook'; readonly webhook: AccessWebhookSettings };
@@ -41,7 +41,7 @@ const modes: Readonly<Record<Exclude<ModeName, 'Webhook'>, (sources: Sources) =>
     const rules = clusterRoles.find(({ name }) => name === 'system:node')?.rules ?? [];
     return nodeMode({ pods: podsOfNodes(caches), objects, rules });
   },
-  RBAC: ({ caches }) => rbacMode(createRoleBook(caches)),
+  RBAC: ({ caches }) => rbacMode(createRoleIndex(caches)),
   AlwaysAllow: () => always({ verdict: 'allowed', reason: '' }),
   AlwaysDeny: () => always({ verdict: 'unknown', reason: 'Everything is forbidden.' }),
 };

@@ -1,7 +1,7 @@
 /**
- * The mode `Node`: decides what a kubelet may do. It may read only those secrets, config maps, claims, volumes and service accounts that
- * the pods on its node use, so that an attacker on its machine gets no others. The admission plugin NodeRestriction limits its writes to
- * its own objects.
+ * The Node authorizer. A kubelet may read only the Secrets, ConfigMaps, PVCs, PVs and ServiceAccounts that the pods on
+ * its node use, which limits the damage of a compromised node. The NodeRestriction admission plugin limits its writes
+ * to its own objects.
  */
 import {
   type NamedObjects,
@@ -53,7 +53,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
     const { name = '', namespace = '' } = volume?.spec.claimRef ?? {};
     return name !== '' && claims(node, { namespace, name });
   };
-  /** Whether the secret holds the password of a disk that a pod of the node mounts by a claim. */
+  /** True if the Secret is referenced by a PV that a pod on the node mounts through a PVC. */
   const unlocks = (node: string, namespace: string, secret: string): boolean =>
     podsOn(node).some((pod) =>
       [...namedObjects(pod).claims].some((claim) => {
@@ -186,7 +186,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
   };
 }
 
-/** `namespace/name` of the secrets that a kubelet needs to mount a disk. */
+/** `namespace/name` of the Secrets that a kubelet needs to mount a PV. */
 function secretsOfDisk(volume: PersistentVolume | undefined, claimNamespace: string): ReadonlySet<string> {
   if (!volume) return new Set();
   const { azureFile, csi, cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos } = volume.spec;

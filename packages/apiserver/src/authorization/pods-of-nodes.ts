@@ -1,4 +1,4 @@
-/** The pods of each node. The list follows the cache of pods, without parsing any. */
+/** An index of pods by node. It follows the pod cache without parsing any pod. */
 import { pods } from '@flotilla/api';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { Version } from '../cache/version.ts';

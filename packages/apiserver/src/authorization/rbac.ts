@@ -1,15 +1,15 @@
-/** The mode `RBAC`: what stored roles and their bindings allow. */
+/** The RBAC authorizer. */
 import type { AuthorizationMode, Decision } from './authorizer.ts';
 import { type Rule, ruleAllows } from './rules.ts';
-import { type Grant, type RoleBook, roleKinds } from './role-book.ts';
+import { type Grant, type RoleIndex, roleKinds } from './role-index.ts';
 
-export function rbacMode(book: RoleBook): AuthorizationMode {
+export function rbacMode(roleIndex: RoleIndex): AuthorizationMode {
   return {
     kinds: roleKinds,
     decide(user, attributes): Decision {
       let granted: Grant | undefined;
       const absent = new Set<string>();
-      book.visit(user, attributes.type === 'resource' ? attributes.namespace : '', (rules, grant) => {
+      roleIndex.visit(user, attributes.type === 'resource' ? attributes.namespace : '', (rules, grant) => {
         if (!rules) absent.add(absentRole(grant));
         else if (rules.some((rule) => ruleAllows(rule, attributes))) granted = grant;
         return granted !== undefined;
@@ -20,7 +20,7 @@ export function rbacMode(book: RoleBook): AuthorizationMode {
     rulesFor(user, namespace) {
       const rules: Rule[] = [];
       const absent = new Set<string>();
-      book.visit(user, namespace, (found, grant) => {
+      roleIndex.visit(user, namespace, (found, grant) => {
         if (found) rules.push(...found);
         else absent.add(absentRole(grant));
         return false;

@@ -1,10 +1,10 @@
-/** Access rules: whether a rule allows an action, and whether some rules cover others. */
+/** Policy rules: whether a rule allows an action, and whether some rules cover others. */
 import type { rbacV1 } from '@flotilla/api';
 import { type Attributes, qualifiedResource } from '../request/attributes.ts';
 
 export type Rule = rbacV1.PolicyRule;
 
-/** Whether a list of a rule has a value, or something that stands for it. */
+/** True if a rule's list has the value, or a wildcard that matches it. */
 const covers: Readonly<Record<keyof Rule, (list: readonly string[], value: string) => boolean>> = {
   verbs: lists,
   apiGroups: lists,
@@ -40,8 +40,8 @@ function coversPath(rule: string, path: string): boolean {
 }
 
 /**
- * The actions that `wanted` allows and `own` does not, as rules with one verb on one thing each. Their number is the
- * product of the lengths of a rule's lists, so they come one by one.
+ * The actions that `wanted` allows and `own` does not, as rules with one verb and one target each. They are yielded
+ * lazily, because their number is the product of the lengths of a rule's lists.
  * @param spend is called with the number of comparisons before they are made, and may throw.
  */
 export function* missingRules(
@@ -56,7 +56,7 @@ export function* missingRules(
       return covers[field](list, value);
     });
   };
-  /** Each thing that a rule names, with the own rules that name it too. */
+  /** Each target of a rule, with the own rules that also match it. */
   function* things(rule: Rule): Generator<readonly [Omit<Rule, 'verbs'>, readonly Rule[]], void> {
     const { apiGroups = [], resources = [], resourceNames = [], nonResourceURLs = [] } = rule;
     for (const group of apiGroups) {
@@ -80,7 +80,7 @@ export function* missingRules(
   }
 }
 
-/** The texts of rules in a refusal. Rules that differ only in their verb become one text. */
+/** Formats rules for an error message. Rules that differ only in their verb are merged. */
 export function ruleTexts(rules: readonly Rule[]): readonly string[] {
   const verbsOf = new Map<string, string[]>();
   const listed = (name: string, list: readonly string[] = []): readonly string[] =>

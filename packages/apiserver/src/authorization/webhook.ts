@@ -1,7 +1,4 @@
-/**
- * The mode `Webhook`: a server outside of the cluster decides. If it cannot be asked, the other modes decide by
- * default.
- */
+/** The Webhook authorizer. By default it has no opinion if the webhook is unreachable. */
 import { type Logger, createTtlCache, messageOf } from '@flotilla/base';
 import { readAccessReview } from '@flotilla/api';
 import type { Program } from '@flotilla/cel';
@@ -10,16 +7,16 @@ import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import { evaluated } from '../config/expressions.ts';
 import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
-import { questionOf, wholeQuestion } from './question.ts';
+import { questionOf, wholeQuestion } from './access-review.ts';
 
 export interface AccessWebhookSettings extends ReviewWebhookSettings {
-  /** How long an answer that allows something stays good, milliseconds. */
+  /** How long an "authorized" response is cached. */
   readonly authorizedTtlMs: number;
-  /** The same for every other answer. */
+  /** How long any other response is cached. */
   readonly unauthorizedTtlMs: number;
-  /** The webhook is asked only about requests for which all of these are true. */
+  /** Match conditions: the webhook is called only if all are true. */
   readonly conditions?: readonly Program[];
-  /** True: where the webhook, or a condition, gives no answer, the request is refused. Default: others decide. */
+  /** True to deny the request if the webhook or a condition fails. Default: no opinion. */
   readonly deniesOnFailure?: boolean;
 }
 
@@ -30,7 +27,7 @@ interface Status {
 }
 
 const rememberedMax = 8_192;
-/** Longer questions are not cached. The client controls their length, and so could fill the memory. */
+/** Longer reviews are not cached: the client controls their length, and could exhaust memory. */
 const rememberedMaxLength = 10_000;
 
 export function webhookMode(
@@ -45,7 +42,7 @@ export function webhookMode(
   });
   const { conditions = [], deniesOnFailure = false } = settings;
   const failed = (problem: string): Decision => {
-    logger.error('the authorisation webhook could not be asked', { error: problem });
+    logger.error('failed to call the authorization webhook', { error: problem });
     return { verdict: deniesOnFailure ? 'denied' : 'unknown', reason: '', problem };
   };
   return {
@@ -84,8 +81,7 @@ function decisionOf({ allowed = false, denied = false, reason = '' }: Status): D
 }
 
 /**
- * The match conditions of an authorisation webhook: expressions that tell whether it is asked at all.
- * False as soon as one condition is false, even if others fail; a problem if one fails and none is false.
+ * Evaluates the match conditions. False if any is false, even if others fail; a problem if one fails and none is false.
  */
 function matches(
   conditions: readonly Program[],
@@ -99,7 +95,7 @@ function matches(
     try {
       const holds = evaluated(condition, 'request', request);
       if (holds === false) return false;
-      if (holds !== true) problems.push(`expression '${condition.source}' gives no boolean`);
+      if (holds !== true) problems.push(`expression '${condition.source}' must evaluate to bool`);
     } catch (error) {
       problems.push(messageOf(error));
     }

@@ -1,7 +1,6 @@
 /**
- * `default/kubernetes`, the service at which pods find the API servers. Each server holds a key in the store for as
- * long as it lives, and keeps the service's endpoints as the keys say. A server that dies is gone from the endpoints
- * when its key's lease expires.
+ * Reconciles the Service `default/kubernetes`, through which pods reach the API servers. Each server holds a leased key
+ * in the store, and derives the Service's endpoints from all such keys. A dead server drops out when its lease expires.
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
@@ -23,7 +22,7 @@ export interface AdvertiseOptions {
   readonly registry: Registry;
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
-  /** The range of service addresses. This service gets the first one. */
+  /** The Service CIDR. This Service gets its first address. */
   readonly range: AddressRange;
   readonly context: WriteContext;
   readonly clock: Clock;
@@ -34,9 +33,9 @@ const name = 'kubernetes';
 const namespace = 'default';
 const portName = 'https';
 const keyPrefix = '/flotilla/apiservers/';
-/** As kube-apiserver's. */
+/** The same as in kube-apiserver. */
 const keyTtlSeconds = 15;
-/** After this time the server writes the service again, which repairs what somebody else changed. */
+/** Resync period, which reverts changes by others. */
 const repairEveryMs = 60_000;
 const retryMs = 5_000;
 
@@ -53,7 +52,7 @@ export async function advertiseServer(options: AdvertiseOptions): Promise<void> 
       ends.push(await presence.ensure());
       await writeService(options, await livingServers(options));
     } catch (error) {
-      if (!signal.aborted) logger.warn('the service kubernetes could not be kept', { error: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: messageOf(error) });
       pauseMs = retryMs;
     }
     await sleep(clock, pauseMs, AbortSignal.any(ends));
@@ -84,7 +83,7 @@ function keepPresence({ client, own }: AdvertiseOptions): Presence {
     },
     async end() {
       await lease?.close();
-      // The store may be gone already; then the key ends by itself.
+      // The store may be gone already; the key then expires with its lease.
       if (lease) await client.lease.revoke(lease.id).catch(() => undefined);
     },
   };
@@ -130,7 +129,7 @@ async function writeService(options: AdvertiseOptions, servers: readonly Adverti
   } as KubeObject);
 }
 
-/** Deletes the service if its address is not the range's first one: a service's address cannot be changed. */
+/** Deletes the Service if it does not have the range's first address, because a cluster IP is immutable. */
 async function removeMisplaced({ registry, context }: AdvertiseOptions, clusterIP: string): Promise<void> {
   const target = { kind: kindOf(registry, 'services'), namespace, name };
   try {

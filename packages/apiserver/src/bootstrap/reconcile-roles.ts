@@ -1,6 +1,6 @@
 /**
- * Creates the standard roles and bindings, and restores rules and subjects that somebody removed from them. Added ones stay. An object
- * whose annotation `autoupdate` is `false` is not changed. Several servers may do this at once.
+ * Reconciles the default roles and bindings: creates them, and restores removed rules and subjects. Additions are kept.
+ * An object with the annotation `autoupdate: "false"` is left alone. Several servers may do this concurrently.
  */
 import {
   type ClusterRole,
@@ -19,7 +19,7 @@ import { creationOf, patchOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
-import { roleKinds } from '../authorization/role-book.ts';
+import { roleKinds } from '../authorization/role-index.ts';
 import { missingRules } from '../authorization/rules.ts';
 import { type BindingRow, clusterBindings, namespaceBindings } from '../authorization/bootstrap/bindings.ts';
 import { clusterRoles as clusterRoleRows, namespaceRoles, ownRoles } from '../authorization/bootstrap/cluster-roles.ts';
@@ -91,7 +91,7 @@ function bindingObjects(): readonly Wanted[] {
 /** The rules and subjects that the present object lacks; undefined when nothing is to be added. */
 function additions({ object }: Wanted, present: RbacObject): Partial<RbacObject> | undefined {
   if (present.metadata.annotations?.[autoupdate] === 'false') return undefined;
-  // Most roles are as they were made. To compare them is much faster than to ask what their rules cover.
+  // Most roles are unmodified, and an equality check is much faster than a coverage check.
   const isSame = deepEqual(present.rules, object.rules);
   const rules = isSame ? [] : [...missingRules(present.rules ?? [], object.rules ?? [])];
   const subjects = (object.subjects ?? []).filter(

@@ -1,4 +1,4 @@
-/** The objects that every cluster has, made when a server starts; several servers may do so at once. */
+/** The objects that every cluster has. Each server creates them at startup, possibly concurrently with others. */
 import { type Kind, type KubeObject, isReason, namespaces, priorityClasses } from '@flotilla/api';
 import { creationOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -29,7 +29,7 @@ export async function createSystemObjects(registry: Registry, context: WriteCont
   ]);
 }
 
-/** @param object of cluster scope, without its type. */
+/** @param object cluster-scoped, without apiVersion and kind. */
 export async function createIfMissing<T extends KubeObject>(
   registry: Registry,
   { apiVersion, kind: type }: Kind<T>,

@@ -1,25 +1,25 @@
-/** Decides how new a read from the cache must be, and waits until the cache is that new. */
+/** Consistent reads from the watch cache: waits until the cache is as fresh as a read requires. */
 import { type GroupResource, resourceVersionTooLarge, serverTimeout } from '@flotilla/api';
 import { timeoutSignal } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from './kind-cache.ts';
 
-/** A read waits this long for the cache, milliseconds; as in kube-apiserver. */
+/** How long a read waits for the cache; the same as in kube-apiserver. */
 const waitMs = 3_000;
 
 export interface Freshness {
-  /** Resolves false when the cache did not get there in time: read from the store instead. */
+  /** Resolves false if the cache did not catch up in time: read from the store instead. */
   newest(cache: KindCache, signal: AbortSignal): Promise<boolean>;
   /** @throws ApiError Timeout with cause ResourceVersionTooLarge. */
   notOlderThan(cache: KindCache, revision: number, signal: AbortSignal): Promise<void>;
-  /** As `newest`, where there is nothing else to read from. @throws ApiError ServerTimeout. */
+  /** Like `newest`, for callers that cannot fall back to the store. @throws ApiError ServerTimeout. */
   mustBeNewest(cache: KindCache, resource: GroupResource, signal: AbortSignal): Promise<void>;
 }
 
-/** @param freshRevision asks the store for a revision that is read after the question. */
+/** @param freshRevision returns a store revision that is read after the call. */
 export function createFreshness(freshRevision: () => Promise<number>): Freshness {
   const reached = async (cache: KindCache, revision: number, signal: AbortSignal): Promise<boolean> => {
-    // The first load of a large collection takes its time.
+    // The initial list of a large collection is slow.
     if (!(await cache.loaded(signal))) return false;
     if (cache.revision >= revision) return true;
     return cache.reached(revision, AbortSignal.any([signal, timeoutSignal(waitMs)]));
@@ -39,13 +39,12 @@ export function createFreshness(freshRevision: () => Promise<number>): Freshness
   };
 }
 
-/** Any key does: only the answer's revision matters. */
+/** Any key will do: only the response's revision matters. */
 const healthKey = '/registry/health';
 
 /**
- * Reads the store's current revision. Callers share reads, but a caller joins only a read that starts after its call.
- * So the answer covers every write that was acknowledged before the call.
- * @returns a function that asks; many callers cost at most two reads in a row.
+ * Reads the store's current revision. Callers share reads, but only those that start after their call, so the result
+ * covers every write that was acknowledged before it. Any number of callers cost at most two consecutive reads.
  */
 export function createFreshRevision(client: EtcdClient): () => Promise<number> {
   let running: Promise<number> | undefined;

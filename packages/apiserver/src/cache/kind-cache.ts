@@ -13,7 +13,7 @@
 import { type Clock, type Logger, messageOf, unlessAborted } from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
-import type { OpenedKeyValue } from '../store/opened.ts';
+import type { DecryptedKeyValue } from '../store/decrypted.ts';
 import { CacheEvent, type Selects, type WatchItem } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';
 import { RecentEvents } from './recent-events.ts';
@@ -210,7 +210,7 @@ export class KindCache implements Subscriber {
     // Readers wait for this promise and see its failure; the next reader tries again.
     this.#loading = undefined;
     this.ready().catch((error: unknown) => {
-      this.#options.logger.warn('a cache could not be loaded', {
+      this.#options.logger.warn('failed to sync a watch cache', {
         resource: this.#options.resource.plural,
         error: messageOf(error),
       });
@@ -283,7 +283,7 @@ export class KindCache implements Subscriber {
     return version;
   }
 
-  #decode({ key: keyBytes, value, modRevision: revision, isOutdated }: OpenedKeyValue): Version | undefined {
+  #decode({ key: keyBytes, value, modRevision: revision, isOutdated }: DecryptedKeyValue): Version | undefined {
     const key = Buffer.from(keyBytes).toString();
     try {
       const { resource } = this.#options;
@@ -292,7 +292,7 @@ export class KindCache implements Subscriber {
       return isOutdated === true ? { ...version, isOutdated } : version;
     } catch (error) {
       // Another writer stored this value in another format. Skip it, so that the other objects stay visible.
-      this.#options.logger.error('a stored value is not readable', { key, revision, error: messageOf(error) });
+      this.#options.logger.error('failed to decode a stored value', { key, revision, error: messageOf(error) });
       return undefined;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Objects by name, for authentication and authorisation. A cache may grant access, but never refuse it: a missing
- * object is looked up again once the caches are as new as the request.
+ * Cached lookups for authentication and authorization. A stale cache may grant access, but never deny it: a missing
+ * object is looked up again once the caches have caught up with the request.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
 import type { KindCaches } from './kind-caches.ts';
@@ -16,9 +16,9 @@ export interface ObjectPlace {
 }
 
 export interface KnownObjects {
-  /** The object as its cache has it: perhaps a moment old. Undefined: the cache has none, or is not loaded yet. */
+  /** The cached object, possibly stale. Undefined if it is absent or the cache has not synced. */
   find(place: ObjectPlace): KubeObject | undefined;
-  /** Resolves when the caches show all that was written before this call. @throws ApiError ServerTimeout. */
+  /** Resolves when the caches reflect every write before this call. @throws ApiError ServerTimeout. */
   renew(kinds: readonly Kind[], signal: AbortSignal): Promise<void>;
 }
 

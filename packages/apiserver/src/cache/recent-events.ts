@@ -1,6 +1,6 @@
 /**
  * The recent events of a kind, for watches that begin in the past. The window grows with each change. When a watch
- * begins before the window, older events are read from the store, as far as the store has them and the window has room.
+ * begins before the window, older events are read from the store, as far as the store has them and the window has capacity.
  * So a server that has just started can continue the watches of its predecessor.
  */
 import { type Clock, type Logger, OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
@@ -27,7 +27,7 @@ const historyTimeoutMs = 10_000;
 export class RecentEvents {
   readonly #options: RecentEventsOptions;
   #window: EventWindow;
-  /** Events before this revision cannot be fetched: the store has compacted them, or the window has no room. */
+  /** Events before this revision cannot be fetched: the store has compacted them, or the window is full. */
   #reachable = 0;
   /** The oldest revision that a watch waits for, and that no read covers yet. */
   #wanted = Infinity;
@@ -99,7 +99,7 @@ export class RecentEvents {
       this.#reachable = isForgotten && error.compactRevision > after ? error.compactRevision : start;
       if (isForgotten) return;
       const { logger, prefix } = this.#options;
-      logger.warn("the store's history could not be read", { prefix, after, error: messageOf(error) });
+      logger.warn("failed to read the store's history", { prefix, after, error: messageOf(error) });
     }
   }
 
@@ -116,7 +116,7 @@ export class RecentEvents {
   }
 }
 
-export interface HistoryRange {
+interface HistoryRange {
   /** Ends with a slash. */
   readonly prefix: string;
   /** Changes after this revision, */
@@ -148,5 +148,5 @@ async function* changesBetween(
     for (const event of batch.events) if (isWanted(event)) yield event;
     if ((batch.events.at(-1)?.kv.modRevision ?? 0) >= upTo) return;
   }
-  throw new OperatingError('ETCD_TIMEOUT', 'the store did not give its history in time');
+  throw new OperatingError('ETCD_TIMEOUT', "timed out reading the store's history");
 }

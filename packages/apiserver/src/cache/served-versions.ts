@@ -25,7 +25,7 @@ export async function servedVersions(kind: Kind, versions: readonly Version[]): 
   return versions.map((version) => known(version) ?? version);
 }
 
-/** The events of a watch in the version of a kind. */
+/** Converts watch events to the version of `kind`. */
 export async function* servedOutputs(
   kind: Kind,
   batches: AsyncIterable<readonly WatchOutput[]>,
@@ -47,7 +47,7 @@ async function convertedOutputs(kind: Kind, outputs: readonly WatchOutput[]): Pr
   });
 }
 
-/** The events of a watch in the version of a kind, for a selector that names fields of that version. */
+/** Converts watch events to the version of `kind`, for a selector on fields of that version. */
 export async function* selectedOutputs(
   kind: Kind,
   batches: AsyncIterable<readonly WatchOutput[]>,
@@ -69,13 +69,13 @@ export async function* selectedOutputs(
   }
 }
 
-/** A stored object in the version of a kind. */
+/** Converts a stored object to the version of `kind`. */
 export async function servedObject(kind: Kind, object: KubeObject): Promise<KubeObject> {
   if (!kind.conversion || object.apiVersion === kind.apiVersion) return object;
   return (await kind.conversion.served([object], kind))[0] ?? object;
 }
 
-/** The object of a write in the version in which it is stored. */
+/** Converts a written object to the storage version. */
 export async function objectToStore(kind: Kind, object: KubeObject): Promise<KubeObject> {
   return kind.conversion ? kind.conversion.stored(object) : object;
 }
@@ -85,7 +85,7 @@ export async function reread(kind: Kind, stored: KubeObject): Promise<KubeObject
   return servedObject(kind, kind.conversion?.read(stored) ?? stored);
 }
 
-/** Runs a function that can't wait for conversions. */
+/** Runs synchronous code that needs conversions. */
 export async function withConversions<T>({ conversion }: Kind, compute: () => T): Promise<T> {
   return conversion ? conversion.during(compute) : compute();
 }

@@ -133,7 +133,7 @@ export function createStoreWatch(
         } catch (error) {
           if (signal.aborted) return;
           if (!(error instanceof CompactedError)) throw error;
-          logger.warn('the store compacted changes that this server had not seen; all caches load anew', { revision });
+          logger.warn('the store watch fell behind compaction; relisting all caches', { revision });
           missed = true;
         }
       }

@@ -1,20 +1,18 @@
-/** Objects as writers see them: parsed, with their position in the store. */
+/** Objects as writers see them: parsed, with their revision. */
 import { type KubeObject, type Resource, deepEqual } from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from './kind-cache.ts';
 import { currentObject, decodeStored, parseVersion, withRevision } from './version.ts';
-import type { OpenedKeyValue } from '../store/opened.ts';
+import type { DecryptedKeyValue } from '../store/decrypted.ts';
 
 export interface StoredObject {
   readonly object: KubeObject;
   readonly revision: number;
-  /**
-   * Whether the stored value has another format or encryption than a write would use now; undefined if that is unknown.
-   */
+  /** True if a write would now use another format or encryption key; undefined if unknown. */
   readonly isOutdated: boolean | undefined;
 }
 
-export function storedObject(resource: Resource, kv: OpenedKeyValue): StoredObject {
+export function storedObject(resource: Resource, kv: DecryptedKeyValue): StoredObject {
   const { value, modRevision: revision, isOutdated = false } = kv;
   const object = currentObject(resource, value);
   const isCustom = resource.versions[0]?.conversion !== undefined;
@@ -36,7 +34,7 @@ export async function readStored(
   return kvs[0] && storedObject(resource, kvs[0]);
 }
 
-/** Returns the cached object, if the cache is loaded. It may be older than the stored one, which the write's compare finds out. */
+/** Returns the cached object, if the cache has synced. It may be stale, which the write's compare detects. */
 export function readCached(cache: KindCache, key: string): StoredObject | undefined {
   const version = cache.isReady ? cache.get(key) : undefined;
   return version && { object: parseVersion(version), revision: version.revision, isOutdated: version.isOutdated };

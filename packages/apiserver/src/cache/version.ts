@@ -3,7 +3,7 @@
  * only what selectors look at. Code that needs other fields parses the bytes.
  */
 import type { KubeObject, Resource } from '@flotilla/api';
-import { checkOpened } from '../store/opened.ts';
+import { checkDecrypted } from '../store/decrypted.ts';
 
 export interface Version {
   /** The key in the store. */
@@ -17,7 +17,7 @@ export interface Version {
   readonly labels: Readonly<Record<string, string>>;
   /** Values of the field labels that selectors of this kind may name. */
   readonly fields: Readonly<Record<string, string>>;
-  /** As in `OpenedKeyValue`. */
+  /** As in `DecryptedKeyValue`. */
   readonly isOutdated?: boolean;
 }
 
@@ -62,12 +62,12 @@ export function versionOf(resource: Resource, key: string, object: KubeObject, r
 /** The version that a value of the store is. @throws as `decodeStored`. */
 export function storedVersion(resource: Resource, key: string, value: Uint8Array, revision: number): Version {
   const object = currentObject(resource, value);
-  if (isReadOtherwise(resource)) return versionOf(resource, key, object, revision);
+  if (needsConversion(resource)) return versionOf(resource, key, object, revision);
   return versionOfValue(resource, key, { value, object }, revision);
 }
 
 /** A custom resource may be read as a value that differs from the stored one, for example by defaults. */
-const isReadOtherwise = ({ versions }: Resource): boolean => versions[0]?.conversion !== undefined;
+const needsConversion = ({ versions }: Resource): boolean => versions[0]?.conversion !== undefined;
 
 /** @param object the value, parsed. */
 function versionOfValue(
@@ -93,7 +93,7 @@ export function draftOf(resource: Resource, key: string, written: KubeObject): D
   const object = withoutRevision(written);
   const value = Buffer.from(JSON.stringify(object));
   const versionAt = (revision: number): Version =>
-    isReadOtherwise(resource)
+    needsConversion(resource)
       ? storedVersion(resource, key, value, revision)
       : versionOfValue(resource, key, { value, object }, revision);
   let last: Version | undefined;
@@ -148,10 +148,10 @@ const openingBrace = 0x7b;
 
 /**
  * Reads a value of the store.
- * @throws SyntaxError or TypeError when it is no JSON object with metadata, OperatingError when it is sealed.
+ * @throws SyntaxError or TypeError when it is no JSON object with metadata, OperatingError when it is encrypted.
  */
 export function decodeStored(value: Uint8Array): KubeObject {
-  if (value[0] !== openingBrace) checkOpened(value);
+  if (value[0] !== openingBrace) checkDecrypted(value);
   const object = JSON.parse(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString()) as KubeObject;
   if (typeof object.metadata.name !== 'string') throw new TypeError('a stored object has no metadata.name');
   return object;

@@ -1,4 +1,4 @@
-/** CEL expressions in the configuration files of authentication and authorisation. */
+/** CEL expressions in the authentication and authorization configuration files. */
 import { type Schema, text } from '@flotilla/base/schema';
 import { type Program, type Scope, type Value, compileExpression, isProgram } from '@flotilla/cel';
 
@@ -16,7 +16,7 @@ export function expression(scope: Scope, kinds: readonly string[]): Schema<Progr
   };
 }
 
-/** The value of an expression that knows one variable. @throws Error when it fails */
+/** Evaluates an expression with one variable. @throws Error if it fails. */
 export function evaluated(program: Program, name: string, variable: Value): Value {
   const { value } = program.evaluate((asked) => (asked === name ? variable : undefined));
   const isFailure = typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'failure';

@@ -1,11 +1,11 @@
-/** Reads the files of configuration that flags name: YAML or JSON, checked against a schema. */
+/** Reads the files that flags refer to. Configuration files are YAML or JSON, and are validated against a schema. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import { type Problem, type Schema, pathText } from '@flotilla/base/schema';
 import { parse } from 'yaml';
 
-/** @throws OperatingError `INVALID_OPTIONS`, naming the file and all that is wrong with it. */
+/** @throws OperatingError `INVALID_OPTIONS`, with the path and all validation errors. */
 export async function readConfiguration<T>(path: string, schema: Schema<T>): Promise<T> {
   let document: unknown;
   try {
@@ -35,10 +35,7 @@ export function invalidConfiguration(path: string, message: string): OperatingEr
 
 export interface FlagFiles {
   readonly problems: string[];
-  /**
-   * Returns undefined when the flag is not given. Also returns undefined when the file cannot be read, and records that
-   * problem.
-   */
+  /** Returns undefined if the flag is unset, or if the file cannot be read, which is recorded as a problem. */
   read(flag: string, path: string | undefined): Promise<string | undefined>;
 }
 

@@ -37,7 +37,7 @@ export function serveCustomResources(options: {
   let keeper: StatusKeeper | undefined;
   const definitions = followDefinitions({ ...options, conversionOf, onChange: (names) => keeper?.look(names) });
   keeper = keepStatuses({ ...options, definitions, conversionOf });
-  tasks.run('the definitions of custom resources', () => definitions.run(context));
+  tasks.run('CRD controller', () => definitions.run(context));
   return {
     complete: definitions.complete,
     missing: () => (definitions.isComplete ? unknownResource() : serviceUnavailable(notYet)),

@@ -55,7 +55,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
         await judge(name);
       } catch (error) {
         if (signal.aborted) break;
-        logger.warn('the status of a definition could not be written', { name, error: messageOf(error) });
+        logger.warn('failed to update the status of a CustomResourceDefinition', { name, error: messageOf(error) });
         await sleep(clock, retryMs, signal);
         waiting.add(name);
       }
@@ -85,10 +85,10 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
   /** Names may have become free for others that wait for them. */
   const freed = (name: string): void => {
     for (const definition of neighboursOf(name)) {
-      const isRefused = definition.status?.conditions.some(
+      const isRejected = definition.status?.conditions.some(
         ({ type, status }) => type === 'NamesAccepted' && status === 'False',
       );
-      if (isRefused === true) waiting.add(definition.metadata.name);
+      if (isRejected === true) waiting.add(definition.metadata.name);
     }
   };
 
@@ -96,12 +96,15 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
     const { uid = '', finalizers = [] } = definition.metadata;
     if (!finalizers.includes(cleanupFinalizer) || ending.has(uid)) return;
     ending.add(uid);
-    tasks.run(`the end of ${definition.metadata.name}`, async () => {
+    tasks.run(`CRD finalizer of ${definition.metadata.name}`, async () => {
       try {
         await endDefinition(options, definition);
       } catch (error) {
         if (signal.aborted) return;
-        logger.warn('a definition could not be ended', { name: definition.metadata.name, error: messageOf(error) });
+        logger.warn('failed to finalize a CustomResourceDefinition', {
+          name: definition.metadata.name,
+          error: messageOf(error),
+        });
         await sleep(clock, retryMs, signal);
         waiting.add(definition.metadata.name);
       } finally {
@@ -114,7 +117,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
   return {
     look(names) {
       for (const name of names) waiting.add(name);
-      if (!isWorking) tasks.run('the status of definitions', work);
+      if (!isWorking) tasks.run('CRD status controller', work);
     },
   };
 }

@@ -165,7 +165,7 @@ export function followDefinitions({
           await follow(context);
         } catch (error) {
           if (context.signal.aborted) return;
-          logger.warn('the definitions of custom resources could not be followed', { error: messageOf(error) });
+          logger.warn('failed to sync CustomResourceDefinitions', { error: messageOf(error) });
           await sleep(clock, retryMs, context.signal);
         }
       }

@@ -14,7 +14,7 @@ import {
   statusWithoutReason,
   withoutUnknown,
 } from '@flotilla/api';
-import { conversionsAtHand } from './conversions-at-hand.ts';
+import { synchronousConversions } from './synchronous-conversions.ts';
 
 /** Posts a review to the webhook of a definition. */
 export type AskWebhook = (
@@ -80,7 +80,7 @@ export function webhookConversion(
     },
     // The object stays in its stored version, because this function cannot wait for the webhook.
     read: (object) => readStoredObject(object, versions),
-    ...conversionsAtHand(converted, versions),
+    ...synchronousConversions(converted, versions),
   };
 }
 

@@ -32,8 +32,8 @@ function named<T, M>(values: Readonly<Record<string, T>>, encode: (value: T) => 
   return Object.entries(values).map(([name, value]) => ({ name, value: encode(value) }));
 }
 
-function extensions(words: OpenApiV2Schema | OpenApiV2Operation): Named<{ readonly yaml: string }> {
-  const all = Object.entries(words) as [string, unknown][];
+function extensions(source: OpenApiV2Schema | OpenApiV2Operation): Named<{ readonly yaml: string }> {
+  const all = Object.entries(source) as [string, unknown][];
   return all
     .filter(([name]) => name.startsWith('x-'))
     .map(([name, value]) => ({ name, value: { yaml: JSON.stringify(value) } }));
@@ -57,31 +57,31 @@ function pathItem({
   };
 }
 
-function operation(words: OpenApiV2Operation): Message<typeof v2.Operation> {
+function operation(source: OpenApiV2Operation): Message<typeof v2.Operation> {
   return {
-    tags: [...words.tags],
-    description: words.description,
-    operation_id: words.operationId,
-    produces: [...words.produces],
-    consumes: [...words.consumes],
-    parameters: words.parameters.map(parameter),
-    responses: { response_code: named(words.responses, (one) => ({ response: response(one) })) },
-    schemes: [...words.schemes],
-    vendor_extension: extensions(words),
+    tags: [...source.tags],
+    description: source.description,
+    operation_id: source.operationId,
+    produces: [...source.produces],
+    consumes: [...source.consumes],
+    parameters: source.parameters.map(parameter),
+    responses: { response_code: named(source.responses, (one) => ({ response: response(one) })) },
+    schemes: [...source.schemes],
+    vendor_extension: extensions(source),
   };
 }
 
-function parameter(words: OpenApiV2Parameter): Message<typeof v2.ParametersItem> {
-  if (words.in === 'body') {
-    const { schema: body, ...rest } = words;
+function parameter(source: OpenApiV2Parameter): Message<typeof v2.ParametersItem> {
+  if (source.in === 'body') {
+    const { schema: body, ...rest } = source;
     return { parameter: { body_parameter: { ...rest, schema: schema(body) } } };
   }
-  const { uniqueItems, ...rest } = words;
+  const { uniqueItems, ...rest } = source;
   const plain = { ...rest, unique_items: uniqueItems };
   return {
     parameter: {
       non_body_parameter:
-        words.in === 'query' ? { query_parameter_sub_schema: plain } : { path_parameter_sub_schema: plain },
+        source.in === 'query' ? { query_parameter_sub_schema: plain } : { path_parameter_sub_schema: plain },
     },
   };
 }
@@ -90,14 +90,14 @@ function response({ description, schema: body }: OpenApiV2Response): Message<typ
   return { description, ...(body && { schema: { schema: schema(body) } }) };
 }
 
-/** protobufjs refuses messages that are nested 100 deep, and a level of a schema takes up to three. */
+/** protobufjs rejects messages that are nested 100 deep, and a level of a schema takes up to three. */
 const schemaDepthMax = 28;
 
 /** A schema that is nested too deeply accepts any value: one definition must not break the whole document. */
-function schema(words: OpenApiV2Schema, depth = 0): Message<typeof v2.Schema> {
+function schema(source: OpenApiV2Schema, depth = 0): Message<typeof v2.Schema> {
   if (depth > schemaDepthMax) return {};
   const inner = (part: OpenApiV2Schema): Message<typeof v2.Schema> => schema(part, depth + 1);
-  const { $ref, description, type, format, required, items, additionalProperties, properties } = words;
+  const { $ref, description, type, format, required, items, additionalProperties, properties } = source;
   return {
     ...($ref !== undefined && { _ref: $ref }),
     ...(description !== undefined && { description }),
@@ -107,6 +107,6 @@ function schema(words: OpenApiV2Schema, depth = 0): Message<typeof v2.Schema> {
     ...(items && { items: { schema: [inner(items)] } }),
     ...(additionalProperties && { additional_properties: { schema: inner(additionalProperties) } }),
     ...(properties && { properties: { additional_properties: named(properties, inner) } }),
-    vendor_extension: extensions(words),
+    vendor_extension: extensions(source),
   };
 }

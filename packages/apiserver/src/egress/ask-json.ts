@@ -29,7 +29,7 @@ export interface JsonQuestion {
   /** Default: a TCP connection to the host of the URL. */
   readonly connect?: () => Promise<Duplex>;
   readonly timeoutMs: number;
-  /** Larger answers are refused. Default: 3 MiB. */
+  /** Larger answers are rejected. Default: 3 MiB. */
   readonly answerMaxBytes?: number | undefined;
 }
 
@@ -40,12 +40,12 @@ class ErrorAnswer extends Error {
   readonly status: number;
 
   constructor(status: number, body: string) {
-    super(refusalText(status, body));
+    super(rejectionText(status, body));
     this.status = status;
   }
 }
 
-function refusalText(status: number, body: string): string {
+function rejectionText(status: number, body: string): string {
   if (status === 404) return 'the server could not find the requested resource';
   if (status >= 500)
     return `an error on the server (${JSON.stringify(body.trim())}) has prevented the request from succeeding`;
@@ -132,7 +132,7 @@ function exchange(question: JsonQuestion, socket: Duplex, signal: AbortSignal): 
       response.on('error', reject);
       response.on('data', (part: Buffer) => {
         length += part.length;
-        if (length > answerMaxBytes) response.destroy(new Error('the answer is too large'));
+        if (length > answerMaxBytes) response.destroy(new Error('the response is too large'));
         else parts.push(part);
       });
       response.once('end', () => {

@@ -7,7 +7,7 @@ import { request as httpsRequest } from 'node:https';
 import type { Duplex } from 'node:stream';
 import type { DialTarget } from '@flotilla/base';
 
-/** Rejects with why there is no connection. */
+/** Opens a connection into the cluster network. Rejects if it cannot connect. */
 export type ClusterDial = (target: DialTarget) => Promise<Duplex>;
 
 /** PEM. Without a CA, the system's CAs are used. Without a certificate, none is sent. */
@@ -31,7 +31,7 @@ export function dialThrough(proxy: ProxyAddress): ClusterDial {
       request.once('connect', ({ statusCode = 0 }, socket: Duplex, head: Buffer) => {
         if (statusCode !== 200) {
           socket.destroy();
-          reject(new Error(`the egress proxy answered ${statusCode} ${head.toString().trim()}`.trim()));
+          reject(new Error(`the egress proxy responded with ${statusCode} ${head.toString().trim()}`.trim()));
           return;
         }
         if (head.length > 0) socket.unshift(head);
@@ -39,7 +39,7 @@ export function dialThrough(proxy: ProxyAddress): ClusterDial {
       });
       request.once('response', (response) => {
         response.destroy();
-        reject(new Error(`the egress proxy answered ${response.statusCode}`));
+        reject(new Error(`the egress proxy responded with ${response.statusCode}`));
       });
       request.end();
     });

@@ -62,7 +62,7 @@ export function reviewWebhook(
 function statusOf(answer: unknown, expected: string): Readonly<Record<string, unknown>> {
   const { apiVersion = '', kind = '', status } = (answer ?? {}) as Readonly<Record<string, unknown>>;
   const got = `${String(apiVersion)}, Kind=${String(kind)}`;
-  if (got !== expected) throw new Error(`the webhook answered with ${got} instead of ${expected}`);
+  if (got !== expected) throw new Error(`the webhook responded with ${got} instead of ${expected}`);
   return (status ?? {}) as Readonly<Record<string, unknown>>;
 }
 

@@ -21,13 +21,13 @@ export interface Fence {
   readonly createRevision: number;
 }
 
-/** The written resource, for the text of a refusal. */
+/** The written object, for error messages. */
 export interface FencedWrite {
   readonly resource: GroupResource;
   readonly name: string;
 }
 
-/** @throws ApiError BadRequest when the fence's key is no candidate's key. */
+/** @throws ApiError BadRequest if the fence's key is not a candidate's key. */
 export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
   const identity = electionIdentity(requester);
   if (fence) return [leads(identity, fence, write)];
@@ -65,7 +65,7 @@ function campaignsNowhere(identity: string, { resource, name }: FencedWrite): Gu
       const campaign: KeyValue | undefined = found?.[0];
       if (!campaign) return 'held';
       const election = textOf(campaign.key).slice(campaignsPrefix(identity).length).split('/')[0] ?? '';
-      const detail = `User ${JSON.stringify(identity)} stands in the election ${JSON.stringify(election)}: its writes must carry a fence`;
+      const detail = `User ${JSON.stringify(identity)} is a candidate in the election ${JSON.stringify(election)}: its writes must carry a fence`;
       throw forbidden(resource, name, detail);
     },
   };

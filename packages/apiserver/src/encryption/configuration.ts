@@ -1,4 +1,4 @@
-/** The file of `--encryption-provider-config`: which resources are sealed in the store, and with what. */
+/** The file of `--encryption-provider-config`: which resources are encrypted in the store, and with what. */
 import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, secretbox } from './providers.ts';

@@ -1,7 +1,7 @@
 /**
- * A client of the store that seals the values that it writes, and opens those that it reads or watches. Its callers see plain values. It
- * only seals the resources in the rules. A value that was sealed by older rules is marked as `isOutdated`, and the next write of its object
- * seals it by the present rules.
+ * A store client for encryption at rest: it encrypts the values of the configured resources on write, and decrypts them
+ * on read and watch. A value that was encrypted under an older configuration is marked `isOutdated`, and the next write
+ * re-encrypts it.
  */
 import type { KindRegistry } from '@flotilla/api';
 import type {
@@ -15,15 +15,19 @@ import type {
   Watch,
   WatchBatch,
 } from '@flotilla/etcd-client';
-import { type OpenedKeyValue, unsealed } from '../store/opened.ts';
+import { type DecryptedKeyValue, unexpectedPlaintext } from '../store/decrypted.ts';
 import { type EncryptionRules, standsFor } from './configuration.ts';
 import type { Provider } from './providers.ts';
 
 /** Prefix of a resource's keys → its providers. */
 type Chains = ReadonlyMap<string, readonly Provider[]>;
 
-/** @param rules those in force: they may be replaced at any time. */
-export function sealingClient(client: EtcdClient, rules: () => EncryptionRules, kinds: () => KindRegistry): EtcdClient {
+/** @param rules returns the current rules, which may change at any time. */
+export function encryptingClient(
+  client: EtcdClient,
+  rules: () => EncryptionRules,
+  kinds: () => KindRegistry,
+): EtcdClient {
   let known: { readonly rules: EncryptionRules; readonly kinds: KindRegistry; readonly chains: Chains } | undefined;
   const chains = (): Chains => {
     const [present, registry] = [rules(), kinds()];
@@ -33,30 +37,30 @@ export function sealingClient(client: EtcdClient, rules: () => EncryptionRules, 
     return known.chains;
   };
 
-  const sealed = (operation: Operation): Operation => {
-    if (operation.type === 'txn') return { ...operation, ...sealedTxn(operation) };
+  const encrypted = (operation: Operation): Operation => {
+    if (operation.type === 'txn') return { ...operation, ...encryptedTxn(operation) };
     if (operation.type !== 'put' || operation.value === undefined) return operation;
-    const place = textOf(operation.key);
-    const provider = chainOf(chains(), place)?.[0];
-    return provider ? { ...operation, value: seal(provider, operation.value, place) } : operation;
+    const etcdKey = textOf(operation.key);
+    const provider = chainOf(chains(), etcdKey)?.[0];
+    return provider ? { ...operation, value: encrypt(provider, operation.value, etcdKey) } : operation;
   };
-  const sealedTxn = ({ success, failure, ...request }: TxnRequest): TxnRequest => ({
+  const encryptedTxn = ({ success, failure, ...request }: TxnRequest): TxnRequest => ({
     ...request,
-    ...(success && { success: success.map(sealed) }),
-    ...(failure && { failure: failure.map(sealed) }),
+    ...(success && { success: success.map(encrypted) }),
+    ...(failure && { failure: failure.map(encrypted) }),
   });
 
-  const opened = (kv: KeyValue): KeyValue => {
+  const decrypted = (kv: KeyValue): KeyValue => {
     if (kv.value.length === 0) return kv;
-    const place = textOf(kv.key);
-    const chain = chainOf(chains(), place);
-    return chain ? open(chain, kv, place) : kv;
+    const etcdKey = textOf(kv.key);
+    const chain = chainOf(chains(), etcdKey);
+    return chain ? decrypt(chain, kv, etcdKey) : kv;
   };
-  const openedTxn = ({ responses, ...response }: TxnResponse): TxnResponse => ({
+  const decryptedTxn = ({ responses, ...response }: TxnResponse): TxnResponse => ({
     ...response,
     responses: responses.map((one): OperationResponse => {
-      if (one.type === 'txn') return { type: 'txn', ...openedTxn(one) };
-      return one.type === 'range' ? { ...one, kvs: one.kvs.map(opened) } : one;
+      if (one.type === 'txn') return { type: 'txn', ...decryptedTxn(one) };
+      return one.type === 'range' ? { ...one, kvs: one.kvs.map(decrypted) } : one;
     }),
   });
 
@@ -66,25 +70,25 @@ export function sealingClient(client: EtcdClient, rules: () => EncryptionRules, 
       ...client.kv,
       async range(request, limits) {
         const response = await client.kv.range(request, limits);
-        return { ...response, kvs: response.kvs.map(opened) };
+        return { ...response, kvs: response.kvs.map(decrypted) };
       },
-      put: (request, limits) => client.kv.put(sealed({ type: 'put', ...request }) as typeof request, limits),
-      txn: async (request, limits) => openedTxn(await client.kv.txn(sealedTxn(request), limits)),
+      put: (request, limits) => client.kv.put(encrypted({ type: 'put', ...request }) as typeof request, limits),
+      txn: async (request, limits) => decryptedTxn(await client.kv.txn(encryptedTxn(request), limits)),
     },
     watch(options) {
       const watch = client.watch(options);
-      return { requestProgress: () => watch.requestProgress(), [Symbol.asyncIterator]: () => openedBatches(watch) };
+      return { requestProgress: () => watch.requestProgress(), [Symbol.asyncIterator]: () => decryptedBatches(watch) };
     },
   };
 
-  async function* openedBatches(watch: Watch): AsyncGenerator<WatchBatch, void> {
+  async function* decryptedBatches(watch: Watch): AsyncGenerator<WatchBatch, void> {
     for await (const batch of watch) {
       if (batch.type !== 'events') yield batch;
       else {
         const events = batch.events.map((event) => ({
           ...event,
-          kv: opened(event.kv),
-          prevKv: event.prevKv && opened(event.prevKv),
+          kv: decrypted(event.kv),
+          prevKv: event.prevKv && decrypted(event.prevKv),
         }));
         yield { ...batch, events };
       }
@@ -104,37 +108,40 @@ function chainsOf(rules: EncryptionRules, { kinds }: KindRegistry): Chains {
 }
 
 /** Prefixes end in a slash, and have two to four of them: `/registry/services/specs/`. */
-function chainOf(chains: Chains, place: string): readonly Provider[] | undefined {
-  let slash = place.indexOf('/', 1);
+function chainOf(chains: Chains, etcdKey: string): readonly Provider[] | undefined {
+  let slash = etcdKey.indexOf('/', 1);
   for (let depth = 0; depth < 3 && slash > 0; depth++) {
-    const chain = chains.get(place.slice(0, slash + 1));
+    const chain = chains.get(etcdKey.slice(0, slash + 1));
     if (chain) return chain;
-    slash = place.indexOf('/', slash + 1);
+    slash = etcdKey.indexOf('/', slash + 1);
   }
   return undefined;
 }
 
-function seal(provider: Provider, value: BytesLike, place: string): Uint8Array {
-  const sealed = provider.seal(Buffer.from(value), place);
-  return provider.prefix === '' ? sealed : Buffer.concat([Buffer.from(provider.prefix), sealed]);
+function encrypt(provider: Provider, value: BytesLike, etcdKey: string): Uint8Array {
+  const ciphertext = provider.encrypt(Buffer.from(value), etcdKey);
+  return provider.prefix === '' ? ciphertext : Buffer.concat([Buffer.from(provider.prefix), ciphertext]);
 }
 
-/** A value that no provider can open stays unreadable, also a plain one: its reader then fails, and names the missing provider. */
-function open(chain: readonly Provider[], kv: KeyValue, place: string): OpenedKeyValue {
+/**
+ * A value that no provider accepts stays unreadable, even if it is plaintext. Its reader then fails, naming the missing
+ * provider.
+ */
+function decrypt(chain: readonly Provider[], kv: KeyValue, etcdKey: string): DecryptedKeyValue {
   const value = Buffer.from(kv.value.buffer, kv.value.byteOffset, kv.value.byteLength);
   const head = value.subarray(0, 200).toString('latin1');
   const isPlain = !head.startsWith('k8s:enc:');
-  for (const [index, { prefix, open: openWith }] of chain.entries()) {
+  for (const [index, { prefix, decrypt: decryptWith }] of chain.entries()) {
     const isOwn = prefix === '' ? isPlain : head.startsWith(prefix);
     if (!isOwn) continue;
     try {
-      return { ...kv, value: openWith(value.subarray(prefix.length), place), isOutdated: index > 0 };
+      return { ...kv, value: decryptWith(value.subarray(prefix.length), etcdKey), isOutdated: index > 0 };
     } catch {
-      // While a key is being replaced, the old and the new one may have the same name, so the next one is tried.
+      // During key rotation the old and the new key may have the same name, so try the next one.
       continue;
     }
   }
-  return isPlain ? { ...kv, value: unsealed } : kv;
+  return isPlain ? { ...kv, value: unexpectedPlaintext } : kv;
 }
 
 function textOf(bytes: BytesLike): string {

@@ -1,18 +1,18 @@
 /**
- * How values are encrypted (_sealed_) before they go to the store, and decrypted (_opened_) when they come back, in the
- * formats of Kubernetes. A sealed value begins with the name of its provider and key, `k8s:enc:aesgcm:v1:key1:`, and is
- * bound to the place where it is stored: moved to another key it does not open.
+ * Encryption providers, in Kubernetes' formats. An encrypted value starts with the names of its provider and key, such
+ * as `k8s:enc:aesgcm:v1:key1:`. AES-GCM also authenticates the etcd key, so a value that is moved to another key fails
+ * to decrypt.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa';
 
 export interface Provider {
-  /** The prefix of values that the provider has sealed; empty for plain values. */
+  /** The prefix of the provider's values; empty for `identity`. */
   readonly prefix: string;
-  /** @param place the key in the store. */
-  seal(plain: Uint8Array, place: string): Uint8Array;
-  /** @param sealed the value without the prefix. @throws Error for a value that this provider has not sealed. */
-  open(sealed: Uint8Array, place: string): Uint8Array;
+  /** @param etcdKey the key under which the value is stored. */
+  encrypt(plaintext: Uint8Array, etcdKey: string): Uint8Array;
+  /** @param ciphertext the value without the prefix. @throws Error for a value that this provider did not encrypt. */
+  decrypt(ciphertext: Uint8Array, etcdKey: string): Uint8Array;
 }
 
 export interface NamedSecret {
@@ -20,31 +20,35 @@ export interface NamedSecret {
   readonly secret: Buffer;
 }
 
-/** Stores plain values. */
-export const identity: Provider = { prefix: '', seal: (plain) => plain, open: (sealed) => sealed };
+/** Stores plaintext. */
+export const identity: Provider = {
+  prefix: '',
+  encrypt: (plaintext) => plaintext,
+  decrypt: (ciphertext) => ciphertext,
+};
 
 const nonceBytes = 12;
 const tagBytes = 16;
 
-/** A random nonce for each value: keys should be replaced after some 200,000 writes. */
+/** Uses a random nonce for each value, so keys should be rotated after about 200,000 writes. */
 export function aesGcm({ name, secret }: NamedSecret): Provider {
   const algorithm = `aes-${secret.length * 8}-gcm` as 'aes-256-gcm';
   return {
     prefix: `k8s:enc:aesgcm:v1:${name}:`,
-    seal(plain, place) {
+    encrypt(plaintext, etcdKey) {
       const nonce = randomBytes(nonceBytes);
-      const cipher = createCipheriv(algorithm, secret, nonce).setAAD(Buffer.from(place));
-      return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+      const cipher = createCipheriv(algorithm, secret, nonce).setAAD(Buffer.from(etcdKey));
+      return Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
     },
-    open(sealed, place) {
+    decrypt(ciphertext, etcdKey) {
       const [nonce, text, tag] = [
-        sealed.subarray(0, nonceBytes),
-        sealed.subarray(nonceBytes, -tagBytes),
-        sealed.subarray(-tagBytes),
+        ciphertext.subarray(0, nonceBytes),
+        ciphertext.subarray(nonceBytes, -tagBytes),
+        ciphertext.subarray(-tagBytes),
       ];
-      if (tag.length < tagBytes) throw new Error('the sealed value is too short');
+      if (tag.length < tagBytes) throw new Error('the encrypted value is too short');
       const decipher = createDecipheriv(algorithm, secret, nonce, { authTagLength: tagBytes });
-      decipher.setAAD(Buffer.from(place)).setAuthTag(tag);
+      decipher.setAAD(Buffer.from(etcdKey)).setAuthTag(tag);
       return Buffer.concat([decipher.update(text), decipher.final()]);
     },
   };
@@ -52,34 +56,34 @@ export function aesGcm({ name, secret }: NamedSecret): Provider {
 
 const blockBytes = 16;
 
-/** Only for stores that already have such values: it does not detect that a value was changed. */
+/** Only for stores that already have such values: it is not authenticated. */
 export function aesCbc({ name, secret }: NamedSecret): Provider {
   const algorithm = `aes-${secret.length * 8}-cbc`;
   return {
     prefix: `k8s:enc:aescbc:v1:${name}:`,
-    seal(plain) {
-      const start = randomBytes(blockBytes);
-      const cipher = createCipheriv(algorithm, secret, start);
-      return Buffer.concat([start, cipher.update(plain), cipher.final()]);
+    encrypt(plaintext) {
+      const iv = randomBytes(blockBytes);
+      const cipher = createCipheriv(algorithm, secret, iv);
+      return Buffer.concat([iv, cipher.update(plaintext), cipher.final()]);
     },
-    open(sealed) {
-      const decipher = createDecipheriv(algorithm, secret, sealed.subarray(0, blockBytes));
-      return Buffer.concat([decipher.update(sealed.subarray(blockBytes)), decipher.final()]);
+    decrypt(ciphertext) {
+      const decipher = createDecipheriv(algorithm, secret, ciphertext.subarray(0, blockBytes));
+      return Buffer.concat([decipher.update(ciphertext.subarray(blockBytes)), decipher.final()]);
     },
   };
 }
 
 const boxNonceBytes = 24;
 
-/** XSalsa20 and Poly1305. It binds no value to its place. */
+/** XSalsa20 and Poly1305. It does not authenticate the etcd key. */
 export function secretbox({ name, secret }: NamedSecret): Provider {
   return {
     prefix: `k8s:enc:secretbox:v1:${name}:`,
-    seal(plain) {
+    encrypt(plaintext) {
       const nonce = randomBytes(boxNonceBytes);
-      return Buffer.concat([nonce, xsalsa20poly1305(secret, nonce).encrypt(plain)]);
+      return Buffer.concat([nonce, xsalsa20poly1305(secret, nonce).encrypt(plaintext)]);
     },
-    open: (sealed) =>
-      xsalsa20poly1305(secret, sealed.subarray(0, boxNonceBytes)).decrypt(sealed.subarray(boxNonceBytes)),
+    decrypt: (ciphertext) =>
+      xsalsa20poly1305(secret, ciphertext.subarray(0, boxNonceBytes)).decrypt(ciphertext.subarray(boxNonceBytes)),
   };
 }

@@ -8,7 +8,10 @@ export interface RequestMetrics {
   observe(request: {
     /** The HTTP method. */
     readonly method: string;
-    /** Undefined if the request failed before it was resolved. What it names is then no label: a client could invent any. */
+    /**
+     * Undefined if the request failed before it was resolved. Its resource is then not used as a label: a client could
+     * invent any.
+     */
     readonly info: RequestInfo | undefined;
     readonly code: number;
     readonly seconds: number;

@@ -72,7 +72,7 @@ function coversResource(rule: ResourceRule, attributes: ResourceAttributes): boo
   const { verb, group, resource, namespace } = attributes;
   if (!listed(rule.verbs, verb) || !listed(rule.apiGroups, group)) return false;
   if (!listed(rule.resources, qualifiedResource(attributes))) return false;
-  // For authorisation a Namespace object lies in its own namespace. For flow control it has cluster scope.
+  // For authorization a Namespace object lies in its own namespace. For flow control it has cluster scope.
   if (namespace === '' || resource === 'namespaces') return rule.clusterScope === true;
   return listed(rule.namespaces, namespace);
 }

@@ -56,7 +56,7 @@ export async function followFlowConfiguration(options: FlowConfigurationOptions)
       ]);
     } catch (error) {
       if (signal.aborted) break;
-      logger.warn('the configuration of flow control could not be kept', { error: messageOf(error) });
+      logger.warn('failed to sync the flow control configuration', { error: messageOf(error) });
       await sleep(clock, retryMs, signal);
       continue;
     }

@@ -17,7 +17,7 @@ const metadataOf = (name: string) => ({ name, annotations: { [autoUpdateAnnotati
 interface Queueing {
   readonly shares: number;
   readonly lendable: number;
-  /** Absent: a request that finds no free seat is refused. */
+  /** Absent: a request that finds no free seat is rejected. */
   readonly queues?: readonly [queues: number, handSize: number];
 }
 

@@ -67,7 +67,7 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     // A removed level stays until its last request has ended.
     for (const [name, level] of levels) if (!known.has(name) && level.isIdle) levels.delete(name);
     const shares = [...levels.values()].reduce((sum, level) => sum + level.shares, 0);
-    for (const level of levels.values()) level.allot({ seats, shares });
+    for (const level of levels.values()) level.allocate({ seats, shares });
     const usable = schemas.filter(({ spec }) => known.has(spec.priorityLevelConfiguration.name));
     const names = new Set(usable.map(({ metadata }) => metadata.name));
     classify = classifier([
@@ -108,7 +108,7 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
       hold(bytes) {
         // The client has gone while its request was served, and nothing would release these bytes.
         if (!isTaken) return;
-        if (level.heldBytes > 0 && level.heldBytes + bytes > heldMaxBytes) throw refused();
+        if (level.heldBytes > 0 && level.heldBytes + bytes > heldMaxBytes) throw rejection();
         held += bytes;
         level.heldBytes += bytes;
       },
@@ -133,7 +133,7 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     }
   };
 
-  const refused = (): Error => {
+  const rejection = (): Error => {
     rejected++;
     return tooMany();
   };
@@ -152,7 +152,7 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
       const giveUp = (): void => {
         leave?.();
         end();
-        reject(refused());
+        reject(rejection());
       };
       const timer = clock.after(maxWaitMs, giveUp);
       const end = (): void => {
@@ -169,13 +169,13 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     enter(request, signal) {
       const flow = classify(request.user, request.attributes);
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
-      if (!flow || !level) throw refused();
+      if (!flow || !level) throw rejection();
       if (level.isExempt) {
         // Exempt levels have no limit of their own, but the server's memory is limited. The limit applies to each user
         // separately. Health checks have none: anybody may send them, even under the same name as the probes that need
         // the answer.
         const own = level.takenBy.get(request.user.name) ?? 0;
-        if (request.attributes.type === 'resource' && own >= seats) throw refused();
+        if (request.attributes.type === 'resource' && own >= seats) throw rejection();
         return seatIn(level, flow, request);
       }
       const width = Math.min(request.width, Math.max(1, level.nominal));

@@ -50,7 +50,7 @@ export class PriorityLevel {
   }
 
   /** @param seats the seats of all levels together. @param shares the shares of all levels together. */
-  allot({ seats, shares }: { readonly seats: number; readonly shares: number }): void {
+  allocate({ seats, shares }: { readonly seats: number; readonly shares: number }): void {
     const { limited, exempt } = this.#configuration.spec;
     this.nominal = shares === 0 ? 0 : Math.ceil((seats * this.shares) / shares);
     const { lendablePercent = 0 } = limited ?? exempt ?? {};

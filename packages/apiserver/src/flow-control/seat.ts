@@ -1,14 +1,14 @@
 /**
- * A request holds its seat from the arrival of its head until its answer has left. So a request that arrives slowly counts too, and so does
- * an answer that the client does not read.
+ * A request holds its seat until its response has been sent. So slow uploads count, and so do responses that the client
+ * does not read.
  */
 import { type ApiError, tooManyRequests } from '@flotilla/api';
 
 export interface Seat {
-  /** Counts bytes of the answer that are kept in memory until the client has read them. @throws ApiError TooManyRequests. */
+  /** Accounts for response bytes that are buffered until the client reads them. @throws ApiError TooManyRequests. */
   hold(bytes: number): void;
   leave(): void;
-  /** Kubernetes' headers that name the flow schema and priority level of the request; undefined until these objects are stored. */
+  /** The response headers that identify the FlowSchema and priority level; undefined until these objects are stored. */
   readonly headers: Readonly<Record<string, string>> | undefined;
 }
 
@@ -16,7 +16,7 @@ export function tooMany(): ApiError {
   return tooManyRequests('Too many requests, please try again later.', 1);
 }
 
-// How many seats a request is worth, if it is more work than others.
+// Work estimation: expensive requests take several seats.
 
 const most = 10;
 
@@ -24,7 +24,7 @@ const most = 10;
 const objectsPerSeat = 100;
 const creationsPerSeat = 20;
 
-/** @param limit the page's; 0: none. */
+/** @param limit the page size; 0 for no limit. */
 export function listWidth(objects: number, limit: number): number {
   return seatsFor(limit > 0 ? Math.min(limit, objects) : objects, objectsPerSeat);
 }

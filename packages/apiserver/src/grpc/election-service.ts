@@ -1,7 +1,7 @@
 /**
- * `flotilla.v1.Election`: etcd's election calls, implemented on the store. A candidate's key lies below its election's
- * prefix and is attached to a lease of the caller; the oldest candidate leads. A second key records that the identity
- * is a candidate, so that its writes without a fence are refused (see fence.ts).
+ * `flotilla.v1.Election`: etcd's election API, implemented on the store. A candidate's key is under the election's
+ * prefix and is attached to one of the caller's leases; the oldest candidate leads. A second key records that the
+ * identity is a candidate, so that its unfenced writes are rejected (see fence.ts).
  */
 import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/etcd-client';
 import {
@@ -159,7 +159,7 @@ async function enter(
   return existing.createRevision;
 }
 
-/** The answer that showed the candidate to be the oldest, or undefined when the caller went away first. */
+/** The response that showed the candidate to be the oldest; undefined if the caller disconnected first. */
 async function awaitElection(
   { client, storeWatch, standing }: ElectionOptions,
   { identity, name, key }: Candidate,

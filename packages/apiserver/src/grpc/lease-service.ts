@@ -1,6 +1,6 @@
 /**
- * `flotilla.v1.Lease`: etcd's lease calls, implemented on the store's leases. A lease belongs to the identity that granted
- * it; the store itself holds the record, so that any API server can check it.
+ * `flotilla.v1.Lease`: etcd's lease API, implemented on the store's leases. A lease belongs to the identity that
+ * granted it. The owner is recorded in the store, so that any API server can check it.
  */
 import { type EtcdClient, type ResponseHeader } from '@flotilla/etcd-client';
 import {
@@ -82,7 +82,7 @@ async function renew(
   return { header: headerOf(header), ID: fromId(id), TTL: ttlSeconds };
 }
 
-/** False when there is no such lease. @throws RpcError PERMISSION_DENIED when it is another's. */
+/** False if there is no such lease. @throws RpcError PERMISSION_DENIED if another identity owns it. */
 async function ownsLease(client: EtcdClient, id: bigint, identity: string, context: CallContext): Promise<boolean> {
   try {
     await checkOwner(client, id, identity, context);
@@ -93,7 +93,10 @@ async function ownsLease(client: EtcdClient, id: bigint, identity: string, conte
   }
 }
 
-/** @throws RpcError NOT_FOUND for a lease that nobody was granted here, PERMISSION_DENIED for another's. */
+/**
+ * @throws RpcError NOT_FOUND for a lease that was not granted through this API, PERMISSION_DENIED if another identity
+ * owns it.
+ */
 export async function checkOwner(
   client: EtcdClient,
   id: bigint,

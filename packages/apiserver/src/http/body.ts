@@ -65,6 +65,6 @@ function protobufText(body: Buffer): string {
   try {
     return JSON.stringify(decodeProtobuf(body));
   } catch (error) {
-    throw badRequest(`the protobuf body can't be read: ${messageOf(error)}`, error);
+    throw badRequest(`cannot decode the protobuf body: ${messageOf(error)}`, error);
   }
 }

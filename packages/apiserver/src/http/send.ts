@@ -61,10 +61,10 @@ function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boole
   // To copy them into one costs less than to hand them over one by one, each as a chunk of its own.
   if (size <= pieceBytes) return size === 0 || response.write(Buffer.concat(pieces, size));
   response.cork();
-  let hasRoom = true;
-  for (const piece of pieces) hasRoom = response.write(piece);
+  let hasCapacity = true;
+  for (const piece of pieces) hasCapacity = response.write(piece);
   response.uncork();
-  return hasRoom;
+  return hasCapacity;
 }
 
 /** Bytes that are kept for this answer alone, until it has left. */

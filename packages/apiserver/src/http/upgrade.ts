@@ -1,7 +1,7 @@
 /**
- * Connections that are upgraded to a protocol that another server speaks: connections into pods, and proxied ones. The
- * request goes through the usual steps. An answer of 101 is the head of what follows, and its chunks are whatever the
- * other server sends; what the client sends is read from the request's socket.
+ * Protocol upgrades that are proxied to another server: exec, attach, port-forward and proxy. The request passes the
+ * usual filters. After a 101 response, its chunks are whatever the backend sends; what the client sends is read from
+ * the request's socket.
  */
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { type Duplex, Writable } from 'node:stream';
@@ -13,30 +13,27 @@ export interface Upgrade {
   readonly socket: Duplex;
 }
 
-/**
- * Refuses a protocol upgrade with a plain HTTP answer.
- * The answer, whose head is sent; the connection ends with it.
- */
-export function beginRefusal(
+/** Starts a plain HTTP response that rejects an upgrade. The connection closes after it. */
+export function beginRejection(
   { request, socket }: Upgrade,
   code: number,
   headers: Readonly<Record<string, string | number | string[]>>,
 ): ServerResponse {
-  const refusal = new ServerResponse(request);
-  refusal.assignSocket(socket as Socket);
-  refusal.writeHead(code, { ...headers, connection: 'close' });
-  return refusal;
+  const rejection = new ServerResponse(request);
+  rejection.assignSocket(socket as Socket);
+  rejection.writeHead(code, { ...headers, connection: 'close' });
+  return rejection;
 }
 
-/** Paths whose requests may ask for another protocol. */
+/** Paths that allow an upgrade. */
 const places =
   /^\/api\/v1\/(?:namespaces\/[^/]+\/)?(?:pods|services|nodes)\/[^/]+\/(?:exec|attach|portforward|proxy)(?:[/?]|$)/;
 
-/** @param isElsewhere whether another server answers requests for a path. */
-export function connectionsTakenOver(handler: HttpHandler, isElsewhere: (path: string) => boolean): UpgradeListener {
+/** @param isAggregated true for a path that an aggregated API server serves. */
+export function connectionsTakenOver(handler: HttpHandler, isAggregated: (path: string) => boolean): UpgradeListener {
   return (request, socket, head) => {
     const { url = '' } = request;
-    if (!places.test(url) && !isElsewhere(url.split('?')[0] ?? '')) return false;
+    if (!places.test(url) && !isAggregated(url.split('?')[0] ?? '')) return false;
     if (head.length > 0) socket.unshift(head);
     socket.on('error', () => socket.destroy());
     handler(request, new TakenOverResponse({ request, socket }));
@@ -44,7 +41,7 @@ export function connectionsTakenOver(handler: HttpHandler, isElsewhere: (path: s
   };
 }
 
-/** Whether a request's connection was handed over with it. */
+/** True if the request's connection was hijacked for an upgrade. */
 export function isTakenOver({ headers }: Pick<IncomingMessage, 'headers'>): boolean {
   return headers.upgrade !== undefined;
 }
@@ -54,8 +51,8 @@ type Done = (error?: Error | null) => void;
 class TakenOverResponse extends Writable implements HttpResponse {
   readonly #upgrade: Upgrade;
   readonly #socket: Duplex;
-  /** An answer in HTTP, to a request that is refused. */
-  #refusal: ServerResponse | undefined;
+  /** The plain HTTP response to a rejected request. */
+  #rejection: ServerResponse | undefined;
 
   constructor(upgrade: Upgrade) {
     super();
@@ -70,12 +67,12 @@ class TakenOverResponse extends Writable implements HttpResponse {
       this.#socket.write(`HTTP/1.1 101 Switching Protocols\r\n${fields.join('\r\n')}\r\n\r\n`);
       return this;
     }
-    this.#refusal = beginRefusal(this.#upgrade, code, headers);
+    this.#rejection = beginRejection(this.#upgrade, code, headers);
     return this;
   }
 
   flushHeaders(): void {
-    this.#refusal?.flushHeaders();
+    this.#rejection?.flushHeaders();
   }
 
   /** No client sends a body with an upgrade request. */
@@ -84,12 +81,12 @@ class TakenOverResponse extends Writable implements HttpResponse {
   }
 
   override _write(chunk: Buffer, _encoding: string, done: Done): void {
-    (this.#refusal ?? this.#socket).write(chunk, done);
+    (this.#rejection ?? this.#socket).write(chunk, done);
   }
 
   override _final(done: Done): void {
     const end = (): void => void this.#socket.end(() => done());
-    if (this.#refusal) this.#refusal.end(end);
+    if (this.#rejection) this.#rejection.end(end);
     else end();
   }
 

@@ -1,5 +1,5 @@
 /**
- * `Warning` headers. Clients refuse an answer whose head is too long, so warnings are bounded as in Kubernetes: beyond a total length
+ * `Warning` headers. Clients reject an answer whose head is too long, so warnings are bounded as in Kubernetes: beyond a total length
  * each is cut, and those that then still don't fit are left out.
  */
 import type { Headers } from './exchange.ts';

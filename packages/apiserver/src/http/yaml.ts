@@ -54,14 +54,14 @@ function schemaOf({ CORE_SCHEMA, FAILSAFE_SCHEMA, Type }: typeof Yaml): Yaml.Sch
 }
 
 /** Counts the least number of characters that the JSON needs, and stops as soon as that exceeds the limit. */
-function checkWritten(value: unknown, room: { left: number }, depth: number): void {
-  room.left -= typeof value === 'string' ? value.length : 1;
-  if (room.left < 0) throw new RangeError(tooMuch);
+function checkWritten(value: unknown, budget: { left: number }, depth: number): void {
+  budget.left -= typeof value === 'string' ? value.length : 1;
+  if (budget.left < 0) throw new RangeError(tooMuch);
   if (depth === 0) throw new RangeError('exceeded max depth');
   if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} is no value of JSON`);
   if (typeof value !== 'object' || value === null) return;
   for (const [key, inner] of Object.entries(value)) {
-    room.left -= key.length;
-    checkWritten(inner, room, depth - 1);
+    budget.left -= key.length;
+    checkWritten(inner, budget, depth - 1);
   }
 }

@@ -63,7 +63,7 @@ export function lifeOf({ client, resource, cache, key, check }: Holder): Life {
 }
 
 /**
- * Refuses to create an object of a custom resource whose definition is deleted or being deleted. That deletion removes
+ * Rejects to create an object of a custom resource whose definition is deleted or being deleted. That deletion removes
  * all objects.
  */
 export function definitionLife(definitions: Omit<Holder, 'key' | 'check'>, { kind }: Target): Life {
@@ -82,7 +82,7 @@ export function definitionLife(definitions: Omit<Holder, 'key' | 'check'>, { kin
 
 const namespaceResource = { group: '', resource: 'namespaces' };
 
-/** Refuses to create objects in a namespace that is absent or terminating. */
+/** Rejects to create objects in a namespace that is absent or terminating. */
 export function namespaceLife(namespaces: Omit<Holder, 'key' | 'check'>, namespace: string): Life {
   return lifeOf({
     ...namespaces,

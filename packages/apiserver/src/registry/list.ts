@@ -195,7 +195,7 @@ export function listObject({ apiVersion, listKind: kind }: Target['kind'], { rev
 /** The revision of a token that continues with the present state. */
 const anyRevision = -1;
 
-export interface ContinueToken {
+interface ContinueToken {
   readonly revision: number;
   /** The first key of the next page, relative to the collection's prefix. */
   readonly start: string;

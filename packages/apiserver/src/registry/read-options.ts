@@ -44,7 +44,7 @@ export interface WatchOptions extends ReadOptions {
   readonly timeoutSeconds: number;
 }
 
-function refused(errors: readonly FieldError[]): ApiError {
+function invalidOptions(errors: readonly FieldError[]): ApiError {
   return invalidObject({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', errors);
 }
 
@@ -53,7 +53,7 @@ export function parseResourceVersion(text: string): number | undefined {
   if (text === '') return undefined;
   const revision = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(revision)) return revision;
-  throw refused([invalidField('resourceVersion', text, 'must be a decimal number')]);
+  throw invalidOptions([invalidField('resourceVersion', text, 'must be a decimal number')]);
 }
 
 /** @throws ApiError Invalid or BadRequest. */
@@ -74,7 +74,7 @@ export function checkListOptions(options: ListOptions): void {
       forbid('resourceVersionMatch "Exact" is forbidden for resourceVersion "0"');
     }
   }
-  if (errors.length > 0) throw refused(errors);
+  if (errors.length > 0) throw invalidOptions(errors);
   if (options.continue !== '' && resourceVersion !== '' && resourceVersion !== '0') {
     throw badRequest('specifying resource version is not allowed when using continue');
   }
@@ -93,5 +93,5 @@ export function checkWatchOptions({ resourceVersionMatch: match, sendInitialEven
   }
   if (match !== '' && match !== 'NotOlderThan')
     errors.push(unsupportedField('resourceVersionMatch', match, ['NotOlderThan']));
-  if (errors.length > 0) throw refused(errors);
+  if (errors.length > 0) throw invalidOptions(errors);
 }

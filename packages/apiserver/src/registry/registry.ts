@@ -1,6 +1,6 @@
 /**
  * The registry: the one place that turns verbs on resources into transactions on the store. The REST and gRPC servers
- * call it with authorised requests, and nothing else writes objects.
+ * call it with authorized requests, and nothing else writes objects.
  */
 import {
   type DeleteOptions,
@@ -82,7 +82,7 @@ export interface Registry {
   /**
    * Runs admission for an order: a body that is answered but not stored, such as a TokenRequest.
    * @param complete what the server adds and checks between the plugins that change the order and those that judge it.
-   * @throws ApiError of whatever refuses it.
+   * @throws ApiError of whatever rejects it.
    */
   admit<T extends KubeObject>(order: Order, context: WriteContext, complete: (object: KubeObject) => T): Promise<T>;
   /**
@@ -106,7 +106,7 @@ export interface Registry {
 const definitionsPlace = { group: 'apiextensions.k8s.io', version: 'v1', resource: 'customresourcedefinitions' };
 
 export function createRegistry(options: RegistryOptions): Registry {
-  const { kinds, client, clock, randomness, freshness, admission, behaviourOf } = options;
+  const { kinds, client, clock, randomness, freshness, admission, behaviorOf } = options;
   const cacheOf = ({ kind }: Pick<Target, 'kind'>): KindCache => options.caches.of(kind.resource);
   const readers = clusterReaders(cacheOf, freshness);
   const sources: WriteSources = {
@@ -149,12 +149,12 @@ export function createRegistry(options: RegistryOptions): Registry {
         const ended = deletion(resource, stored, deleteOptions, clock.wallMs());
         const attributes = admissionAttributes(request, { target, object: ended.object, current: stored }, write);
         return readers.decide(context.signal, async (cluster) => {
-          // A mutating webhook can't change a deletion, but it can refuse one.
+          // A mutating webhook can't change a deletion, but it can reject one.
           await admission.mutate(attributes, cluster);
           await admission.validate(attributes, cluster);
-          const behaviour = behaviourOf(resource);
-          if (ended.type !== 'delete') return { ...ended, lease: await behaviour.lease() };
-          const change = { ...ended, operations: behaviour.release(stored) };
+          const behavior = behaviorOf(resource);
+          if (ended.type !== 'delete') return { ...ended, lease: await behavior.lease() };
+          const change = { ...ended, operations: behavior.release(stored) };
           return withReservations(change, await admission.reserve(attributes, undefined, cluster));
         });
       },

@@ -51,7 +51,7 @@ export async function keepSystemConfigMap(
       if (signal.aborted) break;
       // Another server was faster: its change ends the pause.
       if (!isReason(error, 'AlreadyExists') && !isReason(error, 'Conflict')) {
-        logger.warn(`the ConfigMap ${name} could not be kept`, { error: messageOf(error) });
+        logger.warn('failed to reconcile a ConfigMap', { name, error: messageOf(error) });
       }
       waitMs = retryMs;
     }

@@ -1,7 +1,7 @@
 /**
  * The optimistic loop of every write: compute the change from the known version, and commit if that version is still
  * the newest. Otherwise compute again from the version that the store returned. The first version may come from the
- * cache. A refusal that was computed from the cache is checked against the store before it is returned.
+ * cache. A rejection that was computed from the cache is checked against the store before it is returned.
  */
 import { type KubeObject, type Target, conflict, deepEqual, objectModified, resourceOf } from '@flotilla/api';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';

@@ -14,7 +14,7 @@ import type { EtcdClient } from '@flotilla/etcd-client';
 import type { Admission } from '../admission/admission.ts';
 import type { ClusterReaders } from '../admission/cluster-reader.ts';
 import type { AdmissionAttributes, Reservation } from '../admission/plugin.ts';
-import type { Behaviour } from './behaviour.ts';
+import type { Behavior } from './behavior.ts';
 import type { Life } from './life-guard.ts';
 import { withConversions } from '../cache/served-versions.ts';
 import { type Write, type WriteContext } from './request.ts';
@@ -29,7 +29,7 @@ export interface WriteSources {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly admission: Admission;
-  behaviourOf(resource: Resource): Behaviour;
+  behaviorOf(resource: Resource): Behavior;
   /** The objects that must exist when the object is created, such as its namespace. */
   lives(target: Target): readonly Life[];
   /** For admission. */
@@ -96,9 +96,9 @@ async function written(
   return { object, json, isNew };
 }
 
-/** Computes the object that the request wants, admits it, and completes it with what the store allots. */
+/** Computes the object that the request wants, admits it, and completes it with allocated values. */
 async function admitted(
-  { admission, behaviourOf, clusterReaders }: WriteSources,
+  { admission, behaviorOf, clusterReaders }: WriteSources,
   { target, operation, subresource, lives }: Write & { readonly lives: readonly Life[] },
   rules: ObjectWrite,
   stored: KubeObject | undefined,
@@ -120,13 +120,13 @@ async function admitted(
     const { type, object } = rules.settle(stored, proposed);
     const attributes = attributesOf(object);
     await admission.validate(attributes, cluster);
-    const behaviour = behaviourOf(target.kind.resource);
+    const behavior = behaviorOf(target.kind.resource);
     if (type === 'delete') {
-      const change = { type, object, operations: behaviour.release(object) };
+      const change = { type, object, operations: behavior.release(object) };
       return withReservations(change, await admission.reserve(attributes, undefined, cluster));
     }
-    const lease = await behaviour.lease();
-    const plan = await behaviour.plan(object, stored, signal);
+    const lease = await behavior.lease();
+    const plan = await behavior.plan(object, stored, signal);
     const reservations = await admission.reserve(attributes, plan.object, cluster);
     return withReservations({ type, lease, ...plan, guards: [...guards, ...(plan.guards ?? [])] }, reservations);
   });

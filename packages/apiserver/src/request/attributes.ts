@@ -1,4 +1,4 @@
-/** The attributes of a request, as authorisation sees them. */
+/** Request attributes, as authorization, audit and flow control see them. */
 import {
   type FieldRequirements,
   type GroupResource,
@@ -13,10 +13,10 @@ export type RequestVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patc
 
 export interface ResourceAttributes {
   readonly type: 'resource';
-  /** A verb of requests, or another verb that stands for a right, such as `impersonate`. */
+  /** A request verb, or a virtual verb such as `impersonate`. */
   readonly verb: string;
   readonly group: string;
-  /** Undefined for a right that is no request. */
+  /** Undefined for a permission check that is not a request. */
   readonly version?: string;
   readonly resource: string;
   readonly subresource: string;
@@ -34,7 +34,7 @@ export interface RequestAttributes extends ResourceAttributes {
   readonly verb: RequestVerb;
 }
 
-/** A path that is no resource, such as `/version`, and elections, which have a path of their own. */
+/** A non-resource URL, such as `/version`. Elections are authorized as such URLs too. */
 export interface PathAttributes {
   readonly type: 'path';
   readonly verb: string;
@@ -55,10 +55,10 @@ export interface RequestInfo {
   readonly width: number;
 }
 
-/** Elections as a whole: holding leases, asking who leads. The right to do so is a row of the policy like any other. */
+/** The non-resource URL that authorizes holding leases and observing leaders. */
 export const electionsPath = '/flotilla/elections';
 
-/** The path that stands for the right to campaign in one election. */
+/** The non-resource URL that authorizes campaigning in one election. */
 export function electionPath(name: string): string {
   return `${electionsPath}/${name}`;
 }
@@ -72,10 +72,10 @@ export function groupResource({ group, resource }: ResourceAttributes): GroupRes
   return { group, resource };
 }
 
-export interface AskedObjects {
+export interface RequestedObjects {
   readonly target: Target;
   readonly subresource: string;
-  /** The selector as text; empty: none. */
+  /** The unparsed selector; empty if there is none. */
   readonly fieldSelector: string;
   readonly labelSelector: string;
 }
@@ -85,13 +85,13 @@ const selecting: ReadonlySet<RequestVerb> = new Set(['list', 'watch', 'deletecol
 /** The attributes of a request to a resource, the same for REST and gRPC. */
 export function requestAttributes(
   verb: RequestVerb,
-  { target, subresource, fieldSelector, labelSelector }: AskedObjects,
+  { target, subresource, fieldSelector, labelSelector }: RequestedObjects,
 ): RequestAttributes {
   const { kind, namespace, name } = target;
   const selects = selecting.has(verb);
   const fields = selects ? understood(() => parseFieldSelector(fieldSelector, kind)) : [];
   const labels = selects ? understood(() => parseLabelSelector(labelSelector)) : [];
-  // To read by a selector for the name of one object counts as a request for that object.
+  // A read with a `metadata.name` field selector counts as a request for that object.
   const selected = fields.find(({ label, equal }) => label === 'metadata.name' && equal)?.value;
   const named = name === '' && verb !== 'deletecollection' ? (selected ?? '') : name;
   return {

@@ -2,7 +2,7 @@
 import { OperatingError } from '@flotilla/base';
 import { ApiError, internalError, requestEntityTooLarge, serviceUnavailable, timeout } from '@flotilla/api';
 
-/** Failures of the store by code; all others are internal. */
+/** Store errors by code; all others are internal errors. */
 const storeErrors: Readonly<Record<string, (message: string) => ApiError>> = {
   ETCD_UNKNOWN_OUTCOME: (message) => timeout(message, 1),
   ETCD_TIMEOUT: (message) => timeout(message, 1),
@@ -15,7 +15,7 @@ const storeErrors: Readonly<Record<string, (message: string) => ApiError>> = {
 
 export interface Failure {
   readonly error: ApiError;
-  /** Neither the client's nor the store's fault: to be logged as an error. */
+  /** True if it is neither the client's nor the store's fault, and must be logged as an error. */
   readonly isBug: boolean;
 }
 
@@ -26,7 +26,7 @@ export function failureOf(thrown: unknown): Failure {
   return { error: known ? known(thrown.message) : internalError(thrown), isBug: false };
 }
 
-/** A Status that no builder of the API's own errors covers. */
+/** A Status without a reason, for codes that the API's error builders do not cover. */
 export function plainFailure(code: number, message: string): ApiError {
   return new ApiError({ kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code });
 }

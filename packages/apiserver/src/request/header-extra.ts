@@ -1,4 +1,7 @@
-/** Extra fields of a user in headers: what follows a prefix is the key, in lower case and with escapes. */
+/**
+ * A user's extra fields in headers. The key is the rest of the header name after a prefix, in lower case and
+ * percent-encoded.
+ */
 export type DistinctHeaders = Readonly<Record<string, readonly string[] | undefined>>;
 
 /** @param prefixes in lower case */
@@ -21,7 +24,7 @@ function unescaped(key: string): string {
   try {
     return decodeURIComponent(key);
   } catch {
-    // A broken escape is part of the name.
+    // An invalid escape is taken literally.
     return key;
   }
 }

@@ -5,7 +5,7 @@ export interface User {
   readonly groups: readonly string[];
   /** Distinguishes users who have the same name at different times. */
   readonly uid?: string;
-  /** Other facts from the authenticator, such as the pod that a token belongs to. */
+  /** Extra fields from the authenticator, such as the pod that a token is bound to. */
   readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -26,30 +26,30 @@ export function electionIdentity({ user, impersonator }: Requester): string {
 
 export const anonymous: User = { name: 'system:anonymous', groups: ['system:unauthenticated'] };
 
-/** Every user that showed a credential is in this group too. */
+/** Every authenticated user is in this group. */
 const authenticatedGroup = 'system:authenticated';
 
 export function authenticated(name: string, groups: readonly string[], more: Pick<User, 'uid' | 'extra'> = {}): User {
   return { name, groups: groups.includes(authenticatedGroup) ? groups : [...groups, authenticatedGroup], ...more };
 }
 
-// Kubelets as users: `system:node:NAME`, in the group of the nodes.
+// Kubelets are the users `system:node:NAME` in the group `system:nodes`.
 
 const nodeUserPrefix = 'system:node:';
 const nodesGroup = 'system:nodes';
 
-/** The node that a user speaks for. */
+/** The name of the node, if the user is a kubelet. */
 export function nodeNameOf({ name, groups }: User): string | undefined {
   if (!groups.includes(nodesGroup) || !name.startsWith(nodeUserPrefix)) return undefined;
   return name.slice(nodeUserPrefix.length) || undefined;
 }
 
-/** Whether this is a kubelet's credential without a node name. The rules for single nodes could not restrict it. */
+/** True for a kubelet credential with an empty node name, which the per-node rules could not restrict. */
 export function isNamelessNode({ name, groups }: User): boolean {
   return name === nodeUserPrefix && groups.includes(nodesGroup);
 }
 
-// Service accounts as users: their names and groups.
+// ServiceAccounts are the users `system:serviceaccount:NAMESPACE:NAME`.
 
 export interface AccountName {
   readonly namespace: string;
@@ -63,7 +63,7 @@ export function accountUserName({ namespace, name }: AccountName): string {
   return `${accountUserPrefix}${namespace}:${name}`;
 }
 
-/** The account that a user name stands for; undefined for any other user. */
+/** The ServiceAccount with this user name; undefined for any other user. */
 export function accountOfUserName(userName: string): AccountName | undefined {
   const match = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(userName);
   return match?.[1] === undefined || match[2] === undefined ? undefined : { namespace: match[1], name: match[2] };

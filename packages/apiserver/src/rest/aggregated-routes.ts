@@ -1,6 +1,6 @@
 /**
- * Requests that another server answers: authenticated and authorised here, then forwarded with the user's name in headers. Watches and
- * connections that go on in another protocol pass through.
+ * Routes to aggregated API servers. Requests are authenticated and authorized here, then proxied with the user in
+ * request headers. Watches and upgraded connections pass through.
  */
 import { apiServiceName, serviceUnavailable } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
@@ -8,7 +8,7 @@ import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { isWatch } from '../http/query.ts';
 import { decodePart } from '../http/resource-path.ts';
 import { connections } from './resources.ts';
-import type { Asked, Route } from './router.ts';
+import type { RouteRequest, Route } from './router.ts';
 import { forward } from '../subresources/forward.ts';
 import type { AggregatedApi, AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { userHeaders } from '../aggregation/user-headers.ts';
@@ -17,14 +17,14 @@ export interface AggregatedPath {
   readonly api: AggregatedApi;
   readonly group: string;
   readonly version: string;
-  /** The whole path, as it is authorised and forwarded. */
+  /** The whole path, as it is authorized and forwarded. */
   readonly path: string;
-  /** The segments of the path behind the version. */
+  /** The path segments after the version. */
   readonly parts: readonly string[];
 }
 
 /**
- * A Go server reads `%2F` as a slash, so the path must be authorised that way. The URL then resolves any `..` that
+ * A Go server reads `%2F` as a slash, so the path must be authorized that way. The URL then resolves any `..` that
  * appears.
  */
 function withPlainSlashes(path: string): string {
@@ -32,7 +32,7 @@ function withPlainSlashes(path: string): string {
   return plain === path ? path : new URL(`https://localhost${plain}`).pathname;
 }
 
-/** Undefined for a path that this server answers itself. */
+/** Undefined for a path that this server serves itself. */
 export function aggregatedPath(apis: AggregatedApis, asked: string): AggregatedPath | undefined {
   const path = withPlainSlashes(asked);
   const [, openApi, core, group = '', version = core ?? '', rest = ''] =
@@ -45,7 +45,7 @@ export function aggregatedPath(apis: AggregatedApis, asked: string): AggregatedP
 
 export function aggregatedRoute(
   { api, group, version, path, parts }: AggregatedPath,
-  { method, url, isUpgrade }: Asked,
+  { method, url, isUpgrade }: RouteRequest,
 ): Route {
   const attributes: Attributes =
     parts.length === 0
@@ -75,7 +75,7 @@ function resourceAttributes(
   const isInNamespace = path[0] === 'namespaces' && path.length > 2;
   const [resource = '', named = '', subresource = ''] = isInNamespace ? path.slice(2) : path;
   const selected = /^metadata\.name==?([^,=]+)$/.exec(query.get('fieldSelector') ?? '')?.[1];
-  // Only a read is narrowed by its selector: a creation could have any name.
+  // Only a read is narrowed by its selector: a create could have any name.
   const name = named === '' && verbs[method] === undefined ? (selected ?? '') : named;
   const reading = isOldWatch || isWatch(query) ? 'watch' : named === '' ? 'list' : 'get';
   const verb = verbs[method] ?? reading;
@@ -95,5 +95,5 @@ async function passOn({ access, isAvailable }: AggregatedApi, path: string, exch
   if (!isAvailable) throw serviceUnavailable('service unavailable');
   const { host, port, agent, isBelieved } = access;
   const destination = { host, port, path: `${path}${exchange.url.search}`, headers: userHeaders(exchange.user) };
-  return forward(exchange, { scheme: 'https', ...destination, agent, isBelieved, refusesRedirects: true });
+  return forward(exchange, { scheme: 'https', ...destination, agent, isBelieved, rejectsRedirects: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Which `Host` a request may name: those of the serving certificate. A client that verifies the certificate has used one
- * of them; a web page that reaches us under another name (DNS rebinding) has not.
+ * Validates the `Host` header against the serving certificate's names. A client that verifies the certificate always
+ * uses one of them; a DNS rebinding attack does not.
  */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';

@@ -21,13 +21,13 @@ import { compressed, ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 import { failureOf, plainFailure } from '../request/failure.ts';
 import type { KnownHosts } from './known-hosts.ts';
-import type { Asked, Route } from './router.ts';
+import type { RouteRequest, Route } from './router.ts';
 
 export interface ListenerOptions {
   readonly hosts: KnownHosts;
   readonly frontProxies: FrontProxies | undefined;
   readonly filters: Filters;
-  readonly route: (asked: Asked) => Route;
+  readonly route: (asked: RouteRequest) => Route;
   /** Timeout of every request that is not long-running. */
   readonly requestTimeoutMs: number;
   readonly clock: Clock;
@@ -158,7 +158,7 @@ function urlOf(request: HttpRequest): URL {
   try {
     return new URL(request.url ?? '/', 'https://localhost');
   } catch {
-    throw plainFailure(400, 'the request names no valid path');
+    throw plainFailure(400, 'invalid request path');
   }
 }
 

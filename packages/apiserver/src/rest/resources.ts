@@ -1,4 +1,4 @@
-/** REST on resources: from method, path, query and body to the registry's verbs, and back to an answer. */
+/** REST handlers for resources: maps method, path, query and body to the registry's verbs, and renders the response. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Clock } from '@flotilla/base';
 import {
@@ -53,7 +53,7 @@ export function resourceAttributes(path: ResourcePath, method: string, query: UR
   });
 }
 
-/** The subresources whose requests always count as `create`: clients that use a websocket must send GET. */
+/** These subresources are always authorized as `create`, although WebSocket clients must send GET. */
 const doneByAsking: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward']);
 
 function verbOf(path: ResourcePath, method: string, query: URLSearchParams): RequestVerb {
@@ -86,7 +86,7 @@ export function isLongRunning({ verb, subresource }: RequestAttributes): boolean
   return verb === 'watch' || connections.has(subresource);
 }
 
-/** Across all namespaces, objects can only be read. */
+/** A namespaced resource is read-only across all namespaces. */
 function isServed({ kind, namespace, subresource }: ResourcePath, verb: RequestVerb): boolean {
   if (kind.namespaced && namespace === '' && verb !== 'list' && verb !== 'watch') return false;
   return servesVerb(kind, subresource, verb);
@@ -157,8 +157,7 @@ class ResourceRequest {
     const list = await this.#options.dispatch.list(this.target, listOptionsOf(this.#query), this.#exchange);
     const unreadable = this.#options.registry.countUnreadable(this.target);
     if (unreadable > 0) {
-      const why =
-        "they can't be read from the store, as when a key of encryption is missing; the API server's log names them";
+      const why = "they cannot be decoded, for example because an encryption key is missing; see the API server's log";
       this.#warnings.push(`${unreadable} of the ${this.target.kind.plural} are left out: ${why}`);
     }
     this.#exchange.audited?.answered(() => listObject(this.target.kind, list));
@@ -189,7 +188,7 @@ class ResourceRequest {
       const code = isNew ? 201 : 200;
       return isStatus(answer) ? this.#status(code, answer) : this.#object(code, answer, json);
     } catch (error) {
-      // The warnings that came before a refusal are sent with it.
+      // Warnings that preceded a rejection are sent with it.
       if (error instanceof ApiError && this.#warnings.length > 0) return this.#status(error.code, error.status);
       throw error;
     }
@@ -236,7 +235,7 @@ class ResourceRequest {
     };
   }
 
-  /** @param codec of what is sent; DeleteOptions by default. */
+  /** @param codec of the request body. Default: that of DeleteOptions. */
   #objectBody(codec?: Codec): Promise<string> {
     return readObject(this.#exchange.request.headers['content-type'], () => this.#exchange.readBody(), codec);
   }
@@ -246,7 +245,7 @@ class ResourceRequest {
     return this.#answer(code, renderObject(this.#rendering, object, json));
   }
 
-  /** A Status has one shape only. */
+  /** A Status is never converted to a Table or to partial metadata. */
   #status(code: number, value: Status): Answer {
     this.#exchange.audited?.answered(() => value);
     return this.#answer(code, this.#rendering.format.encode(value));
@@ -263,7 +262,7 @@ function isStatus(value: KubeObject | Status): value is Status {
 }
 
 /**
- * Kubernetes reports an expired version inside the stream, and some clients list again only when they read it there.
+ * Kubernetes reports an expired resourceVersion inside the stream, and some clients relist only if they see it there.
  */
 function expiryInStream(error: unknown): AsyncIterable<never> {
   if (!isReason(error, 'Expired')) throw error;
@@ -283,14 +282,14 @@ async function* lines(
     }
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    // The head of the answer has left, as when a conversion webhook fails, so the last event tells the failure.
+    // The headers are already sent, for example when a conversion webhook fails, so the error becomes the last event.
     yield [rendering.format.frame('ERROR', error.status)];
   }
 }
 
 /**
- * The fence of a write over REST: `Flotilla-Fence-Key` (base64) and `Flotilla-Fence-Revision`.
- * @throws ApiError BadRequest for half a fence, or one that can't be read.
+ * The fence in `Flotilla-Fence-Key` (base64) and `Flotilla-Fence-Revision`.
+ * @throws ApiError BadRequest if it is incomplete or malformed.
  */
 function fenceOf(headers: IncomingHttpHeaders): Fence | undefined {
   const key = headers['flotilla-fence-key'];

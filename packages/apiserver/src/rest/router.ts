@@ -1,4 +1,4 @@
-/** Determines the target of a request before anything is done: a resource or another path, and whether the caller may use it. */
+/** Resolves a request to its route, a resource or a non-resource URL, without side effects. */
 import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
 import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
@@ -18,10 +18,10 @@ export interface Route extends RequestInfo {
   answer(exchange: Exchange): Promise<Answer | StreamAnswer>;
 }
 
-export interface Asked {
+export interface RouteRequest {
   readonly method: string;
   readonly url: URL;
-  /** Whether the connection is to go on in another protocol. */
+  /** True if the request asks for a protocol upgrade. */
   readonly isUpgrade: boolean;
 }
 
@@ -35,7 +35,7 @@ export interface RouterOptions {
   readonly resources: ReturnType<typeof createResources>;
   readonly documents: () => Documents;
   readonly health: Health;
-  /** Answers requests for the discovery documents of service accounts' tokens; undefined for any other path. */
+  /** Serves OIDC discovery for ServiceAccount tokens; undefined for any other path. */
   readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
   readonly metrics: MetricsRegistry;
   readonly dashboardDirectory: string | undefined;
@@ -44,7 +44,7 @@ export interface RouterOptions {
 
 const readMethods = new Set(['GET', 'HEAD', 'OPTIONS']);
 
-export function createRouter(options: RouterOptions): (asked: Asked) => Route {
+export function createRouter(options: RouterOptions): (asked: RouteRequest) => Route {
   const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboardDirectory } = options;
 
   const resourceRoute = (path: ResourcePath, method: string, url: URL): Route => {
@@ -63,7 +63,7 @@ export function createRouter(options: RouterOptions): (asked: Asked) => Route {
     return { code: 200, headers: { 'content-type': metrics.contentType }, body: await metrics.metrics() };
   };
 
-  /** Undefined for a path that nothing is served at. */
+  /** Undefined for an unknown path. */
   const document = async (exchange: Exchange): Promise<Answer | undefined> => {
     const { pathname } = exchange.url;
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
@@ -91,13 +91,13 @@ export function createRouter(options: RouterOptions): (asked: Asked) => Route {
   };
 }
 
-/** The limit of a list; 0 without one. An invalid limit counts as 0 here, and the request is refused later. */
+/** The limit of a list; 0 without one. An invalid limit counts as 0 here, and the request is rejected later. */
 function limitOf(query: URLSearchParams): number {
   return Number(query.get('limit')) || 0;
 }
 
 /**
- * A path may end with a slash, but not in a request that changes what is there. `DELETE …/pods/NAME` with an empty name, `.` or `..`
+ * A trailing slash is ignored, except in updates and deletes: `DELETE …/pods/NAME` with an empty name, `.` or `..`
  * would delete all pods, or their namespace.
  */
 function withoutLastSlash(path: string, method: string): string {

@@ -1,4 +1,4 @@
-/** The one TLS port. REST comes by HTTP/2 or HTTP/1.1, as the client likes; gRPC by HTTP/2. */
+/** The secure port. It serves REST over HTTP/2 or HTTP/1.1, and gRPC over HTTP/2. */
 import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -14,35 +14,35 @@ import {
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import { watchesOverWebSockets } from './websocket.ts';
 
-export interface FrontOptions {
+export interface SecurePortOptions {
   readonly bindAddress: string;
-  /** 0: any free one. */
+  /** 0 picks a free port. */
   readonly port: number;
   /** PEM. */
   readonly cert: string;
   readonly key: string;
-  /** PEM: the authorities of client certificates; empty: none are accepted. */
+  /** PEM: the CA bundles for client certificates. If empty, none are accepted. */
   readonly clientCas: readonly string[];
-  /** Sees each connection first. */
+  /** Called for each connection before its first request. */
   readonly onConnection: (socket: TLSSocket) => void;
   /** Serves requests over HTTP/1.1. */
   readonly listener: HttpHandler;
-  /** Whether another server answers requests for a path: it may speak other protocols there. */
-  readonly isElsewhere: (path: string) => boolean;
-  /** Serves connections over HTTP/2, whatever their requests are. */
+  /** True for a path that an aggregated API server serves, which may upgrade to any protocol. */
+  readonly isAggregated: (path: string) => boolean;
+  /** Serves HTTP/2 connections, both REST and gRPC. */
   readonly http2: RpcServer;
   readonly logger: Logger;
 }
 
-export interface Front {
+export interface SecurePort {
   /** `host:port`. */
   readonly address: string;
-  /** Takes no new connections, and ends the present ones at most `graceMs` later. */
+  /** Stops accepting connections, and closes the open ones within `graceMs`. */
   close(graceMs: number): Promise<void>;
 }
 
 /** @throws OperatingError `LISTEN_FAILED`. */
-export async function openFront(options: FrontOptions): Promise<Front> {
+export async function openSecurePort(options: SecurePortOptions): Promise<SecurePort> {
   const sockets = new Set<TLSSocket>();
   const server = createServer(
     {
@@ -54,13 +54,13 @@ export async function openFront(options: FrontOptions): Promise<Front> {
       noDelay: true,
       minVersion: 'TLSv1.2',
       secureOptions: oneHandshake,
-      // The first protocol that the client also offers is chosen; with HTTP/2 one connection carries all of its
-      // requests. There is no ALPN callback: before Node 20.20 a wrong result from one ends the process.
+      // The first protocol that the client also offers wins. There is no ALPN callback: before Node 20.20 a wrong
+      // result from one crashes the process.
       ALPNProtocols: ['h2', 'http/1.1'],
     },
     options.listener,
   );
-  // Node's own listener speaks HTTP/1.1 on every connection; ours comes before it and hands over the rest.
+  // Node's own listener assumes HTTP/1.1, so it gets only the connections that did not negotiate h2.
   const http1 = server.listeners('secureConnection') as ((this: HttpServer, socket: TLSSocket) => void)[];
   server.removeAllListeners('secureConnection');
   server.on('secureConnection', (socket: TLSSocket) => {
@@ -71,7 +71,7 @@ export async function openFront(options: FrontOptions): Promise<Front> {
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket);
   });
-  const takeOver = connectionsTakenOver(options.listener, options.isElsewhere);
+  const takeOver = connectionsTakenOver(options.listener, options.isAggregated);
   const watch = watchesOverWebSockets(options.listener);
   const upgrade: UpgradeListener = (request, ...rest) => {
     moveProtocolToken(request.headers);
@@ -80,7 +80,7 @@ export async function openFront(options: FrontOptions): Promise<Front> {
   listenForUpgrades(server, upgrade, (socket) => {
     server.emit('secureConnection', socket);
   });
-  // A client that sends `Expect: 100-continue` gets that answer only when the body is read, so any refusal comes first.
+  // `100 Continue` is sent only when the body is read, so a rejection comes first.
   server.on('checkContinue', options.listener);
   server.on('tlsClientError', (error) => options.logger.debug('a TLS handshake failed', { error: messageOf(error) }));
   server.requestTimeout = 60_000;
@@ -106,18 +106,18 @@ export async function openFront(options: FrontOptions): Promise<Front> {
   };
 }
 
-function listen(server: Server, { bindAddress, port }: FrontOptions): Promise<void> {
+function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promise<void> {
   return new Promise((resolve, reject) => {
-    const refuse = (error: Error): void => {
+    const onError = (error: Error): void => {
       reject(
         new OperatingError('LISTEN_FAILED', `cannot listen on ${bindAddress}:${port}: ${error.message}`, {
           cause: error,
         }),
       );
     };
-    server.once('error', refuse);
+    server.once('error', onError);
     server.listen(port, bindAddress, () => {
-      server.off('error', refuse);
+      server.off('error', onError);
       resolve();
     });
   });
@@ -126,8 +126,8 @@ function listen(server: Server, { bindAddress, port }: FrontOptions): Promise<vo
 const prefix = 'base64url.bearer.authorization.k8s.io.';
 
 /**
- * A browser can't give a websocket an `Authorization` header, so its client names the token as one of the websocket's protocols.
- * Moves the token to `authorization`. Among the protocols it would be forwarded to pods, and sent back in the answer.
+ * A browser cannot set `Authorization` on a WebSocket, so it passes the token as a subprotocol. Moves the token to that
+ * header: as a subprotocol it would be forwarded to pods and echoed in the response.
  */
 function moveProtocolToken(headers: IncomingHttpHeaders): void {
   const protocols = (headers['sec-websocket-protocol'] ?? '').split(',').map((protocol) => protocol.trim());

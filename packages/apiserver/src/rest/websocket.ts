@@ -1,6 +1,5 @@
 /**
- * Watches over a websocket, with one message for each change. Clients that cannot read a streamed response use this
- * (Java's fabric8).
+ * Watches over a WebSocket, one message per event, for clients that cannot read a streamed response (Java's fabric8).
  */
 import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
@@ -8,7 +7,7 @@ import { type HttpHandler, type HttpResponse, type UpgradeListener, asksForWebSo
 import { type WebSocket, WebSocketServer } from 'ws';
 import { protobuf } from '../http/format.ts';
 import { isWatch } from '../http/query.ts';
-import { type Upgrade, beginRefusal } from '../http/upgrade.ts';
+import { type Upgrade, beginRejection } from '../http/upgrade.ts';
 
 /** Clients are not expected to send messages. */
 const maxPayload = 1024;
@@ -33,14 +32,14 @@ interface WebSocketUpgrade extends Upgrade {
 
 type Done = (error?: Error | null) => void;
 
-/** The websocket opens when the answer begins, so a refused request gets a plain HTTP answer. */
+/** The WebSocket opens when the response begins, so a rejected request gets a plain HTTP response. */
 class WebSocketResponse extends Writable implements HttpResponse {
   readonly #server: WebSocketServer;
   readonly #upgrade: WebSocketUpgrade;
   #webSocket: WebSocket | undefined;
-  #refusal: ServerResponse | undefined;
+  #rejection: ServerResponse | undefined;
   #isBinary = false;
-  /** The start of a line whose end has not come. */
+  /** The start of an incomplete line. */
   #line: Buffer[] = [];
 
   constructor(server: WebSocketServer, upgrade: WebSocketUpgrade) {
@@ -59,25 +58,25 @@ class WebSocketResponse extends Writable implements HttpResponse {
         this.#webSocket = webSocket;
       });
     } else {
-      this.#refusal = beginRefusal(this.#upgrade, code, headers);
+      this.#rejection = beginRejection(this.#upgrade, code, headers);
     }
     return this;
   }
 
   flushHeaders(): void {
-    this.#refusal?.flushHeaders();
+    this.#rejection?.flushHeaders();
   }
 
-  /** No client asks for a websocket with a body. */
+  /** No client sends a body with a WebSocket handshake. */
   writeContinue(): void {
     this.destroy();
   }
 
   override _write(chunk: Buffer, _encoding: string, done: Done): void {
-    if (this.#refusal) return void this.#refusal.write(chunk, done);
+    if (this.#rejection) return void this.#rejection.write(chunk, done);
     if (this.#isBinary) this.#sendFrames(chunk);
     else this.#sendLines(chunk);
-    // A client that does not read holds the watch up.
+    // Backpressure: a client that does not read pauses the watch.
     if ((this.#webSocket?.bufferedAmount ?? 0) < this.writableHighWaterMark) done();
     else this.#upgrade.socket.once('drain', () => done());
   }
@@ -92,7 +91,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
     if (start < chunk.length) this.#line.push(chunk.subarray(start));
   }
 
-  /** A chunk holds whole frames, each behind its length. A message has its own length, so it goes without that one. */
+  /** A chunk holds whole length-prefixed frames. A WebSocket message has its own length, so the prefix is stripped. */
   #sendFrames(chunk: Buffer): void {
     for (let start = 0; start < chunk.length;) {
       const end = start + lengthBytes + chunk.readUInt32BE(start);
@@ -103,8 +102,8 @@ class WebSocketResponse extends Writable implements HttpResponse {
 
   override _final(done: Done): void {
     this.#webSocket?.close(1000);
-    if (!this.#refusal) return done();
-    this.#refusal.end(() => {
+    if (!this.#rejection) return done();
+    this.#rejection.end(() => {
       this.#upgrade.socket.end();
       done();
     });

@@ -1,4 +1,4 @@
-/** The flags of authentication and authorisation. */
+/** The authentication and authorization flags. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { FlagFiles } from '../config/files.ts';
 import type { AccessOptions } from './access.ts';
@@ -10,32 +10,32 @@ import { tokenWebhookOptionTable, tokenWebhookSettings } from '../authentication
 import { authorizationOptionTable, authorizerChoices } from '../authorization/flags.ts';
 
 export const accessOptionTable = {
-  'client-ca-file': { kind: 'string', placeholder: 'FILE', help: 'Authorities of client certificates' },
+  'client-ca-file': { kind: 'string', placeholder: 'FILE', help: 'CA bundle that verifies client certificates' },
   ...frontProxyOptionTable,
   'token-auth-file': { kind: 'string', placeholder: 'FILE', help: 'Bearer tokens: CSV of token,user,uid,"groups"' },
   'enable-bootstrap-token-auth': {
     kind: 'boolean',
     default: false,
-    help: 'Whether Secrets of the type bootstrap.kubernetes.io/token in kube-system are tokens, for machines that join',
+    help: 'Accept bootstrap tokens: Secrets of type bootstrap.kubernetes.io/token in kube-system',
   },
   ...serviceAccountOptionTable,
   'authentication-config': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Providers of tokens, and paths for clients without any, as an AuthenticationConfiguration, in the place of the --oidc- flags',
+    help: 'AuthenticationConfiguration with JWT authenticators and anonymous paths; replaces the --oidc-* flags',
   },
   ...oidcOptionTable,
   ...tokenWebhookOptionTable,
   'anonymous-auth': {
     kind: 'boolean',
     default: true,
-    help: 'Whether requests without a credential are taken, as the user system:anonymous',
+    help: 'Accept requests without credentials as system:anonymous',
   },
   'api-audiences': {
     kind: 'list',
     default: [],
     placeholder: 'NAME,…',
-    help: 'The audiences of tokens for this server (default: the issuers of service accounts)',
+    help: 'Token audiences that this server accepts (default: the ServiceAccount issuers)',
   },
   ...authorizationOptionTable,
 } as const satisfies OptionTable;
@@ -48,7 +48,7 @@ export async function accessOptions(
   const serviceAccounts = await serviceAccountSettings(flags, files);
   const { oidc, anonymous } = await providersOf(flags, files);
   if (oidc.some(({ issuer }) => serviceAccounts?.issuers.includes(issuer) === true)) {
-    files.problems.push('--oidc-issuer-url: the provider must not be an issuer of tokens of service accounts');
+    files.problems.push('--oidc-issuer-url: must differ from every --service-account-issuer');
   }
   return {
     clientCa: await files.read('client-ca-file', flags['client-ca-file']),

@@ -27,31 +27,31 @@ import { type AuthorizerChoice, authorizationModes } from '../authorization/mode
 import { type KnownObjects, knownObjects } from '../cache/known-objects.ts';
 
 export interface AccessOptions {
-  /** PEM: the authorities of clients' certificates. Undefined: the server accepts none. */
+  /** PEM: the CA bundle for client certificates. Default: none are accepted. */
   readonly clientCa?: string | undefined;
-  /** Undefined: there are no front proxies. */
+  /** Request header authentication. Default: disabled. */
   readonly frontProxy?: FrontProxySettings | undefined;
-  /** The content of the file of `--token-auth-file`. */
+  /** The content of `--token-auth-file`. */
   readonly tokenFile?: TokenFile | undefined;
-  /** Whether Secrets of the type `bootstrap.kubernetes.io/token` in kube-system are tokens. Default: false. */
+  /** Enables bootstrap tokens: Secrets of type `bootstrap.kubernetes.io/token` in kube-system. Default: false. */
   readonly bootstrapTokens?: boolean | undefined;
-  /** The OpenID providers whose tokens are accepted. */
+  /** The OIDC providers whose ID tokens are accepted. */
   readonly oidc?: readonly OidcSettings[] | undefined;
-  /** Undefined: the server has no tokens of service accounts. */
+  /** ServiceAccount tokens. Default: disabled. */
   readonly serviceAccounts?: ServiceAccountSettings | undefined;
-  /** The audiences of tokens that this server accepts. Default: the issuers of service accounts' tokens. */
+  /** The token audiences that this server accepts. Default: the ServiceAccount issuers. */
   readonly apiAudiences?: readonly string[] | undefined;
-  /** Undefined: no webhook is asked to identify tokens. */
+  /** Webhook token authentication. Default: disabled. */
   readonly tokenWebhook?: TokenWebhookSettings | undefined;
   /** Whether requests without a credential are accepted, as `system:anonymous`. Default: true. */
   readonly anonymousAuth?: boolean;
   /** The only paths that anonymous requests may use. Default: all. */
   readonly anonymousPaths?: readonly string[] | undefined;
-  /** The authorisers, in the order in which they are asked. Default: Node, RBAC. */
+  /** The authorizers, in order. Default: Node, RBAC. */
   readonly authorizers?: readonly AuthorizerChoice[] | undefined;
 }
 
-export interface AccessSurroundings {
+export interface AccessDependencies {
   readonly caches: KindCaches;
   readonly freshness: Freshness;
   readonly clock: Clock;
@@ -64,23 +64,23 @@ export interface AccessSurroundings {
 export interface Access {
   readonly objects: KnownObjects;
   readonly authenticator: Authenticator;
-  /** Undefined: there are none. */
+  /** Undefined if no front proxy is configured. */
   readonly frontProxies: FrontProxies | undefined;
   readonly authorizer: Authorizer;
-  /** How tokens of service accounts are made; undefined where there are none. */
+  /** What is needed to issue ServiceAccount tokens; undefined if they are disabled. */
   readonly accounts: { readonly settings: ServiceAccountSettings; readonly keys: AccountKeys } | undefined;
-  /** The uses of tokens in Secrets; undefined where there are no tokens of service accounts. */
+  /** Tracks the use of legacy tokens; undefined if ServiceAccount tokens are disabled. */
   readonly legacyUses: LegacyUses | undefined;
-  /** The documents by which others verify these tokens; undefined for any other path. */
+  /** Serves OIDC discovery for these tokens; undefined for any other path. */
   readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
-  /** The caller reports that the standard roles exist. Before that, no request is refused. */
+  /** Reports that the default roles exist. Until then, rejections are held back. */
   rolesAreReady(): void;
 }
 
 /** @throws OperatingError for keys or a token file that can't be read. */
-export function createAccess(options: AccessOptions, surroundings: AccessSurroundings): Access {
+export function createAccess(options: AccessOptions, dependencies: AccessDependencies): Access {
   const { tokenFile, serviceAccounts: settings, anonymousAuth = true } = options;
-  const { caches, freshness, clock, randomness, logger, address } = surroundings;
+  const { caches, freshness, clock, randomness, logger, address } = dependencies;
   const objects = knownObjects(caches, freshness);
   const accounts = settings && { settings, keys: readAccountKeys(settings) };
   const audiences = options.apiAudiences ?? settings?.issuers ?? [];
@@ -104,7 +104,7 @@ export function createAccess(options: AccessOptions, surroundings: AccessSurroun
         ...(tokenFile ? [forThisServer(audiences, staticTokens(tokenFile))] : []),
         ...(ofAccounts ? [accountTokens(ofAccounts)] : []),
         ...(options.bootstrapTokens === true ? [forThisServer(audiences, bootstrapTokens(objects, clock))] : []),
-        // These come after service accounts, because an unknown signature causes a request for the provider's keys.
+        // After ServiceAccount tokens, because an unknown signature triggers a fetch of the provider's keys.
         ...(options.oidc ?? []).map((provider) => forThisServer(audiences, idTokens(provider, clock))),
         ...(options.tokenWebhook ? [reviewedTokens(options.tokenWebhook, audiences, { clock, randomness })] : []),
       ],

@@ -28,7 +28,7 @@ export async function bootstrap(core: Core, abort: AbortSignal | undefined): Pro
       break;
     } catch (error) {
       if (signal.aborted || failureOf(error).isBug) throw error;
-      logger.warn('the store does not answer yet', { error: messageOf(error) });
+      logger.warn('waiting for the store', { error: messageOf(error) });
     }
     await sleep(clock, backoff.nextMs(), signal);
   }

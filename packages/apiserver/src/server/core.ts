@@ -26,14 +26,14 @@ import { type CustomResources, serveCustomResources } from '../custom/custom-res
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import type { ClusterDial } from '../egress/dial.ts';
 import { postJson } from '../egress/post-json.ts';
-import { sealingClient } from '../encryption/encrypting-client.ts';
+import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
-import { type Behaviour, plainBehaviour } from '../registry/behaviour.ts';
+import { type Behavior, plainBehavior } from '../registry/behavior.ts';
 import { sharedLeases } from '../registry/event-leases.ts';
 import { type Registry, createRegistry } from '../registry/registry.ts';
 import { systemContext } from '../registry/request.ts';
 import { type AddressRange, addressRanges } from '../registry/services/address-range.ts';
-import { type ServiceAllotment, serviceAllotment } from '../registry/services/allocator.ts';
+import { type ServiceAllocator, serviceAllocator } from '../registry/services/allocator.ts';
 import { StandingWatches } from '../registry/standing-watches.ts';
 import type { Attributes } from '../request/attributes.ts';
 import { type Access, createAccess } from './access.ts';
@@ -61,7 +61,7 @@ interface Storage {
 
 interface Resources {
   readonly registry: Registry;
-  readonly services: ServiceAllotment;
+  readonly services: ServiceAllocator;
   readonly standing: StandingWatches;
 }
 
@@ -166,7 +166,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
     logger,
   });
   const client = encryption
-    ? sealingClient(
+    ? encryptingClient(
         rawClient,
         () => encryption,
         () => kinds.current,
@@ -193,7 +193,7 @@ function createResources(
   { kinds, serviceRanges, client, storeWatch, caches, freshness, clock, randomness, logger }: Settings & Storage,
   plugins: readonly AdmissionPlugin[],
 ): Resources {
-  const services = serviceAllotment({
+  const services = serviceAllocator({
     client,
     storeWatch,
     ownRanges: serviceRanges,
@@ -203,8 +203,8 @@ function createResources(
     logger,
   });
   const leases = sharedLeases(client, clock);
-  const behaviourOf = ({ group, plural, strategy: { ttlSeconds } }: Resource): Behaviour => {
-    const base = group === '' && plural === 'services' ? services.behaviour : plainBehaviour;
+  const behaviorOf = ({ group, plural, strategy: { ttlSeconds } }: Resource): Behavior => {
+    const base = group === '' && plural === 'services' ? services.behavior : plainBehavior;
     return ttlSeconds === undefined ? base : { ...base, lease: () => leases.take(ttlSeconds) };
   };
   const standing = new StandingWatches();
@@ -216,7 +216,7 @@ function createResources(
     freshness,
     standing,
     admission,
-    behaviourOf,
+    behaviorOf,
     clock,
     randomness,
   });

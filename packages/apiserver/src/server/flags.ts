@@ -1,4 +1,4 @@
-/** The flags of the API server, under kube-apiserver's names, for the features that exist here. */
+/** The API server's flags: the supported subset of kube-apiserver's, under the same names. */
 import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
 import { readPluginSettings } from '../admission/plugins/configuration.ts';
 import { readAuditPolicy } from '../audit/policy.ts';
@@ -12,58 +12,79 @@ export const apiServerOptionTable = {
     kind: 'list',
     default: ['http://127.0.0.1:2379'],
     placeholder: 'URL,…',
-    help: 'The endpoints of the store',
+    help: 'Endpoints of the store',
   },
   'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "The CA that verifies the store's certificate" },
-  'etcd-certfile': { kind: 'string', placeholder: 'FILE', help: 'Client certificate towards the store' },
-  'etcd-keyfile': { kind: 'string', placeholder: 'FILE', help: 'Its key' },
+  'etcd-certfile': { kind: 'string', placeholder: 'FILE', help: 'Client certificate for the store' },
+  'etcd-keyfile': { kind: 'string', placeholder: 'FILE', help: 'Private key for --etcd-certfile' },
   'etcd-compaction-interval': {
     kind: 'integer',
     default: 300,
     min: 0,
-    help: 'Seconds between compactions of the store; 0: never',
+    help: 'Seconds between compactions of the store; 0 disables compaction',
   },
   'audit-policy-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Which requests are written to the audit log, as an audit Policy; none unless given',
+    help: 'Audit policy; without one, nothing is audited',
   },
   'audit-log-path': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'The audit log; - is the standard output',
+    help: 'Audit log file; - means standard output',
   },
-  'audit-log-maxsize': { kind: 'integer', default: 0, min: 0, help: 'Megabytes after which it is rotated; 0: never' },
-  'audit-log-maxage': { kind: 'integer', default: 0, min: 0, help: 'Days that old files are kept; 0: for ever' },
-  'audit-log-maxbackup': { kind: 'integer', default: 0, min: 0, help: 'How many old files are kept; 0: all' },
-  'audit-log-compress': { kind: 'boolean', default: false, help: 'Compress old files' },
+  'audit-log-maxsize': {
+    kind: 'integer',
+    default: 0,
+    min: 0,
+    help: 'Size in megabytes at which the audit log is rotated; 0 disables rotation',
+  },
+  'audit-log-maxage': {
+    kind: 'integer',
+    default: 0,
+    min: 0,
+    help: 'Days to keep rotated audit logs; 0 means no limit',
+  },
+  'audit-log-maxbackup': {
+    kind: 'integer',
+    default: 0,
+    min: 0,
+    help: 'Number of rotated audit logs to keep; 0 means no limit',
+  },
+  'audit-log-compress': { kind: 'boolean', default: false, help: 'Compress rotated audit logs' },
   'encryption-provider-config': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Which resources are encrypted in the store, as an EncryptionConfiguration; none unless given',
+    help: 'EncryptionConfiguration for encryption at rest',
   },
   'bind-address': { kind: 'string', default: '127.0.0.1', placeholder: 'IP', help: 'Address to listen on' },
-  'secure-port': { kind: 'integer', default: 6443, min: 0, max: 65_535, help: 'Port to listen on; 0: any free one' },
+  'secure-port': {
+    kind: 'integer',
+    default: 6443,
+    min: 0,
+    max: 65_535,
+    help: 'Port to listen on; 0 picks a free port',
+  },
   'advertise-address': {
     kind: 'string',
     placeholder: 'IP',
-    help: 'Where pods reach this server, for the service `kubernetes`; there is none unless given',
+    help: 'Address to publish as an endpoint of the kubernetes Service; without it, that Service is not created',
   },
   'advertise-port': {
     kind: 'integer',
     min: 1,
     max: 65_535,
-    help: 'Port at that address; the secure port unless given',
+    help: 'Port to publish with --advertise-address (default: the secure port)',
   },
   'tls-cert-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Serving certificate, with its chain; its names are the hosts that requests may name',
+    help: 'Serving certificate and its chain; the Host header of a request must match one of its names',
   },
-  'tls-private-key-file': { kind: 'string', placeholder: 'FILE', help: 'Its key' },
+  'tls-private-key-file': { kind: 'string', placeholder: 'FILE', help: 'Private key for --tls-cert-file' },
   ...accessOptionTable,
-  'kubelet-client-certificate': { kind: 'string', placeholder: 'FILE', help: 'Client certificate towards kubelets' },
-  'kubelet-client-key': { kind: 'string', placeholder: 'FILE', help: 'Its key' },
+  'kubelet-client-certificate': { kind: 'string', placeholder: 'FILE', help: 'Client certificate for kubelets' },
+  'kubelet-client-key': { kind: 'string', placeholder: 'FILE', help: 'Private key for --kubelet-client-certificate' },
   'kubelet-certificate-authority': {
     kind: 'string',
     placeholder: 'FILE',
@@ -72,80 +93,80 @@ export const apiServerOptionTable = {
   'proxy-client-cert-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Client certificate towards aggregated API servers, which trust what a front proxy says of the user',
+    help: 'Front proxy client certificate for aggregated API servers',
   },
-  'proxy-client-key-file': { kind: 'string', placeholder: 'FILE', help: 'Its key' },
+  'proxy-client-key-file': { kind: 'string', placeholder: 'FILE', help: 'Private key for --proxy-client-cert-file' },
   'egress-selector-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'How to reach kubelets, as an EgressSelectorConfiguration; directly unless given',
+    help: 'EgressSelectorConfiguration for connections into the cluster network (default: connect directly)',
   },
   'service-cluster-ip-range': {
     kind: 'string',
     default: '10.0.0.0/24',
     placeholder: 'CIDR',
-    help: 'Addresses of services: a range, or one of each IP family with a comma between them',
+    help: 'Range of Service cluster IPs; for dual-stack, two ranges separated by a comma',
   },
   'service-node-port-range': {
     kind: 'string',
     default: '30000-32767',
     placeholder: 'PORTS',
-    help: 'Ports of the nodes at which services are reached from outside of the cluster',
+    help: 'Port range for NodePort Services',
   },
   'enable-admission-plugins': {
     kind: 'list',
     default: [],
     placeholder: 'NAME,…',
-    help: 'Admission plugins that run beside those that are on by default',
+    help: 'Admission plugins to enable in addition to the default ones',
   },
   'disable-admission-plugins': {
     kind: 'list',
     default: [],
     placeholder: 'NAME,…',
-    help: 'Admission plugins that do not run',
+    help: 'Admission plugins to disable',
   },
   'admission-control-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Settings of admission plugins, as an AdmissionConfiguration: the defaults and exemptions of PodSecurity',
+    help: 'AdmissionConfiguration with the defaults and exemptions of PodSecurity',
   },
   'default-not-ready-toleration-seconds': {
     kind: 'integer',
     default: 300,
     min: 0,
-    help: 'Seconds that a pod stays on a node that is not ready, unless the pod says otherwise',
+    help: 'Default tolerationSeconds for the not-ready:NoExecute taint',
   },
   'default-unreachable-toleration-seconds': {
     kind: 'integer',
     default: 300,
     min: 0,
-    help: 'Seconds that a pod stays on a node that cannot be reached, unless the pod says otherwise',
+    help: 'Default tolerationSeconds for the unreachable:NoExecute taint',
   },
   'max-requests-inflight': {
     kind: 'integer',
     default: 400,
     min: 1,
-    help: 'Requests that are served at a time, together with those of the next flag: all priority levels share them',
+    help: 'Added to --max-mutating-requests-inflight, the concurrency limit that all priority levels share',
   },
   'max-mutating-requests-inflight': {
     kind: 'integer',
     default: 200,
     min: 1,
-    help: 'Requests that are served at a time, beside those of the flag before',
+    help: 'Added to --max-requests-inflight, the concurrency limit that all priority levels share',
   },
   'request-timeout': {
     kind: 'integer',
     default: 60,
     min: 1,
-    help: 'Seconds that a request other than a watch may take',
+    help: 'Timeout in seconds for requests that are not long-running',
   },
 } as const satisfies OptionTable;
 
 export type ApiServerFlags = OptionValues<typeof apiServerOptionTable>;
 
 /**
- * Reads the files that flags name.
- * @throws OperatingError `INVALID_OPTIONS`, listing every flag that is missing and every file that can't be read.
+ * Converts flags to options, reading the files that they refer to.
+ * @throws OperatingError `INVALID_OPTIONS`, listing every missing flag and unreadable file.
  */
 export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServerOptions> {
   const files = flagFiles();
@@ -223,7 +244,7 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     };
   }
 
-  /** Loads the ciphers only where they are needed. */
+  /** The ciphers are loaded lazily. */
   async function encryptionOf(path: string): Promise<ApiServerOptions['encryption']> {
     const { readEncryption } = await import('../encryption/configuration.ts');
     return readEncryption(path);

@@ -1,4 +1,4 @@
-/** The settings with which the API server starts. `options.ts` makes these settings from flags. */
+/** The options of `startApiServer`. `flags.ts` derives them from command-line flags. */
 import type { LiveKinds } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { ChannelTls } from '@flotilla/wire';
@@ -18,51 +18,51 @@ import type { KubeletTls } from '../subresources/kubelet-access.ts';
 export interface ApiServerOptions extends AccessOptions {
   readonly etcdServers: readonly string[];
   readonly etcdTls?: ChannelTls | undefined;
-  /** Which resources are sealed in the store. Default: none. */
+  /** Encryption at rest. Default: none. */
   readonly encryption?: EncryptionRules | undefined;
-  /** The policy and the file of the audit log. Default: no audit log. */
+  /** The audit policy and log file. Default: no audit log. */
   readonly audit?: { readonly policy: AuditPolicy; readonly log: AuditLogOptions } | undefined;
-  /** The time between two compactions of the store. 0: this server never compacts it. Default: 5 minutes. */
+  /** Interval between compactions of the store; 0 disables them on this server. Default: 5 minutes. */
   readonly compactionIntervalMs?: number;
   /** Default: 127.0.0.1. */
   readonly bindAddress?: string;
-  /** 0: any free one. */
+  /** 0 picks a free port. */
   readonly securePort: number;
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly kubeletTls?: KubeletTls;
-  /** The certificate with which this server calls aggregated servers, as a front proxy. */
+  /** The front proxy client certificate for calls to aggregated API servers. */
   readonly proxyCertificate?: ProxyCertificate;
-  /** Connects to what is in the cluster's network. Default: directly. */
+  /** Dials addresses in the cluster network. Default: a direct TCP connection. */
   readonly dialCluster?: ClusterDial;
-  /** CIDR; without one, services get no cluster addresses. */
+  /** The Service CIDR, or two for dual-stack. Without one, Services get no cluster IPs. */
   readonly serviceClusterIpRange?: string | undefined;
   /** Default: 30000-32767. */
   readonly serviceNodePortRange?: string;
-  /** The address at which pods reach this server. Without it there is no service `kubernetes`. */
+  /** The address at which pods reach this server. Without it there is no `kubernetes` Service. */
   readonly advertised?: AdvertisedAddress;
   /** Default: the default plugins of Kubernetes, and `NodeRestriction`. */
   readonly admissionPlugins?: PluginChoice;
   readonly pluginSettings?: PluginSettings;
-  /** How long a pod without its own tolerations stays on a node that is not ready or unreachable. Default: 300 s each. */
+  /** The default `tolerationSeconds` for the not-ready and unreachable taints. Default: 300 s each. */
   readonly tolerations?: TolerationDefaults;
-  /** The sum of this and the next setting is the number of seats of all priority levels. Default: 400. */
+  /** Together with `maxMutatingRequestsInFlight`, the total number of seats of all priority levels. Default: 400. */
   readonly maxRequestsInFlight?: number;
   /** Default: 200. */
   readonly maxMutatingRequestsInFlight?: number;
-  /** Default: 60,000. */
+  /** Default: 60 s. */
   readonly requestTimeoutMs?: number;
-  /** Events kept a kind for watches that start in the past. Default: 8,192. */
+  /** Number of events that the watch cache keeps per kind. Default: 8,192. */
   readonly windowCapacity?: number;
-  /** The most bytes that these events may keep from being freed, for each kind. Default: 16 MiB. */
+  /** Maximum memory that these events retain, per kind. Default: 16 MiB. */
   readonly windowMaxBytes?: number;
-  /** Events that may wait for one watcher before it is ended. Default: 4,096. */
+  /** Number of events that may queue for one watcher before it is terminated. Default: 4,096. */
   readonly watcherCapacity?: number;
-  /** The kinds that are served; the server follows their changes. Default: the built-in kinds. */
+  /** The served kinds; the server follows changes to them. Default: the built-in kinds. */
   readonly kinds?: LiveKinds;
-  /** The directory with the built files of the dashboard. Default: there is no dashboard. */
+  /** The directory with the dashboard's static files. Default: no dashboard. */
   readonly dashboardDirectory?: string;
-  /** Gives up a start that waits for the store. */
+  /** Aborts a start that is waiting for the store. */
   readonly signal?: AbortSignal;
   readonly clock?: Clock;
   readonly randomness?: Randomness;

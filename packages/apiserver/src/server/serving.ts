@@ -28,7 +28,7 @@ import { knownHosts } from '../rest/known-hosts.ts';
 import { createListener } from '../rest/listener.ts';
 import { createResources } from '../rest/resources.ts';
 import { createRouter } from '../rest/router.ts';
-import { openFront } from '../rest/secure-port.ts';
+import { openSecurePort } from '../rest/secure-port.ts';
 import { accountTokenHandler } from '../subresources/account-token.ts';
 import { bindingHandlers } from '../subresources/bindings.ts';
 import { componentStatusesHandler } from '../subresources/component-statuses.ts';
@@ -74,16 +74,16 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
     await filters.auditor?.close();
     subresources.close();
   };
-  const port = await openFront({
+  const port = await openSecurePort({
     bindAddress: options.bindAddress ?? '127.0.0.1',
     port: options.securePort,
     cert: options.tlsCert,
     key: options.tlsKey,
     clientCas: [options.clientCa, options.frontProxy?.ca].filter((ca) => ca !== undefined),
-    onConnection: (socket) => access.frontProxies?.meet(socket),
+    onConnection: (socket) => access.frontProxies?.onConnection(socket),
     listener: rest,
     http2: grpcServer(core, pipeline, rest),
-    isElsewhere: (path) => aggregatedPath(aggregation, path) !== undefined,
+    isAggregated: (path) => aggregatedPath(aggregation, path) !== undefined,
     logger,
   }).catch(async (error: unknown) => {
     await release();

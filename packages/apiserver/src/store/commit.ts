@@ -34,7 +34,7 @@ const attemptsMax = 5;
 /**
  * Commits a write. A transaction with an unknown outcome is sent again; its compare lets it happen at most once. If the
  * retry fails and the object is exactly what this write stores, the write counts as done by an earlier attempt.
- * @throws ApiError when a guard refuses the write; OperatingError when the store could not be asked.
+ * @throws ApiError when a guard rejects the write; OperatingError when the store could not be asked.
  */
 export async function commit(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {
   const request = transactionOf(write);

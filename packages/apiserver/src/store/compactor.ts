@@ -27,7 +27,7 @@ export async function runCompactor(
     try {
       last = await compactRound(client, last, signal);
     } catch (error) {
-      if (!signal.aborted) logger.warn('the store could not be compacted', { error: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to compact the store', { error: messageOf(error) });
     }
   }
 }

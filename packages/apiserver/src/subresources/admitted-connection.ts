@@ -1,4 +1,4 @@
-/** Admission of connections into the cluster: webhooks and policies see the operation CONNECT, and may change or refuse its options. */
+/** Admission of connections into the cluster: webhooks and policies see the operation CONNECT, and may change or reject its options. */
 import { type Target, bodyType, connectOptionsModels } from '@flotilla/api';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { warningHeaders } from '../http/warnings.ts';
@@ -14,7 +14,7 @@ export interface Connection<T> {
   open(admitted: Partial<T>): Promise<StreamAnswer>;
 }
 
-/** @throws ApiError of the webhook or policy that refuses the connection. */
+/** @throws ApiError of the webhook or policy that rejects the connection. */
 export async function admittedConnection<T extends object>(
   registry: Registry,
   { user, impersonator, signal, audited }: Exchange,

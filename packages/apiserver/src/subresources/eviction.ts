@@ -35,7 +35,7 @@ import { type SubresourceHandler, success } from './dispatch.ts';
 
 const evictionType = bodyType('policy/v1', 'Eviction', evictionModel);
 const request = { operation: 'CREATE', subresource: 'eviction' } as const;
-const refusal = "Cannot evict pod as it would violate the pod's disruption budget.";
+const rejection = "Cannot evict pod as it would violate the pod's disruption budget.";
 const evicted = {
   type: 'DisruptionTarget',
   status: 'True',
@@ -116,7 +116,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
   };
 
   const evict = async (target: Target, options: DeleteOptions, context: WriteContext): Promise<void> => {
-    // The delete would refuse the options only after the budget was used.
+    // The delete would reject the options only after the budget was used.
     checkDeleteOptions(options);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const pod = (await registry.get(target, '', '', context)) as Pod;
@@ -130,7 +130,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
         if (!isReason(error, 'Conflict')) throw error;
       }
     }
-    throw tooManyRequests(refusal, 10);
+    throw tooManyRequests(rejection, 10);
   };
 
   return {
@@ -139,7 +139,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
       for (const problem of strictProblems) context.warn(problem);
       const isDry = (options: DeleteOptions = {}): boolean => context.dryRun || (options.dryRun ?? []).includes('All');
       const current = await registry.get(target, '', '', context);
-      // Admission comes first: an eviction that is refused must not use up the budget.
+      // Admission comes first: an eviction that is rejected must not use up the budget.
       const order = { ...request, target, object: addressed(object, target), current, bodyType: evictionType };
       const asked = { ...context, dryRun: isDry(object.deleteOptions) };
       const { deleteOptions = {} } = await registry.admit(order, asked, (admitted) => admitted as Eviction);
@@ -166,11 +166,11 @@ function mayLoseUnready({ spec, status }: PodDisruptionBudget): boolean {
 
 /** @throws ApiError when the budget allows no further disruption now. */
 function check({ metadata, status }: PodDisruptionBudget, target: Target): void {
-  const refuse = (message: string, retryAfterSeconds: number): never => {
-    throw tooManyRequests(refusal, retryAfterSeconds, [{ reason: 'DisruptionBudget', message }]);
+  const reject = (message: string, retryAfterSeconds: number): never => {
+    throw tooManyRequests(rejection, retryAfterSeconds, [{ reason: 'DisruptionBudget', message }]);
   };
   if ((status?.observedGeneration ?? 0) < (metadata.generation ?? 0)) {
-    refuse(`The disruption budget ${metadata.name} is still being processed by the server.`, 10);
+    reject(`The disruption budget ${metadata.name} is still being processed by the server.`, 10);
   }
   const { disruptionsAllowed = 0, currentHealthy = 0, desiredHealthy = 0, disruptedPods = {} } = status ?? {};
   if (Object.keys(disruptedPods).length > maxUnconfirmed) {
@@ -179,7 +179,7 @@ function check({ metadata, status }: PodDisruptionBudget, target: Target): void 
   }
   if (disruptionsAllowed <= 0) {
     const needs = `needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`;
-    refuse(`The disruption budget ${metadata.name} ${needs}`, 0);
+    reject(`The disruption budget ${metadata.name} ${needs}`, 0);
   }
 }
 

@@ -21,7 +21,7 @@ export interface Destination extends Omit<RequestOptions, 'headers'> {
   /** Whether the other server trusts this header as coming from us. A client's header of that name is not forwarded. */
   readonly isBelieved?: (header: string) => boolean;
   /** Default: only a request for another protocol may not be redirected. */
-  readonly refusesRedirects?: boolean;
+  readonly rejectsRedirects?: boolean;
 }
 
 /** The headers that are not forwarded: those of one connection (RFC 9110, section 7.6.1), and the client's credential for this server. */
@@ -47,7 +47,7 @@ const userHeader = /^(impersonate-|x-remote-(user|uid|group|extra-))/;
 export async function forward(exchange: Exchange, destination: Destination): Promise<StreamAnswer> {
   const { request, method, signal } = exchange;
   const isUpgrade = isTakenOver(request);
-  const { scheme, headers, isBelieved, refusesRedirects = false, ...options } = destination;
+  const { scheme, headers, isBelieved, rejectsRedirects = false, ...options } = destination;
   const call = (scheme === 'https' ? httpsRequest : httpRequest)({
     ...options,
     method,
@@ -65,7 +65,7 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
     throw serviceUnavailable(`error trying to reach service: ${messageOf(error)}`);
   });
   const { statusCode = 502 } = response;
-  const mayNotLeadAway = isUpgrade || (refusesRedirects && response.headers.location !== undefined);
+  const mayNotLeadAway = isUpgrade || (rejectsRedirects && response.headers.location !== undefined);
   if (mayNotLeadAway && statusCode >= 300 && statusCode < 400) {
     // A client that followed the redirect would send its credential to any host that the other server names
     // (CVE-2020-8559, CVE-2022-3172).

@@ -9,10 +9,10 @@ import type { Registry } from '../registry/registry.ts';
 import type { RequestContext } from '../registry/request.ts';
 
 export interface KubeletTls {
-  /** PEM: the API server's credential towards kubelets. */
+  /** PEM: the API server's client certificate and key for kubelets. */
   readonly cert: string | undefined;
   readonly key: string | undefined;
-  /** PEM: the authority that verifies kubelets' certificates. */
+  /** PEM: the CA bundle that verifies the kubelets' serving certificates. */
   readonly ca: string | undefined;
 }
 
@@ -20,7 +20,7 @@ export interface KubeletAccess {
   readonly agent: Agent;
   /** The address of a node's kubelet. @throws ApiError NotFound, or InternalError when the node has not reported an address. */
   addressOf(nodeName: string, context: RequestContext): Promise<KubeletAddress>;
-  /** Rejects with ApiError ServiceUnavailable when the kubelet can't be asked. */
+  /** Rejects with ApiError ServiceUnavailable if the kubelet is unreachable. */
   get(address: KubeletAddress, request: KubeletRequest): Promise<IncomingMessage>;
   /** Opens an idle connection to the kubelet, so that the next request needs no handshake. */
   prepare(address: KubeletAddress): void;
@@ -45,7 +45,7 @@ export function createKubeletAccess(
   registry: Registry,
   { tls, dial }: { readonly tls: KubeletTls; readonly dial: ClusterDial },
 ): KubeletAccess {
-  // Kubelets resume no sessions, and to offer one costs more than a millisecond.
+  // Kubelets do not resume TLS sessions, and offering one costs more than a millisecond.
   const agent = secureAgent({ ...tls, maxCachedSessions: 0 }, dial);
   let isClosed = false;
   return {
@@ -55,7 +55,7 @@ export function createKubeletAccess(
       if (!kind) throw notFound({ group: '', resource: 'nodes' }, name);
       const addressAt = async (resourceVersion: string): Promise<KubeletAddress> =>
         listeningAt((await registry.get({ kind, namespace: '', name }, '', resourceVersion, context)) as Node);
-      // The cache answers without a question to the store. It may lack a node that is new.
+      // Served from the cache, which may lack a new node.
       return addressAt('0').catch(() => addressAt(''));
     },
     get: ({ host, port }, { path, signal, skipsVerification }) =>
@@ -63,7 +63,7 @@ export function createKubeletAccess(
         const options = { agent, host, port, path, signal, rejectUnauthorized: !skipsVerification };
         const request = httpsRequest(options, resolve);
         request.on('error', (error) => {
-          reject(serviceUnavailable(`the kubelet at ${host}:${port} could not be asked: ${messageOf(error)}`));
+          reject(serviceUnavailable(`the kubelet at ${host}:${port} is unreachable: ${messageOf(error)}`));
         });
         request.end();
       }),

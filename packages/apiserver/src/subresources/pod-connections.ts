@@ -75,17 +75,17 @@ function commandOptions(action: 'exec' | 'attach', query: URLSearchParams): Comm
 function commandPath(action: string, pod: Pod, options: CommandOptions): string {
   const container = containerOf(pod, options.container ?? '');
   const query = new URLSearchParams();
-  for (const word of options.command ?? []) query.append('command', word);
+  for (const port of options.command ?? []) query.append('command', port);
   for (const [name, passed] of streams) if (options[name] === true) query.set(passed, '1');
   return `/${action}/${podPath(pod)}/${encodeURIComponent(container)}?${query.toString()}`;
 }
 
 /** @throws ApiError BadRequest for a port that is no number. */
 function portOptions(query: URLSearchParams): { readonly ports?: readonly number[] } {
-  const words = query.getAll('ports').flatMap((list) => list.split(','));
-  const wrong = words.find((word) => !/^\d{1,5}$/u.test(word));
+  const ports = query.getAll('ports').flatMap((list) => list.split(','));
+  const wrong = ports.find((port) => !/^\d{1,5}$/u.test(port));
   if (wrong !== undefined) throw badRequest(`${JSON.stringify(wrong)} is no port`);
-  return words.length === 0 ? {} : { ports: words.map(Number) };
+  return ports.length === 0 ? {} : { ports: ports.map(Number) };
 }
 
 function podPath({ metadata }: Pod): string {

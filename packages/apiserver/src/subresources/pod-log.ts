@@ -17,8 +17,8 @@ const forwarded = [
   'limitBytes',
   'stream',
 ];
-/** The most of a kubelet's refusal that is passed on. */
-const refusalMaxBytes = 4_096;
+/** The most of a kubelet's rejection that is passed on. */
+const rejectionMaxBytes = 4_096;
 
 export function podLogHandler(registry: Registry, kubelets: KubeletAccess): SubresourceHandler {
   return {
@@ -39,17 +39,17 @@ export function podLogHandler(registry: Registry, kubelets: KubeletAccess): Subr
         signal: exchange.signal,
         skipsVerification: queryFlag(query, 'insecureSkipTLSVerifyBackend') === true,
       });
-      if ((response.statusCode ?? 500) >= 400) throw await refusalOf(response, target);
+      if ((response.statusCode ?? 500) >= 400) throw await rejectionOf(response, target);
       return { code: 200, headers: { 'content-type': 'text/plain' }, chunks: chunksOf(response, exchange.signal) };
     },
   };
 }
 
-async function refusalOf(response: IncomingMessage, target: Target): Promise<Error> {
+async function rejectionOf(response: IncomingMessage, target: Target): Promise<Error> {
   let text = '';
   for await (const chunk of response as AsyncIterable<Buffer>) {
     text += chunk.toString();
-    if (text.length > refusalMaxBytes) break;
+    if (text.length > rejectionMaxBytes) break;
   }
   const message = text.trim();
   switch (response.statusCode) {

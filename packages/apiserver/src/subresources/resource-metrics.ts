@@ -38,7 +38,7 @@ interface Sources {
 /** Autoscalers ask for one namespace after another. Requests within this time share one answer from a kubelet. */
 const freshMs = 2_000;
 /** A node that is down delays the answer for all nodes by this time at most. */
-const patienceMs = 5_000;
+const scrapeTimeoutMs = 5_000;
 const nodesMax = 5_000;
 
 type Summaries = (nodeName: string, context: RequestContext) => Promise<StatsSummary | undefined>;
@@ -55,19 +55,19 @@ function summaries({ kubelets, clock, logger }: Sources): Summaries {
   const answers = createTtlCache<StatsSummary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
   const ask = async (nodeName: string, context: RequestContext): Promise<StatsSummary | undefined> => {
     // Other requests may wait for the same answer, so it must not be aborted with the first one.
-    const signal = timeoutSignal(patienceMs);
+    const signal = timeoutSignal(scrapeTimeoutMs);
     try {
       const address = await kubelets.addressOf(nodeName, { ...context, signal });
       const response = await kubelets.get(address, { path: '/stats/summary', signal, skipsVerification: false });
       const body = await text(response);
       if (response.statusCode === 200) return JSON.parse(body) as StatsSummary;
-      logger.warn('a kubelet tells no usage', {
+      logger.warn('a kubelet returned no resource metrics', {
         node: nodeName,
         code: response.statusCode,
         reason: body.slice(0, 200),
       });
     } catch (error) {
-      logger.warn('a kubelet could not be asked for usage', { node: nodeName, reason: messageOf(error) });
+      logger.warn('failed to fetch resource metrics from a kubelet', { node: nodeName, reason: messageOf(error) });
     }
     return undefined;
   };

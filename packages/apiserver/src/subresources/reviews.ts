@@ -1,4 +1,4 @@
-/** Reviews ask who a user is and what it may do. The server's own authentication and authorisation answer them. */
+/** Reviews ask who a user is and what it may do. The server's own authentication and authorization answer them. */
 import {
   type KubeObject,
   type LocalSubjectAccessReview,
@@ -113,7 +113,7 @@ export function reviewHandlers({ authenticator, authorizer }: ReviewOptions): Su
     if (token === '') throw badRequest('token is required for TokenReview in authentication');
     const asked = audiences.length > 0 ? audiences : authenticator.audiences;
     const verdict = await authenticator.review({ token, audiences: asked, signal });
-    if (verdict.type === 'refused') return { user: {}, error: verdict.why };
+    if (verdict.type === 'rejected') return { user: {}, error: verdict.why };
     return { authenticated: true, user: userInfo(verdict.user), audiences: verdict.audiences };
   };
 

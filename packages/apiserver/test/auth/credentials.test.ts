@@ -231,7 +231,7 @@ t.test('a webhook tells whose a token is, and is remembered', async (t) => {
   t.equal(await bearer('elsewhere'), 401, 'a token for another server');
   t.equal(await refusal('bad'), '[invalid bearer token, no such session]');
   others.answer('/tokens', () => ({ ...accessReview, status: { authenticated: true } }));
-  t.match(await refusal('other'), 'the webhook answered with authorization.k8s.io/v1beta1');
+  t.match(await refusal('other'), 'the webhook responded with authorization.k8s.io/v1beta1');
 });
 
 t.test('a webhook decides what roles leave open', async (t) => {
@@ -271,7 +271,7 @@ t.test('a webhook decides what roles leave open', async (t) => {
   t.match((await list('somebody')).json, { code: 403, message: /: who is that\?$/ });
   t.match((await list('both')).json, { code: 500, message: /returned both allow and deny response$/ });
   others.answer('/access', () => ({}));
-  t.match((await list('late')).json, { code: 500, message: /the webhook answered with/ });
+  t.match((await list('late')).json, { code: 500, message: /the webhook responded with/ });
   t.equal((await admin.get(path)).code, 200, 'the way back in is open');
 });
 
@@ -388,7 +388,7 @@ t.test('a file names providers, and by expressions whom their tokens describe', 
   t.match(await mapped({ claim: 'sub' }), 'jwt[0].claimMappings.username.prefix: required when claim is set');
   t.match(await mapped({ expression: 'claims.email' }), 'claims.email_verified must be used');
   t.match(await mapped({ expression: 'claims.' }), /username.expression compilation failed/);
-  t.match(await problemOf({ jwt: [provider, provider] }), 'each issuer can be there once');
+  t.match(await problemOf({ jwt: [provider, provider] }), 'duplicate issuer');
 });
 
 t.test('flags that do not fit each other are refused', async (t) => {

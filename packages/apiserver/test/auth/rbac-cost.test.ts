@@ -11,7 +11,7 @@ import t from 'tap';
 import type { Attributes } from '../../dist/request/attributes.js';
 import { rbacMode } from '../../dist/authorization/rbac.js';
 import { ruleAllows } from '../../dist/authorization/rules.js';
-import { type RoleBook, createRoleBook } from '../../dist/authorization/role-book.js';
+import { type RoleIndex, createRoleIndex } from '../../dist/authorization/role-index.js';
 import type { KindCaches } from '../../dist/cache/kind-caches.js';
 import { type Version, versionOf } from '../../dist/cache/version.js';
 
@@ -52,7 +52,7 @@ function cachesWith(objects: ReadonlyMap<Resource, readonly KubeObject[]>): Kind
 
 t.test('a decision looks at the grants of its user alone, also among 10,000 bindings', (t) => {
   const bindings = Array.from({ length: users }, (_, user) => bindingOf(user));
-  const book = createRoleBook(
+  const roleIndex = createRoleIndex(
     cachesWith(
       new Map<Resource, readonly KubeObject[]>([
         [clusterRoles.resource, [role]],
@@ -61,9 +61,9 @@ t.test('a decision looks at the grants of its user alone, also among 10,000 bind
     ),
   );
   let looks = 0;
-  const counted: RoleBook = {
+  const counted: RoleIndex = {
     visit: (user, namespace, see) =>
-      book.visit(user, namespace, (rules, grant) => {
+      roleIndex.visit(user, namespace, (rules, grant) => {
         looks++;
         return see(rules, grant);
       }),

@@ -1,6 +1,6 @@
 import type { Kind, KubeObject } from '@flotilla/api';
 import t from 'tap';
-import { conversionsAtHand } from '../../dist/custom/conversions-at-hand.js';
+import { synchronousConversions } from '../../dist/custom/synchronous-conversions.js';
 import { type Response, type RestClient, startCluster } from '../support/cluster.ts';
 import { startConverter } from '../support/converter.ts';
 import { defineHosts, definitions, host as hostOf, hostsAt, hostsDefinition } from '../support/versioned-definition.ts';
@@ -111,7 +111,10 @@ t.test('each manager owns fields of its own version', async (t) => {
 t.test('concurrent writes ask for each of their conversions once', async (t) => {
   const kind = { apiVersion: 'example.com/v2' } as Kind;
   let questions = 0;
-  const { now, during } = conversionsAtHand((objects) => Promise.resolve(objects).finally(() => questions++), [kind]);
+  const { now, during } = synchronousConversions(
+    (objects) => Promise.resolve(objects).finally(() => questions++),
+    [kind],
+  );
   const write = (index: number) => () =>
     ['before', 'after'].map((note) => now(host('v1', `host-${index}`, { note }) as KubeObject, kind));
   await Promise.all(Array.from({ length: 200 }, async (_, index) => during(write(index))));

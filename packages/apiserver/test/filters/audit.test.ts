@@ -275,5 +275,5 @@ t.test('a server does not start without its log', async (t) => {
   t.teardown(() => cluster.stop());
   const log = { path: directory, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
   const audit = { policy: await readAuditPolicy(join(directory, 'all.yaml')), log };
-  await t.rejects(cluster.another({ audit }), { code: 'INVALID_OPTIONS', message: /the audit log can't be written/u });
+  await t.rejects(cluster.another({ audit }), { code: 'INVALID_OPTIONS', message: /cannot write the audit log/u });
 });

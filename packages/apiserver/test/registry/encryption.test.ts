@@ -81,7 +81,10 @@ t.test('a write that changes nothing renews what was sealed with an older key', 
 
 t.test('without the key nobody reads it, and the answer says which is missing', async (t) => {
   const { code, json } = await client.get(`${secrets}/s`);
-  t.match([code, json.message], [500, /no provider of the encryption configuration opens k8s:enc:secretbox:v1:two:/u]);
+  t.match(
+    [code, json.message],
+    [500, /no provider of the encryption configuration can decrypt k8s:enc:secretbox:v1:two:/u],
+  );
   t.match((await client.get(secrets)).headers['warning'], /1 of the secrets are left out/u);
   // A value that was moved does not open either.
   await client.create(secrets, { metadata: { name: 'own' }, data: {} });

@@ -67,7 +67,7 @@ t.test('a leader writes with its fence; its identity writes nothing without one'
   await a.resources.Create({ ref: pods, object: body(pod('led')), fence });
   const bare = await refusal(a.resources.Create({ ref: pods, object: body(pod('bare')) }));
   t.match(bare, { reason: 'Forbidden', code: 403 });
-  t.match(bare.message, 'stands in the election "kube-controller-manager": its writes must carry a fence');
+  t.match(bare.message, 'is a candidate in the election "kube-controller-manager": its writes must carry a fence');
   const elsewhere = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' } }));
   t.equal(elsewhere.reason, 'Forbidden', 'also on another API server');
 

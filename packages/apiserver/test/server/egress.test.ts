@@ -67,7 +67,7 @@ t.test('connections into the cluster go through the proxy that the configuration
   for (const transport of [`uds: { udsName: ${socketPath} }`, `tcp: { url: http://127.0.0.1:${overTcp.port} }`]) {
     const dial = await dialOf(configured(transport));
     t.equal(await text((await dial?.({ host: 'node-1', port })) ?? Readable.from([])), 'hello');
-    t.match(await dial?.({ host: 'nobody', port }).catch(messageOf), /the egress proxy answered 502/);
+    t.match(await dial?.({ host: 'nobody', port }).catch(messageOf), /the egress proxy responded with 502/);
   }
   t.same(asked, [`node-1:${port}`, `nobody:${port}`, `node-1:${port}`, `nobody:${port}`]);
 });

@@ -30,7 +30,7 @@ export interface Evaluation {
   run(compiled: Compiled, budget: Budget): Promise<Value>;
 }
 
-interface Surroundings {
+interface EvaluationContext {
   /** The version in which expressions see the objects. */
   readonly kind: Kind;
   readonly allows: Allows;
@@ -77,7 +77,7 @@ async function valuesOf(
 
 export async function evaluationOf(
   attributes: AdmissionAttributes,
-  { kind, allows, values: own = new Map(), variables = new Map() }: Surroundings,
+  { kind, allows, values: own = new Map(), variables = new Map() }: EvaluationContext,
 ): Promise<Evaluation> {
   const answers = new Map<string, Decision>();
   const known = new Map<string, Value>([

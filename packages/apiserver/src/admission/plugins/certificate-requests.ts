@@ -1,11 +1,11 @@
 /**
  * Checks who may approve a request for a certificate, and who may sign it: a user with the verb `approve` or `sign` on
- * its signer. One request is always refused: that for a client certificate of the API server in the group
+ * its signer. One request is always rejected: that for a client certificate of the API server in the group
  * `system:masters`, which may do everything.
  */
 import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
 import type { User } from '../../request/user.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type Allows, isCreation, refusal } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, isCreation, rejection } from '../plugin.ts';
 
 const requests = 'certificatesigningrequests.certificates.k8s.io';
 const clientSigner = 'kubernetes.io/kube-apiserver-client';
@@ -43,9 +43,9 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
     const { spec } = attributes.object as CertificateSigningRequest;
     if (!isCreation(attributes) || spec.signerName !== clientSigner) return;
     const asked = requestedCertificate(spec.request);
-    if (!asked) throw refusal(attributes, 'failed to parse CSR: its subject is malformed');
+    if (!asked) throw rejection(attributes, 'failed to parse CSR: its subject is malformed');
     if (!asked.organizations.includes('system:masters')) return;
-    throw refusal(attributes, `use of ${clientSigner} signer with system:masters group is not allowed`);
+    throw rejection(attributes, `use of ${clientSigner} signer with system:masters group is not allowed`);
   },
 };
 
@@ -56,7 +56,7 @@ async function checkSigner(allows: Allows, attributes: AdmissionAttributes, verb
     allows(user, { verb, group: 'certificates.k8s.io', resource: 'signers', name, namespace: '' });
   const wildcard = `${signerName.split('/')[0]}/*`;
   if ((await mayUse(attributes.user, signerName)) || (await mayUse(attributes.user, wildcard))) return;
-  throw refusal(attributes, `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`);
+  throw rejection(attributes, `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`);
 }
 
 /**

@@ -1,10 +1,12 @@
-/** The file of `--admission-control-config-file`: an AdmissionConfiguration with the settings of plugins, in it or in files that it names. */
+/**
+ * Reads `--admission-control-config-file`: an AdmissionConfiguration with plugin settings, inline or in separate files.
+ */
 import { dirname, resolve } from 'node:path';
 import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
 import { checkedConfiguration, invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { type PodSecuritySettings, podSecuritySchema } from './pod-security/settings.ts';
 
-/** Settings of admission plugins. Absent: their defaults. */
+/** Settings of admission plugins. A plugin without an entry uses its defaults. */
 export interface PluginSettings {
   readonly podSecurity?: PodSecuritySettings;
 }

@@ -1,9 +1,9 @@
 /**
- * Refuses new `externalIPs` of services. Otherwise any user who may write a service could redirect the traffic for any
+ * Rejects new `externalIPs` of services. Otherwise any user who may write a service could redirect the traffic for any
  * address to their own pods (CVE-2020-8554). Existing addresses may stay or be removed.
  */
 import type { Service } from '@flotilla/api';
-import { type AdmissionPlugin, refusal } from '../plugin.ts';
+import { type AdmissionPlugin, rejection } from '../plugin.ts';
 
 export const denyServiceExternalIPs: AdmissionPlugin = {
   name: 'DenyServiceExternalIPs',
@@ -13,6 +13,6 @@ export const denyServiceExternalIPs: AdmissionPlugin = {
     if (operation === 'DELETE' || subresource !== '') return;
     const known = new Set((current as Service | undefined)?.spec.externalIPs);
     const isNew = (object as Service).spec.externalIPs?.some((address) => !known.has(address)) === true;
-    if (isNew) throw refusal(attributes, 'Use of external IPs is denied by admission control.');
+    if (isNew) throw rejection(attributes, 'Use of external IPs is denied by admission control.');
   },
 };

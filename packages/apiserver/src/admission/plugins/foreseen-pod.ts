@@ -1,4 +1,7 @@
-/** Admission without a server, for `flotilla simulate`: the plugins that change how much room a new pod needs, and where. */
+/**
+ * Admission without a server, for `flotilla simulate`: the plugins that affect a new pod's resource requests and
+ * placement.
+ */
 import { type Kind, type KubeObject, type Pod, limitRanges, pods, runtimeClasses } from '@flotilla/api';
 import { anonymous } from '../../request/user.ts';
 import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
@@ -10,7 +13,7 @@ const plugins = [limitRanger, runtimeClass];
 /** The kinds that `foreseenPod` reads. */
 export const foreseeingKinds: readonly Kind[] = [limitRanges, runtimeClasses];
 
-/** The pod as it would be stored in a cluster that has these objects. @throws ApiError for a pod that would be refused */
+/** The pod as it would be stored in a cluster with these objects. @throws ApiError if admission would reject it. */
 export async function foreseenPod(pod: Pod, objects: readonly KubeObject[]): Promise<Pod> {
   const cluster = readerOf(objects);
   let admitted = pod;

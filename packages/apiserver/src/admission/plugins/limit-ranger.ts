@@ -1,6 +1,6 @@
 /**
  * The limits of a namespace: containers that name no requests or limits get its defaults, and what is too small or too large is
- * refused. Claims for storage have bounds too.
+ * rejected. Claims for storage have bounds too.
  */
 import {
   type Container,
@@ -15,7 +15,7 @@ import {
   parseQuantity,
   podResources,
 } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, isCreation, refusal } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, isCreation, rejection } from '../plugin.ts';
 
 const annotation = 'kubernetes.io/limit-ranger';
 
@@ -45,7 +45,7 @@ export const limitRanger: AdmissionPlugin = {
     for (const { spec } of ranges) {
       const problems = [...new Set(spec.limits.flatMap(check))];
       const [first, ...more] = problems;
-      if (first !== undefined) throw refusal(attributes, more.length === 0 ? first : `[${problems.join(', ')}]`);
+      if (first !== undefined) throw rejection(attributes, more.length === 0 ? first : `[${problems.join(', ')}]`);
     }
   },
 };

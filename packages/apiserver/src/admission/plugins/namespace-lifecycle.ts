@@ -1,5 +1,5 @@
 /**
- * Refuses to delete three system namespaces. (Creating objects in an absent or terminating namespace is prevented by
+ * Rejects to delete three system namespaces. (Creating objects in an absent or terminating namespace is prevented by
  * the creating transaction: see `registry/namespace-guard.ts`.)
  */
 import { forbidden } from '@flotilla/api';

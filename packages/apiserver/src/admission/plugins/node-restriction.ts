@@ -19,10 +19,10 @@ import {
 } from '@flotilla/api';
 import { isNamelessNode, nodeNameOf } from '../../request/user.ts';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
-import { refusedToken } from './node-tokens.ts';
+import { tokenRejection } from './node-tokens.ts';
 import { apiReferenceOf } from './pod-references.ts';
 
-/** @returns why the request is refused; undefined when it is allowed. */
+/** @returns why the request is rejected; undefined when it is allowed. */
 type Rule = (node: string, attributes: AdmissionAttributes) => string | undefined;
 
 export function nodeRestriction(allows: Allows): AdmissionPlugin {
@@ -40,32 +40,32 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
     ],
     seesOrders: true,
     seesBoundPods: true,
-    // This checks the stored object as an unchanged update, which is refused only if the object is not the kubelet's
+    // This checks the stored object as an unchanged update, which is rejected only if the object is not the kubelet's
     // own.
     screen(attributes) {
       const node = nodeNameOf(attributes.user);
-      if (node !== undefined) refuse(attributes, ruleOf(attributes)?.(node, attributes));
+      if (node !== undefined) reject(attributes, ruleOf(attributes)?.(node, attributes));
     },
     // A request for a token is checked as the kubelet sent it, before the server completes it.
     async mutate(attributes, cluster) {
       const { resource, subresource, object } = attributes;
       const node = nodeNameOf(attributes.user);
       if (node === undefined || resource.resource !== 'serviceaccounts' || subresource !== 'token') return object;
-      refuse(attributes, await refusedToken(node, attributes, cluster, allows));
+      reject(attributes, await tokenRejection(node, attributes, cluster, allows));
       return object;
     },
     async validate(attributes, cluster) {
       const { user, operation } = attributes;
-      if (isNamelessNode(user)) refuse(attributes, `could not determine node from user ${quoted(user.name)}`);
+      if (isNamelessNode(user)) reject(attributes, `could not determine node from user ${quoted(user.name)}`);
       const node = nodeNameOf(user);
       if (node === undefined || operation === 'CONNECT') return;
-      refuse(attributes, ruleOf(attributes)?.(node, attributes) ?? (await foreignOwner(node, attributes, cluster)));
+      reject(attributes, ruleOf(attributes)?.(node, attributes) ?? (await foreignOwner(node, attributes, cluster)));
     },
   };
 }
 
 /** @throws ApiError Forbidden, if there is a reason. */
-function refuse({ resource, name }: AdmissionAttributes, reason: string | undefined): void {
+function reject({ resource, name }: AdmissionAttributes, reason: string | undefined): void {
   if (reason !== undefined) throw forbidden(resource, name, reason);
 }
 

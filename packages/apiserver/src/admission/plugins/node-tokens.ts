@@ -13,7 +13,7 @@ import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 type Volume = NonNullable<Pod['spec']['volumes']>[number];
 
 /** Says why not, or undefined. @throws ApiError NotFound for a pod that is not there. */
-export async function refusedToken(
+export async function tokenRejection(
   node: string,
   { object, namespace, name, user }: AdmissionAttributes,
   cluster: ClusterReader,

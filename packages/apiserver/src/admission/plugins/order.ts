@@ -28,7 +28,7 @@ import { priority } from './priority.ts';
 import { resourceQuota } from './resource-quota/index.ts';
 import { type RoleRights, roleGrants } from './role-grants.ts';
 import { runtimeClass } from './runtime-class.ts';
-import { type AccountSurroundings, serviceAccount } from './service-account.ts';
+import { type AccountDependencies, serviceAccount } from './service-account.ts';
 import { storageObjectInUseProtection } from './storage-object-in-use-protection.ts';
 import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingPolicies } from '../policy/mutating.ts';
@@ -36,7 +36,7 @@ import { validatingPolicies } from '../policy/validating.ts';
 import { mutatingWebhooks } from '../webhook/mutating.ts';
 import { validatingWebhooks } from '../webhook/validating.ts';
 
-export interface PluginSurroundings extends AccountSurroundings {
+export interface PluginDependencies extends AccountDependencies {
   readonly rights: RoleRights;
   readonly kinds: () => KindRegistry;
   readonly tolerations: TolerationDefaults;
@@ -45,7 +45,7 @@ export interface PluginSurroundings extends AccountSurroundings {
   readonly dial: ClusterDial;
 }
 
-/** Names of plugins, as kube-apiserver's flags of these names take them. */
+/** Plugin names, as in `--enable-admission-plugins` and `--disable-admission-plugins`. */
 export interface PluginChoice {
   readonly enabled: readonly string[];
   readonly disabled: readonly string[];
@@ -62,7 +62,7 @@ function allPlugins({
   rights,
   settings,
   tolerations,
-}: PluginSurroundings): readonly AdmissionPlugin[] {
+}: PluginDependencies): readonly AdmissionPlugin[] {
   const { allows } = rights;
   return [
     namespaceLifecycle,
@@ -94,10 +94,10 @@ function allPlugins({
 
 /** @throws OperatingError `INVALID_OPTIONS` for a name that is unknown, or both enabled and disabled. */
 export function chosenPlugins(
-  surroundings: PluginSurroundings,
+  dependencies: PluginDependencies,
   { enabled, disabled }: PluginChoice,
 ): readonly AdmissionPlugin[] {
-  const all = allPlugins(surroundings);
+  const all = allPlugins(dependencies);
   const names = new Set(all.map(({ name }) => name));
   const unknown = [...enabled, ...disabled].filter((name) => !names.has(name));
   const both = enabled.filter((name) => disabled.includes(name));
@@ -108,7 +108,7 @@ export function chosenPlugins(
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
-  const { rights, kinds } = surroundings;
+  const { rights, kinds } = dependencies;
   // These five cannot be disabled: in Kubernetes they are not plugins. The requester is written after all other
   // changes, so that no webhook or policy can name another one.
   return [

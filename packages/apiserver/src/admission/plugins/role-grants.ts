@@ -15,7 +15,13 @@ import {
 import { type UserRules, mastersGroup } from '../../authorization/authorizer.ts';
 import { type Rule, missingRules, quotedList, ruleTexts } from '../../authorization/rules.ts';
 import type { User } from '../../request/user.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, refusal } from '../plugin.ts';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type Allows,
+  type ClusterReader,
+  rejection,
+} from '../plugin.ts';
 
 export interface RoleRights {
   readonly allows: Allows;
@@ -34,7 +40,7 @@ const everything: readonly Rule[] = [
  * 1,000 others.
  */
 const stepsMax = 10_000_000;
-/** A refusal names missing actions until their text is about this long. */
+/** A rejection names missing actions until their text is about this long. */
 const namedMaxLength = 50_000;
 
 export function roleGrants(rights: RoleRights): AdmissionPlugin {
@@ -65,9 +71,9 @@ async function checkRole({ allows, rulesFor }: RoleRights, attributes: Admission
   const own = await rulesFor(user, namespace);
   const gathers = (role: KubeObject | undefined): boolean =>
     ((role as ClusterRole | undefined)?.aggregationRule?.clusterRoleSelectors ?? []).length > 0;
-  refuseMissing(attributes, own, (object as ClusterRole).rules ?? []);
+  rejectMissing(attributes, own, (object as ClusterRole).rules ?? []);
   if ((gathers(object) || gathers(current)) && missingRules(own.rules, everything).next().done !== true) {
-    throw refusal(attributes, 'must have cluster-admin privileges to use the aggregationRule');
+    throw rejection(attributes, 'must have cluster-admin privileges to use the aggregationRule');
   }
 }
 
@@ -82,16 +88,16 @@ async function checkBinding(
   if (await allows(user, { verb: 'bind', group, resource, namespace, name })) return;
   const role = kind === 'Role' ? await cluster.get(roles, name, namespace) : await cluster.get(clusterRoles, name);
   if (!role) throw notFound({ group, resource }, name);
-  refuseMissing(attributes, await rulesFor(user, namespace), role.rules ?? []);
+  rejectMissing(attributes, await rulesFor(user, namespace), role.rules ?? []);
 }
 
 /** @throws ApiError Forbidden, naming what the user lacks. */
-function refuseMissing(attributes: AdmissionAttributes, own: UserRules, wanted: readonly Rule[]): void {
+function rejectMissing(attributes: AdmissionAttributes, own: UserRules, wanted: readonly Rule[]): void {
   const missing = firstMissing(attributes, own, wanted);
   if (missing.length === 0) return;
   const { name, groups } = attributes.user;
   const problems = own.problems.length === 0 ? '' : `; resolution errors: [${own.problems.join(', ')}]`;
-  throw refusal(
+  throw rejection(
     attributes,
     `user ${JSON.stringify(name)} (groups=${quotedList(groups)}) is attempting to grant RBAC permissions not currently held:\n${ruleTexts(missing).join('\n')}${problems}`,
   );
@@ -103,7 +109,7 @@ function firstMissing(attributes: AdmissionAttributes, own: UserRules, wanted: r
   const spend = (more: number): void => {
     if ((steps += more) <= stepsMax) return;
     const remedy = 'shorten their lists, or ask for the verb escalate or bind';
-    throw refusal(attributes, `the rules name too many actions to compare with those currently held: ${remedy}`);
+    throw rejection(attributes, `the rules name too many actions to compare with those currently held: ${remedy}`);
   };
   const missing: Rule[] = [];
   for (const rule of missingRules(own.rules, wanted, spend)) {

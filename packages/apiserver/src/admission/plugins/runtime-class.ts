@@ -1,6 +1,12 @@
 /** Adds the fields of a pod's runtime class to the pod: the overhead of the runtime, and the nodes that have it. */
 import { type Pod, type RuntimeClass, type Toleration, deepEqual, runtimeClasses } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, isCreation, refusal } from '../plugin.ts';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type ClusterReader,
+  isCreation,
+  rejection,
+} from '../plugin.ts';
 
 export const runtimeClass: AdmissionPlugin = {
   name: 'RuntimeClass',
@@ -12,7 +18,7 @@ export const runtimeClass: AdmissionPlugin = {
     const { overhead, scheduling } = found;
     const { podFixed } = overhead ?? {};
     if (overhead && pod.spec.overhead && !deepEqual(pod.spec.overhead, podFixed)) {
-      throw refusal(attributes, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+      throw rejection(attributes, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
     }
     return {
       ...pod,
@@ -30,10 +36,10 @@ export const runtimeClass: AdmissionPlugin = {
     const { overhead } = pod.spec;
     if (found?.overhead) {
       if (deepEqual(found.overhead.podFixed, overhead)) return;
-      throw refusal(attributes, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+      throw rejection(attributes, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
     }
     if (overhead) {
-      throw refusal(attributes, 'pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead');
+      throw rejection(attributes, 'pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead');
     }
   },
 };
@@ -46,7 +52,7 @@ async function classOf(
   const { runtimeClassName: name } = spec;
   if (name === undefined) return undefined;
   const found = await cluster.get(runtimeClasses, name);
-  if (!found) throw refusal(attributes, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
+  if (!found) throw rejection(attributes, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
   return found;
 }
 
@@ -59,7 +65,7 @@ function schedulingOf(
   for (const [key, value] of Object.entries(nodeSelector)) {
     const wanted = own[key];
     if (wanted === undefined || wanted === value) continue;
-    throw refusal(
+    throw rejection(
       attributes,
       `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${value}; pod.spec.nodeSelector[${key}] = ${wanted}`,
     );

@@ -1,4 +1,4 @@
-/** A pod acts as a service account of its namespace: `default` unless it names one. One that does not exist is refused. */
+/** A pod acts as a service account of its namespace: `default` unless it names one. One that does not exist is rejected. */
 import {
   type Container,
   type Pod,
@@ -11,20 +11,26 @@ import {
   serviceAccounts,
 } from '@flotilla/api';
 import { type Clock, type Randomness, sleep } from '@flotilla/base';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, isCreation, refusal } from '../plugin.ts';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type ClusterReader,
+  isCreation,
+  rejection,
+} from '../plugin.ts';
 
 const enforcesSecrets = 'kubernetes.io/enforce-mountable-secrets';
 /** The annotation is read as Go reads a boolean. */
 const spellingsOfTrue = new Set(['1', 't', 'T', 'true', 'True', 'TRUE']);
 
-export interface AccountSurroundings {
+export interface AccountDependencies {
   readonly clock: Clock;
   readonly randomness: Randomness;
   /** Whether this server issues tokens. */
   readonly givesTokens: boolean;
 }
 
-export function serviceAccount({ clock, randomness, givesTokens }: AccountSurroundings): AdmissionPlugin {
+export function serviceAccount({ clock, randomness, givesTokens }: AccountDependencies): AdmissionPlugin {
   return {
     name: 'ServiceAccount',
     resources: ['pods'],
@@ -56,12 +62,12 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountSurrou
       if (!isCreation(attributes) && !addsContainers) return;
       const { serviceAccountName = '', volumes = [] } = pod.spec;
       if (isMirrorPod(pod)) {
-        if (serviceAccountName !== '') throw refusal(attributes, 'a mirror pod may not reference service accounts');
+        if (serviceAccountName !== '') throw rejection(attributes, 'a mirror pod may not reference service accounts');
         // Leave out the metadata, because a mirror pod would count as naming no objects.
         const { secrets } = namedObjects({ ...pod, metadata: { name: pod.metadata.name } });
-        if (secrets.size > 0) throw refusal(attributes, 'a mirror pod may not reference secrets');
+        if (secrets.size > 0) throw rejection(attributes, 'a mirror pod may not reference secrets');
         const hasToken = volumes.some(({ projected }) => projected?.sources?.some((one) => one.serviceAccountToken));
-        if (hasToken) throw refusal(attributes, 'a mirror pod may not use ServiceAccountToken volume projections');
+        if (hasToken) throw rejection(attributes, 'a mirror pod may not use ServiceAccountToken volume projections');
         return;
       }
       if (serviceAccountName === '') return;
@@ -93,7 +99,7 @@ async function accountOf(
     if (name !== 'default' || tries === triesMax) break;
     await sleep(clock, retryMs);
   }
-  throw refusal(
+  throw rejection(
     attributes,
     `error looking up service account ${namespace}/${name}: serviceaccount ${JSON.stringify(name)} not found`,
   );
@@ -101,7 +107,7 @@ async function accountOf(
 
 type Variables = Pick<Container, 'env' | 'envFrom'>;
 
-/** The containers of all sorts, each with the words by which a refusal names it. */
+/** The containers of all sorts, each with the words by which a rejection names it. */
 function allContainers(spec: Pod['spec']): readonly (Variables & { readonly container: string })[] {
   const named = (sort: string, list: readonly (Variables & { readonly name: string })[] = []) =>
     list.map(({ name, env, envFrom }) => ({ container: `${sort} ${name}`, env, envFrom }));
@@ -118,25 +124,25 @@ function checkSecrets(attributes: AdmissionAttributes, spec: Pod['spec'], accoun
   const rule = `is not allowed because service account ${account.metadata.name} does not reference that`;
   for (const { secret } of spec.volumes ?? []) {
     if (!secret || listed.has(secret.secretName)) continue;
-    throw refusal(attributes, `volume with secret.secretName="${secret.secretName}" ${rule} secret`);
+    throw rejection(attributes, `volume with secret.secretName="${secret.secretName}" ${rule} secret`);
   }
   for (const { container, env = [], envFrom = [] } of allContainers(spec)) {
     for (const { name, valueFrom } of env) {
       const secret = valueFrom?.secretKeyRef?.name;
       if (secret === undefined || listed.has(secret)) continue;
       const at = `${container} with envVar ${name} referencing secret.secretName="${secret}"`;
-      throw refusal(attributes, `${at} ${rule} secret`);
+      throw rejection(attributes, `${at} ${rule} secret`);
     }
     for (const { secretRef } of envFrom) {
       if (secretRef?.name === undefined || listed.has(secretRef.name)) continue;
       const at = `${container} with envFrom referencing secret.secretName="${secretRef.name}"`;
-      throw refusal(attributes, `${at} ${rule} secret`);
+      throw rejection(attributes, `${at} ${rule} secret`);
     }
   }
   const pulling = new Set((account.imagePullSecrets ?? []).map(({ name }) => name));
   for (const [index, { name = '' }] of (spec.imagePullSecrets ?? []).entries()) {
     if (!pulling.has(name))
-      throw refusal(attributes, `imagePullSecrets[${index}].name="${name}" ${rule} imagePullSecret`);
+      throw rejection(attributes, `imagePullSecrets[${index}].name="${name}" ${rule} imagePullSecret`);
   }
 }
 

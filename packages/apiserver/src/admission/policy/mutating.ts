@@ -22,7 +22,7 @@ import {
   type Allows,
   type ClusterReader,
   isDue,
-  refusal,
+  rejection,
 } from '../plugin.ts';
 import { type Invocation, invocationsOf } from './invocations.ts';
 import { evaluationOfPolicy, isWanted, policyBudget, programsOf } from './programs.ts';
@@ -62,10 +62,10 @@ async function changedBy(
   return withChange(kind, attributes, changed);
 }
 
-function refused({ policy, binding }: Changing, problem: string, attributes: AdmissionAttributes): ApiError {
+function policyRejection({ policy, binding }: Changing, problem: string, attributes: AdmissionAttributes): ApiError {
   const by = binding ? ` with binding '${binding.metadata.name}'` : '';
   const message = `policy '${policy.metadata.name}'${by} denied request: ${problem}`;
-  const { status } = refusal(attributes, message);
+  const { status } = rejection(attributes, message);
   return new ApiError({ ...status, message, reason: 'Invalid', details: { ...status.details, causes: [{ message }] } });
 }
 
@@ -82,7 +82,7 @@ async function changedByPolicy(invocation: Changing, param: KubeObject | undefin
       object = await changedBy(mutation, invocation, { evaluation: await evaluationNow(), attributes });
     }
   } catch (error) {
-    if (failurePolicy !== 'Ignore') throw refused(invocation, messageOf(error), where.attributes);
+    if (failurePolicy !== 'Ignore') throw policyRejection(invocation, messageOf(error), where.attributes);
   }
   return object;
 }
@@ -98,7 +98,7 @@ export function mutatingPolicies(allows: Allows, registry: () => KindRegistry): 
       for (const invocation of await invocationsOf(policyKinds, attributes, { cluster, kinds: registry() })) {
         const { policy, binding, params, problem } = invocation;
         const { failurePolicy, reinvocationPolicy } = policy.spec;
-        if (problem !== undefined && failurePolicy !== 'Ignore') throw refused(invocation, problem, attributes);
+        if (problem !== undefined && failurePolicy !== 'Ignore') throw policyRejection(invocation, problem, attributes);
         for (const param of params) {
           const present = { ...attributes, object };
           const of = [policy, binding, param].map(

@@ -1,5 +1,5 @@
 /**
- * Validating policies. Each rule that an object breaks causes a refusal, a warning or a note in the audit log, as their
+ * Validating policies. Each rule that an object breaks causes a rejection, a warning or a note in the audit log, as their
  * bindings say.
  */
 import {
@@ -15,7 +15,13 @@ import {
 } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import { type Budget, type Evaluation, OutOfBudget } from '../matching/expressions.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, refusal } from '../plugin.ts';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type Allows,
+  type ClusterReader,
+  rejection,
+} from '../plugin.ts';
 import { type Invocation, invocationsOf } from './invocations.ts';
 import { evaluationOfPolicy, isWanted, policyBudget, programsOf } from './programs.ts';
 
@@ -74,7 +80,7 @@ async function objectionsOf(policy: ValidatingAdmissionPolicy, evaluation: Evalu
 function denialOf({ policy, binding }: Judged, objection: Objection, attributes: AdmissionAttributes): ApiError {
   const by = binding ? ` with binding '${binding.metadata.name}'` : '';
   const message = `ValidatingAdmissionPolicy '${policy.metadata.name}'${by} denied request: ${objection.message}`;
-  const { status } = refusal(attributes, message);
+  const { status } = rejection(attributes, message);
   const codes: Readonly<Record<string, number>> = { Forbidden: 403, Unauthorized: 401, RequestEntityTooLarge: 413 };
   return new ApiError({
     ...status,
@@ -84,7 +90,7 @@ function denialOf({ policy, binding }: Judged, objection: Objection, attributes:
   });
 }
 
-/** Warns and notes as the binding says. @returns whether it says that the request is to be refused. */
+/** Warns and notes as the binding says. @returns whether it says that the request is to be rejected. */
 function isDenied(
   { policy, binding }: Judged,
   { message, index }: Objection,

@@ -18,7 +18,7 @@ type Webhook = MutatingWebhook | ValidatingWebhook;
 export interface Answer {
   readonly isAllowed: boolean;
   readonly status: Partial<Status>;
-  /** The text of a JSON patch, which need not be valid: a refusal counts all the same. Empty: none. */
+  /** The text of a JSON patch, which need not be valid: a rejection counts all the same. Empty: none. */
   readonly patch: string;
   readonly warnings: readonly string[];
   readonly annotations: Readonly<Record<string, string>>;
@@ -79,7 +79,7 @@ export async function askWebhook(
   return readAnswer(review, { version, uid: request.uid });
 }
 
-/** The refusal that the caller gets, in the webhook's own words. */
+/** The rejection that the caller gets, in the webhook's own words. */
 export function denial(name: string, { status }: Answer): ApiError {
   const denied = `admission webhook ${JSON.stringify(name)} denied the request`;
   const { message = '', reason, code = 0 } = status;

@@ -1,5 +1,5 @@
 /**
- * Calls the validating webhooks, all at the same time. If several refuse, the caller gets the refusal of the first in
+ * Calls the validating webhooks, all at the same time. If several reject, the caller gets the rejection of the first in
  * their order.
  */
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
@@ -10,7 +10,7 @@ import { type Answer, askWebhook, denial, unanswered } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 export function validatingWebhooks(allows: Allows, dial: ClusterDial): AdmissionPlugin {
-  /** @throws ApiError when the webhook refuses, or must answer and does not. */
+  /** @throws ApiError when the webhook rejects, or must answer and does not. */
   const judge = async (
     { webhook, index }: ConfiguredWebhook<ValidatingWebhook>,
     attributes: AdmissionAttributes,

@@ -1,4 +1,4 @@
-/** The flags of front proxies. */
+/** The `--requestheader-*` flags. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { FlagFiles } from '../../config/files.ts';
 import type { FrontProxySettings } from './front-proxies.ts';
@@ -9,22 +9,22 @@ export const frontProxyOptionTable = {
   'requestheader-client-ca-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Authorities of front proxies, which name the user of a request in its headers; there are none unless given',
+    help: 'CA bundle for front proxies, which pass the user in request headers',
   },
   'requestheader-allowed-names': {
     ...headers,
-    help: 'Common names of the certificates of front proxies; any unless given',
+    help: 'Allowed common names of front proxy certificates (default: any)',
   },
-  'requestheader-username-headers': { ...headers, help: 'Headers with the name of the user, such as X-Remote-User' },
-  'requestheader-uid-headers': { ...headers, help: 'Headers with the UID of the user, such as X-Remote-Uid' },
-  'requestheader-group-headers': { ...headers, help: 'Headers with the groups of the user, such as X-Remote-Group' },
+  'requestheader-username-headers': { ...headers, help: 'Request headers with the user name, such as X-Remote-User' },
+  'requestheader-uid-headers': { ...headers, help: 'Request headers with the UID, such as X-Remote-Uid' },
+  'requestheader-group-headers': { ...headers, help: 'Request headers with the groups, such as X-Remote-Group' },
   'requestheader-extra-headers-prefix': {
     ...headers,
-    help: 'Beginnings of headers with more about the user, such as X-Remote-Extra-',
+    help: 'Prefixes of request headers with extra fields, such as X-Remote-Extra-',
   },
 } as const satisfies OptionTable;
 
-/** Undefined: there are no front proxies. */
+/** Undefined if no front proxy is configured. */
 export async function frontProxySettings(
   flags: OptionValues<typeof frontProxyOptionTable>,
   files: FlagFiles,

@@ -1,7 +1,7 @@
 /**
- * The connections of front proxies, and the users that they name. Proxies and clients come to one port with
- * certificates of different authorities. TLS accepts both, so the authority is looked up here, once for each
- * connection. A client's certificate must never count as a proxy's, nor the other way round.
+ * Request header authentication by front proxies. Proxies and clients connect to the same port with certificates from
+ * different CAs. TLS accepts both, so the CA is identified here, once per connection. A client's certificate must never
+ * count as a proxy's, or vice versa.
  */
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -10,13 +10,13 @@ import type { HttpRequest } from '@flotilla/wire';
 import { type User, anonymous, authenticated } from '../../request/user.ts';
 import { type DistinctHeaders, headerExtra } from '../../request/header-extra.ts';
 
-/** The settings of front proxies: servers that know who calls, and say so in the headers of a request. Names of headers are in lower case. */
+/** Settings for authenticating proxies, which pass the user in request headers. Header names are in lower case. */
 export interface FrontProxySettings {
-  /** PEM: the authorities of the proxies' certificates. */
+  /** PEM: the CA bundle for the proxies' client certificates. */
   readonly ca: string;
-  /** The common names that such a certificate may have. Empty: any. */
+  /** Allowed common names of these certificates. Empty allows any. */
   readonly allowedNames: readonly string[];
-  /** The first of these headers that has a value names the user. */
+  /** The first of these headers that has a value gives the user name. */
   readonly usernameHeaders: readonly string[];
   readonly uidHeaders: readonly string[];
   /** Each value of each of these headers is a group. */
@@ -25,22 +25,25 @@ export interface FrontProxySettings {
 }
 
 export interface FrontProxies {
-  /** Must see each connection before its first request. From then on `authorized` means: an authority of clients signed the certificate. */
-  meet(socket: TLSSocket): void;
-  /** The user that a front proxy names; undefined for a request of anybody else, or without a name. */
+  /**
+   * Must be called for each connection before its first request. Afterwards `socket.authorized` means that a client CA
+   * signed the certificate.
+   */
+  onConnection(socket: TLSSocket): void;
+  /** The user asserted by a front proxy; undefined if the request is not from one, or names no user. */
   userOf(request: HttpRequest): User | undefined;
 }
 
-/** The most certificates between a client's certificate and its authority. */
+/** Maximum length of a certificate chain. */
 const longestChain = 10;
 
-/** @param clientCa PEM: the authorities of clients. @throws OperatingError `INVALID_OPTIONS` */
+/** @param clientCa PEM: the client CA bundle. @throws OperatingError `INVALID_OPTIONS` */
 export function frontProxies(settings: FrontProxySettings, clientCa: string | undefined): FrontProxies {
   const clientAuthorities = clientCa === undefined ? [] : certificatesOf(clientCa, 'client-ca-file');
   const proxyAuthorities = certificatesOf(settings.ca, 'requestheader-client-ca-file');
   const proxies = new WeakSet<TLSSocket>();
   return {
-    meet(socket) {
+    onConnection(socket) {
       const certificate = socket.authorized ? socket.getPeerX509Certificate() : undefined;
       if (!certificate) return;
       if (isSignedBy(proxyAuthorities, certificate) && isAllowed(socket, settings.allowedNames)) proxies.add(socket);
@@ -61,7 +64,10 @@ function certificatesOf(pem: string, flag: string): readonly X509Certificate[] {
   }
 }
 
-/** Whether one of the authorities signed it, itself or through certificates that the client sent along. TLS has checked all else. */
+/**
+ * True if the certificate chains to one of the CAs, directly or through the client's intermediates. TLS has checked the
+ * rest.
+ */
 function isSignedBy(authorities: readonly X509Certificate[], certificate: X509Certificate): boolean {
   let current: X509Certificate | undefined = certificate;
   for (let length = 0; current && length < longestChain; length++) {

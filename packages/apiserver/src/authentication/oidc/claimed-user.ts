@@ -1,4 +1,4 @@
-/** The user that the claims of an ID token describe. Messages are Kubernetes' own. */
+/** Maps the claims of an ID token to a user. Error messages match Kubernetes. */
 import type { JWTPayload } from 'jose';
 import { type User, authenticated } from '../../request/user.ts';
 import type { PlainClaims } from './settings.ts';
@@ -37,7 +37,7 @@ export function userName(
   return usernamePrefix + name;
 }
 
-/** One group may stand without a list around it. */
+/** A single group may be a string instead of a list. */
 export function groupsOf(
   claims: JWTPayload,
   { groupsClaim, groupsPrefix }: Pick<PlainClaims, 'groupsClaim' | 'groupsPrefix'>,
@@ -46,7 +46,7 @@ export function groupsOf(
   if (!(groupsClaim in claims)) {
     const elsewhere = claims['_claim_names'] as Readonly<Record<string, unknown>> | undefined;
     if (elsewhere?.[groupsClaim] === undefined) return [];
-    throw new Error(`oidc: could not expand distributed claims: ${JSON.stringify(groupsClaim)} is kept elsewhere`);
+    throw new Error(`oidc: could not expand distributed claims: ${JSON.stringify(groupsClaim)} is a distributed claim`);
   }
   const value = claims[groupsClaim];
   const problem = `oidc: parse groups claim ${JSON.stringify(groupsClaim)}`;

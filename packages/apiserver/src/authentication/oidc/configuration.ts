@@ -1,4 +1,4 @@
-/** The file of `--authentication-config`: an AuthenticationConfiguration with providers of tokens, and what is open to clients without any. */
+/** Reads `--authentication-config`: an AuthenticationConfiguration with JWT authenticators and anonymous access. */
 import { claimsScope, readUser, userScope } from '@flotilla/api';
 import { type Schema, boolean, list, optional, record, text } from '@flotilla/base/schema';
 import { type Program, type Value, readAny } from '@flotilla/cel';
@@ -11,7 +11,7 @@ import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.
 
 export interface AuthenticationFile {
   readonly oidc: readonly OidcSettings[];
-  /** Undefined: the flag decides. */
+  /** If undefined, `--anonymous-auth` decides. */
   readonly anonymous: { readonly enabled: boolean; readonly paths: readonly string[] | undefined } | undefined;
 }
 
@@ -73,9 +73,9 @@ const provider = record({
     [],
   ),
 });
-type ProviderWords = ReturnType<typeof provider>;
+type ProviderConfig = ReturnType<typeof provider>;
 
-/** A part of a user comes from a claim, or from an expression. */
+/** A user attribute comes from a claim or from an expression. */
 interface Mapping {
   readonly claim: string;
   readonly prefix: string | undefined;
@@ -101,26 +101,26 @@ const schema = record({
 /** @throws OperatingError `INVALID_OPTIONS` */
 export async function readAuthentication(file: string): Promise<AuthenticationFile> {
   const { jwt, anonymous } = await readConfiguration(file, schema);
-  const problems = jwt.flatMap((words, i) => problemsOf(words).map((problem) => `jwt[${i}].${problem}`));
+  const problems = jwt.flatMap((config, i) => problemsOf(config).map((problem) => `jwt[${i}].${problem}`));
   const issuers = jwt.map(({ issuer }) => issuer.url);
-  if (new Set(issuers).size < issuers.length) problems.push('jwt: each issuer can be there once');
+  if (new Set(issuers).size < issuers.length) problems.push('jwt: duplicate issuer');
   if (problems.length > 0) throw invalidConfiguration(file, problems.join('; '));
   const paths = anonymous?.conditions?.map(({ path }) => path);
   return {
-    oidc: jwt.map((words) => ({
-      issuer: words.issuer.url,
-      discoveryUrl: words.issuer.discoveryURL,
-      audiences: words.issuer.audiences,
-      ca: words.issuer.certificateAuthority || undefined,
+    oidc: jwt.map((config) => ({
+      issuer: config.issuer.url,
+      discoveryUrl: config.issuer.discoveryURL,
+      audiences: config.issuer.audiences,
+      ca: config.issuer.certificateAuthority || undefined,
       algorithms: signingAlgorithms,
-      userOf: (claims) => userOf(claims, words),
+      userOf: (claims) => userOf(claims, config),
     })),
     anonymous: anonymous && { enabled: anonymous.enabled, paths },
   };
 }
 
 /** Returns the problems that involve more than one field. */
-function problemsOf({ claimMappings, claimValidationRules }: ProviderWords): readonly string[] {
+function problemsOf({ claimMappings, claimValidationRules }: ProviderConfig): readonly string[] {
   const { username, groups, uid, extra } = claimMappings;
   const problems = Object.entries({ username, groups, uid }).flatMap(([name, mapping]) => {
     if (!mapping) return [];
@@ -145,11 +145,11 @@ function problemsOf({ claimMappings, claimValidationRules }: ProviderWords): rea
   return problems;
 }
 
-function userOf(payload: JWTPayload, words: ProviderWords): User {
-  const { username, groups, uid, extra } = words.claimMappings;
+function userOf(payload: JWTPayload, config: ProviderConfig): User {
+  const { username, groups, uid, extra } = config.claimMappings;
   const claims = readAny(payload);
   const ask = (program: Program | undefined): Value => (program ? evaluated(program, 'claims', claims) : null);
-  for (const { claim, requiredValue, expression: rule, message } of words.claimValidationRules) {
+  for (const { claim, requiredValue, expression: rule, message } of config.claimValidationRules) {
     if (rule) check(ask(rule), rule, message);
     else checkClaims(payload, { [claim]: requiredValue });
   }
@@ -170,7 +170,7 @@ function userOf(payload: JWTPayload, words: ProviderWords): User {
     ...(facts.length > 0 && { extra: Object.fromEntries(facts) }),
   });
   const seen = readUser({ username: name, uid: uidText ?? '', groups: own, extra: Object.fromEntries(facts) });
-  for (const { expression: rule, message } of words.userValidationRules) {
+  for (const { expression: rule, message } of config.userValidationRules) {
     if (rule) check(evaluated(rule, 'user', seen), rule, message);
   }
   return user;

@@ -1,4 +1,4 @@
-/** The flags of OpenID Connect. */
+/** The `--oidc-*` flags. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { JWTPayload } from 'jose';
 import type { FlagFiles } from '../../config/files.ts';
@@ -10,50 +10,50 @@ export const oidcOptionTable = {
   'oidc-issuer-url': {
     kind: 'string',
     placeholder: 'URL',
-    help: 'The OpenID provider whose ID tokens are accepted; https only',
+    help: 'URL of the OIDC issuer; must be https',
   },
-  'oidc-client-id': { kind: 'string', placeholder: 'NAME', help: 'The client that these tokens are made out to' },
+  'oidc-client-id': { kind: 'string', placeholder: 'NAME', help: 'Client ID that ID tokens must be issued for' },
   'oidc-ca-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: "Authorities that the provider's certificate is verified with; those of the system unless given",
+    help: "CA bundle that verifies the OIDC issuer (default: the system's roots)",
   },
   'oidc-username-claim': {
     kind: 'string',
     default: 'sub',
     placeholder: 'CLAIM',
-    help: 'The claim that names the user',
+    help: 'Claim to use as the user name',
   },
   'oidc-username-prefix': {
     kind: 'string',
     placeholder: 'TEXT',
-    help: 'Put before user names; - for none. Unless given: the issuer and #, but nothing before an email',
+    help: 'Prefix for user names; - for none (default: the issuer URL and #, or none for the email claim)',
   },
-  'oidc-groups-claim': { kind: 'string', placeholder: 'CLAIM', help: "The claim that lists the user's groups" },
-  'oidc-groups-prefix': { kind: 'string', placeholder: 'TEXT', help: 'Put before the names of groups' },
+  'oidc-groups-claim': { kind: 'string', placeholder: 'CLAIM', help: "Claim to use as the user's groups" },
+  'oidc-groups-prefix': { kind: 'string', placeholder: 'TEXT', help: 'Prefix for group names' },
   'oidc-signing-algs': {
     kind: 'list',
     default: ['RS256'],
     placeholder: 'NAME,…',
-    help: 'Algorithms that tokens may be signed with',
+    help: 'Allowed signing algorithms',
   },
   'oidc-required-claim': {
     kind: 'list',
     default: [],
     uses: 'whole',
     placeholder: 'KEY=VALUE',
-    help: 'A claim that tokens must have with this value; may be given several times',
+    help: 'Claim and value that ID tokens must have; may be repeated',
   },
 } as const satisfies OptionTable;
 
 type Flags = OptionValues<typeof oidcOptionTable>;
 
-/** Undefined: no flag asks for OpenID Connect. */
+/** Undefined if OIDC is not configured. */
 export async function oidcSettings(flags: Flags, files: FlagFiles): Promise<OidcSettings | undefined> {
   const { 'oidc-issuer-url': issuer = '', 'oidc-client-id': clientId = '' } = flags;
   const ca = await files.read('oidc-ca-file', flags['oidc-ca-file']);
   if (issuer === '' || clientId === '') {
-    if (isAsked(flags)) {
+    if (isConfigured(flags)) {
       files.problems.push(
         'oidc-issuer-url and oidc-client-id must be specified together when any oidc-* flags are set',
       );
@@ -79,8 +79,8 @@ export async function oidcSettings(flags: Flags, files: FlagFiles): Promise<Oidc
   return { issuer, audiences: [clientId], ca, algorithms: flags['oidc-signing-algs'], userOf };
 }
 
-/** Whether any flag was given, apart from those that say the default. */
-function isAsked(flags: Flags): boolean {
+/** True if any flag differs from its default. */
+function isConfigured(flags: Flags): boolean {
   return Object.entries(oidcOptionTable).some(([name, option]) => {
     const value = flags[name as keyof Flags];
     return value !== undefined && String(value) !== ('default' in option ? String(option.default) : undefined);

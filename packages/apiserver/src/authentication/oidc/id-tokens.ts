@@ -1,4 +1,4 @@
-/** The authenticator of ID tokens, which an OpenID provider signed. */
+/** Authenticates OIDC ID tokens. */
 import { type Clock, messageOf } from '@flotilla/base';
 import { type JWTPayload, type JWTVerifyOptions, decodeProtectedHeader, errors, jwtVerify } from 'jose';
 import { quotedList } from '../../authorization/rules.ts';
@@ -6,7 +6,7 @@ import { type TokenAuthenticator, claimedIssuer } from '../authenticator.ts';
 import { type KeySet, type Provider, openIdProvider } from './provider.ts';
 import type { OidcSettings } from './settings.ts';
 
-/** A token may be issued this many seconds ahead of this server's clock. */
+/** Allowed clock skew for a token issued in the future. */
 const leewaySeconds = 60;
 
 /** Google's tokens name their issuer in two ways. */
@@ -29,12 +29,12 @@ export function idTokens(settings: OidcSettings, clock: Clock): TokenAuthenticat
       if (exp * 1_000 < clock.wallMs()) throw new Error(expiredText(exp));
       return { type: 'known', user: settings.userOf(claims), audiences };
     } catch (error) {
-      return { type: 'refused', why: problemOf(error, token, settings) };
+      return { type: 'rejected', why: problemOf(error, token, settings) };
     }
   };
 }
 
-/** @throws Error, as long as the provider can't be asked. */
+/** @throws Error while the provider is unreachable. */
 async function firstKeys(provider: Provider): Promise<void> {
   try {
     await provider.readKeys();
@@ -43,7 +43,7 @@ async function firstKeys(provider: Provider): Promise<void> {
   }
 }
 
-/** The claims of a token that a key of the provider signed; the keys are read again before one is refused. */
+/** The claims of a token signed by one of the provider's keys. The keys are refetched before a token is rejected. */
 async function verifiedClaims(token: string, provider: Provider, options: JWTVerifyOptions): Promise<JWTPayload> {
   const { keys } = provider;
   try {
@@ -59,7 +59,7 @@ async function claimsBy(keys: KeySet, token: string, options: JWTVerifyOptions):
     return (await jwtVerify(token, keys, options)).payload;
   } catch (error) {
     if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
-    // A token that names no key may be signed by any of them.
+    // A token without a key ID may be signed by any of them.
     for await (const key of error) {
       try {
         return (await jwtVerify(token, key, options)).payload;

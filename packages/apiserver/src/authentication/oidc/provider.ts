@@ -1,4 +1,4 @@
-/** An OpenID provider: its keys are found by its discovery document, and read again when a token was signed by one that is not known. */
+/** An OIDC provider. Its JWKS is located by discovery, and refetched when a token is signed by an unknown key. */
 import { type JSONWebKeySet, createLocalJWKSet } from 'jose';
 import { askJson } from '../../egress/ask-json.ts';
 import type { OidcSettings } from './settings.ts';
@@ -6,9 +6,9 @@ import type { OidcSettings } from './settings.ts';
 export type KeySet = ReturnType<typeof createLocalJWKSet>;
 
 export interface Provider {
-  /** The keys as they were read last. Undefined: not yet. */
+  /** The most recently fetched keys; undefined before the first fetch. */
   readonly keys: KeySet | undefined;
-  /** Reads the keys; questions at the same time share the answer. @throws Error when the provider can't be asked. */
+  /** Fetches the keys; concurrent calls share one request. @throws Error if the provider is unreachable. */
   readKeys(): Promise<KeySet>;
 }
 
@@ -31,7 +31,7 @@ export function openIdProvider({
       const names = `expected ${JSON.stringify(issuer)} got ${JSON.stringify(named ?? '')}`;
       throw new Error(`oidc: issuer did not match the issuer returned by provider, ${names}`);
     }
-    if (typeof url !== 'string') throw new Error('oidc: the provider names no jwks_uri');
+    if (typeof url !== 'string') throw new Error('oidc: the discovery document has no jwks_uri');
     return url;
   };
   const read = async (): Promise<KeySet> => {

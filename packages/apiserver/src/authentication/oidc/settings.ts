@@ -1,30 +1,30 @@
-/** The settings of one OpenID provider: which of its ID tokens are accepted, and how their claims become a user. */
+/** Settings of one OIDC provider: which ID tokens are accepted, and how their claims map to a user. */
 import type { JWTPayload } from 'jose';
 import type { User } from '../../request/user.ts';
 
 export interface OidcSettings {
-  /** The provider's URL, as its tokens name it. */
+  /** The issuer URL, as in the `iss` claim. */
   readonly issuer: string;
-  /** The URL of the issuer's discovery document. Default: below the issuer. */
+  /** URL of the discovery document. Default: derived from the issuer URL. */
   readonly discoveryUrl?: string | undefined;
-  /** A token must be made out to one of these. */
+  /** A token must have one of these audiences. */
   readonly audiences: readonly string[];
-  /** PEM: the authorities that the provider's certificate is verified with. Undefined: those of the system. */
+  /** PEM: the CA bundle that verifies the provider. Default: the system's roots. */
   readonly ca?: string | undefined;
-  /** JOSE names of algorithms with a public key. */
+  /** JOSE names of asymmetric signing algorithms. */
   readonly algorithms: readonly string[];
   /** @throws Error that says what is wrong with the claims */
   userOf(claims: JWTPayload): User;
 }
 
-/** How flags say which claims name a user. */
+/** The claim mappings that flags can express. */
 export interface PlainClaims {
   readonly usernameClaim: string;
   readonly usernamePrefix: string;
-  /** Empty: tokens name no groups. */
+  /** Empty if tokens carry no groups. */
   readonly groupsClaim: string;
   readonly groupsPrefix: string;
-  /** The value that each of these claims must have. */
+  /** Required claims and their values. */
   readonly requiredClaims: Readonly<Record<string, string>>;
 }
 

@@ -1,4 +1,4 @@
-/** The authenticator of service accounts' tokens: those that a TokenRequest gave, and those that lie in Secrets. */
+/** Authenticates ServiceAccount tokens: bound tokens from a TokenRequest, and legacy tokens in Secrets. */
 import { type Clock, messageOf } from '@flotilla/base';
 import type { VerifyingKey } from '@flotilla/base/token-signing';
 import { type Kind, type Secret, secrets, serviceAccounts } from '@flotilla/api';
@@ -7,17 +7,17 @@ import type { KnownObjects } from '../../cache/known-objects.ts';
 import { type User, accountUser } from '../../request/user.ts';
 import { type TokenAuthenticator, type TokenQuestion, type TokenVerdict, claimedIssuer } from '../authenticator.ts';
 import { type AccountClaims, legacyIssuer, readLegacyClaims } from './claims.ts';
-import { type FindObject, decidingKinds, fallenClaim, fallenLegacyClaim } from './living-claims.ts';
+import { type FindObject, decidingKinds, invalidClaim, fallenLegacyClaim } from './claim-validation.ts';
 import { signedPayloads } from './signed-payload.ts';
 
 export interface AccountTokensOptions {
   readonly keys: readonly VerifyingKey[];
   readonly issuers: readonly string[];
-  /** The audiences of this API server, for which tokens in Secrets are valid. */
+  /** The audiences of this API server, for which legacy tokens are valid. */
   readonly audiences: readonly string[];
   readonly objects: KnownObjects;
   readonly clock: Clock;
-  /** Gets the Secret of a token at each use of that token. */
+  /** Called with the Secret of a legacy token on each use. */
   readonly noteUse: (secret: Secret) => void;
 }
 
@@ -45,13 +45,13 @@ export function accountTokens(options: AccountTokensOptions): TokenAuthenticator
     const audiences = signed.audiences.filter((audience) => question.audiences.includes(audience));
     if (audiences.length === 0) {
       const [own, asked] = [signed.audiences, question.audiences].map((list) => `[${list.map(quoted).join(' ')}]`);
-      return { type: 'refused', why: `token audiences ${own} is invalid for the target audiences ${asked}` };
+      return { type: 'rejected', why: `token audiences ${own} is invalid for the target audiences ${asked}` };
     }
     const known: TokenVerdict = { type: 'known', user: signed.user, audiences };
     if (signed.fallen(objects.find) === undefined) return known;
     return objects.renew(signed.kinds, question.signal).then(() => {
       const why = signed.fallen(objects.find);
-      return why === undefined ? known : { type: 'refused', why };
+      return why === undefined ? known : { type: 'rejected', why };
     });
   };
 
@@ -63,7 +63,7 @@ export function accountTokens(options: AccountTokensOptions): TokenAuthenticator
     if (issuer === undefined || !(issuer === legacyIssuer || issuers.includes(issuer))) return undefined;
     return payloads.verify(token).then(
       (verified) => judge(understand(verified, token), question),
-      (error: unknown): TokenVerdict => ({ type: 'refused', why: messageOf(error) }),
+      (error: unknown): TokenVerdict => ({ type: 'rejected', why: messageOf(error) }),
     );
   };
 }
@@ -78,14 +78,14 @@ function signedOf(payload: JWTPayload, token: string, { audiences, clock, noteUs
       fallen: (find) => (claims ? fallenLegacyClaim(claims, token, { find, noteUse }) : 'sub claim is invalid'),
     };
   }
-  // This server's key signed it, so it has the form that this server gives.
+  // It is signed with this server's key, so it has the form that this server issues.
   const claims = payload['kubernetes.io'] as AccountClaims;
   const aud = payload.aud ?? audiences;
   return {
     user: accountUser({ namespace: claims.namespace, name: claims.serviceaccount.name }, userDetails(payload, claims)),
     audiences: typeof aud === 'string' ? [aud] : aud,
     kinds: decidingKinds(claims),
-    fallen: (find) => fallenClaim(claims, find, clock.wallMs()),
+    fallen: (find) => invalidClaim(claims, find, clock.wallMs()),
   };
 }
 

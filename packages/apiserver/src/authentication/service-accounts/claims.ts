@@ -1,4 +1,4 @@
-/** The claims of a service account's token, in Kubernetes' own form. */
+/** The claims of a ServiceAccount token, in Kubernetes' format. */
 import type { KubeObject } from '@flotilla/api';
 import { type AccountName, accountUserName } from '../../request/user.ts';
 
@@ -7,7 +7,7 @@ export interface ObjectClaim {
   readonly uid: string;
 }
 
-/** Private claims of a token that was asked for with a TokenRequest. */
+/** Private claims of a bound token. */
 export interface AccountClaims {
   readonly namespace: string;
   readonly serviceaccount: ObjectClaim;
@@ -29,12 +29,12 @@ export interface TokenClaims {
   readonly 'kubernetes.io': AccountClaims;
 }
 
-/** The issuer of tokens that lie in Secrets and never expire. */
+/** The issuer of legacy tokens, which are stored in Secrets and never expire. */
 export const legacyIssuer = 'kubernetes/serviceaccount';
 
 const legacyPrefix = 'kubernetes.io/serviceaccount/';
 
-/** Claims of a token that lies in a Secret. */
+/** Claims of a legacy token. */
 export interface LegacyClaims extends AccountName {
   readonly uid: string;
   readonly secret: string;

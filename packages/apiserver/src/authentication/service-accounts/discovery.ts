@@ -1,4 +1,4 @@
-/** OpenID discovery: how others verify the tokens of this cluster's service accounts. */
+/** OIDC discovery for ServiceAccount tokens, so that external parties can verify them. */
 import type { VerifyingKey } from '@flotilla/base/token-signing';
 import { type Answer, type Exchange, jsonAnswer } from '../../http/exchange.ts';
 
@@ -8,17 +8,17 @@ const headers = { 'cache-control': 'public, max-age=3600' };
 
 export interface DiscoveryOptions {
   readonly issuer: string;
-  /** The URL of the public keys. Default: that of this server. */
+  /** The JWKS URL. Default: this server's. */
   readonly jwksUri: string | undefined;
   /** `host:port` of this server. */
   readonly address: () => string;
   readonly keys: readonly VerifyingKey[];
 }
 
-/** Answers a request for one of the two documents; undefined for any other path. */
+/** Serves the discovery document and the JWKS; undefined for any other path. */
 export function accountDiscovery(options: DiscoveryOptions): (exchange: Exchange) => Answer | undefined {
   const { issuer, jwksUri, address } = options;
-  // Both documents are for OpenID's clients, which take no other issuers.
+  // Both documents are for OIDC clients, which accept no other issuers.
   if (!issuer.startsWith('https://') || /[?#]/.test(issuer)) return () => undefined;
   const keys = options.keys.map(({ id, algorithm, key }) => ({
     use: 'sig',

@@ -1,4 +1,4 @@
-/** The flags of service accounts' tokens. */
+/** The `--service-account-*` flags. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
 import type { FlagFiles } from '../../config/files.ts';
 import type { ServiceAccountSettings } from './settings.ts';
@@ -9,41 +9,41 @@ export const serviceAccountOptionTable = {
     default: [],
     uses: 'all',
     placeholder: 'URL,…',
-    help: 'The issuer of service account tokens; of several, the first one issues, and tokens of the others are still accepted',
+    help: 'Issuer of ServiceAccount tokens; if repeated, the first issues tokens and all are accepted',
   },
   'service-account-signing-key-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'The private key that signs them',
+    help: 'Private key that signs ServiceAccount tokens',
   },
   'service-account-key-file': {
     kind: 'list',
     default: [],
     uses: 'all',
     placeholder: 'FILE,…',
-    help: 'The keys that they are verified with, public or private; the signing key unless given',
+    help: 'Public or private keys that verify ServiceAccount tokens (default: the signing key)',
   },
   'service-account-jwks-uri': {
     kind: 'string',
     placeholder: 'URL',
-    help: 'Where others find the public keys; this server unless given',
+    help: 'JWKS URL to publish in the discovery document (default: this server)',
   },
   'service-account-max-token-expiration': {
     kind: 'string',
     placeholder: 'DURATION',
     check: durationProblem,
-    help: 'How long a token may live, at most',
+    help: 'Maximum lifetime of a ServiceAccount token',
   },
   'service-account-extend-token-expiration': {
     kind: 'boolean',
     default: true,
-    help: 'Whether the tokens that are mounted into pods are taken for a year, for programs that never read them again',
+    help: 'Extend projected tokens to one year, for programs that never reload them',
   },
 } as const satisfies OptionTable;
 
 type Flags = OptionValues<typeof serviceAccountOptionTable>;
 
-/** Undefined without an issuer: there are no tokens of service accounts then. */
+/** Undefined without an issuer, which disables ServiceAccount tokens. */
 export async function serviceAccountSettings(
   flags: Flags,
   files: FlagFiles,
@@ -51,7 +51,7 @@ export async function serviceAccountSettings(
   const [issuer, ...earlier] = flags['service-account-issuer'];
   const signingKey = await files.read('service-account-signing-key-file', flags['service-account-signing-key-file']);
   if ((issuer === undefined) !== (signingKey === undefined)) {
-    files.problems.push('--service-account-issuer and --service-account-signing-key-file go together');
+    files.problems.push('--service-account-issuer and --service-account-signing-key-file must be specified together');
   }
   if (issuer === undefined || signingKey === undefined) return undefined;
   const keyFiles = flags['service-account-key-file'].map((path) => files.read('service-account-key-file', path));

@@ -1,10 +1,10 @@
-/** Makes tokens of service accounts. */
+/** Issues ServiceAccount tokens. */
 import type { KubeObject } from '@flotilla/api';
 import type { SigningKey } from '@flotilla/base/token-signing';
 import { accountUserName } from '../../request/user.ts';
 import { type AccountClaims, type TokenClaims, claimOf } from './claims.ts';
 
-/** One year: the life of the tokens of pods, whatever life the kubelet requested. */
+/** One year: the extended lifetime of projected tokens, whatever the kubelet requested. */
 const extendedSeconds = 365 * 24 * 60 * 60;
 
 export interface TokenOrder {
@@ -13,7 +13,7 @@ export interface TokenOrder {
   /** The objects that the token is bound to: it is valid only while they exist. */
   readonly bound: Pick<AccountClaims, 'pod' | 'node' | 'secret'>;
   readonly lifeSeconds: number;
-  /** Whether the token is valid for a year. A claim then says when its client should have requested a new one. */
+  /** True if the expiration is extended to a year. The `warnafter` claim then has the requested one. */
   readonly isExtended: boolean;
   /** Identifies the token in audit logs. */
   readonly id: string;

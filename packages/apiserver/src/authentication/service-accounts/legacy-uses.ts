@@ -1,6 +1,6 @@
 /**
- * Notes the day of each use of a token in a label of the token's Secret, so that a controller can delete tokens that
- * nobody uses. A request only leaves a note in memory: it never waits for the write, and never fails with it.
+ * Tracks the last-used date of legacy tokens in a label on their Secrets, so that a controller can clean up unused
+ * ones. A request only records the use in memory: it never waits for the write, and never fails with it.
  */
 import { type Kind, type Secret, dayOf, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
 import { type Clock, createBoundedMap, messageOf, sleep } from '@flotilla/base';
@@ -10,12 +10,15 @@ import { type Data, type Keeping, keepSystemConfigMap } from '../../registry/sys
 const dayMs = 86_400_000;
 /** A Secret that still lacks today's label is tried again at a later use, but no sooner than this. */
 const retryMs = 60_000;
-/** The most Secrets that wait for their label. A use beyond that is dropped; the token's next use is noted. */
+/** Maximum number of Secrets waiting for their label. Further uses are dropped; the token's next use is recorded. */
 const waitingMax = 4096;
 
 export interface LegacyUses {
   note(secret: Secret): void;
-  /** Writes the labels, and keeps the ConfigMap that says since when uses are noted. Runs until the context's signal is aborted. */
+  /**
+   * Writes the labels, and maintains the ConfigMap with the date when tracking began. Runs until the context's signal
+   * is aborted.
+   */
   run(keeping: Keeping): Promise<void>;
 }
 
@@ -75,6 +78,6 @@ async function writeLabel({ secret, day }: Use, { registry, context, logger }: K
     await registry.write(patchOf({ kind: secrets as unknown as Kind, namespace, name }, patch), context);
   } catch (error) {
     if (context.signal.aborted) return;
-    logger.warn('the use of a token could not be noted in its Secret', { namespace, name, error: messageOf(error) });
+    logger.warn('failed to record the last use of a legacy token', { namespace, name, error: messageOf(error) });
   }
 }

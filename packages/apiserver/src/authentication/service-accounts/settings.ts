@@ -1,4 +1,4 @@
-/** The settings of an API server for the tokens of service accounts. */
+/** Settings for ServiceAccount tokens. */
 import { OperatingError, messageOf } from '@flotilla/base';
 import { type SigningKey, type VerifyingKey, readSigningKey, readVerifyingKeys } from '@flotilla/base/token-signing';
 
@@ -9,11 +9,13 @@ export interface ServiceAccountSettings {
   readonly keys: readonly string[];
   /** A private key as PEM. */
   readonly signingKey: string;
-  /** The URL at which others find the public keys. Default: that of this server. */
+  /** The public JWKS URL. Default: this server's. */
   readonly jwksUri?: string | undefined;
-  /** The longest life of a token, seconds. Default: no limit. */
+  /** Maximum token lifetime. Default: no limit. */
   readonly maxExpirationSeconds?: number | undefined;
-  /** Whether tokens in pods are valid for a year, so that programs which read their token only once keep working. Default: true. */
+  /**
+   * Whether projected tokens are valid for a year, so that programs that never reload them keep working. Default: true.
+   */
   readonly extendExpiration?: boolean;
 }
 

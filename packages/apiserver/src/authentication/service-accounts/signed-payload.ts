@@ -1,10 +1,10 @@
-/** The claims of a token with a valid signature. They are cached, so that the next request of a client needs no check of the signature. */
+/** Verifies a token's signature. The claims are cached, so that a client's next request skips the verification. */
 import { createHash } from 'node:crypto';
 import { type Clock, createBoundedMap, messageOf } from '@flotilla/base';
 import type { VerifyingKey } from '@flotilla/base/token-signing';
 import { type JWTPayload, decodeProtectedHeader, errors, jwtVerify } from 'jose';
 
-/** The allowed difference between clocks, seconds. */
+/** Allowed clock skew, in seconds. */
 const leewaySeconds = 60;
 const rememberedMax = 10_000;
 

@@ -1,4 +1,4 @@
-/** The flags of the webhook that knows tokens. */
+/** The `--authentication-token-webhook-*` flags. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
 import { webhookSettings } from '../../egress/review-webhook.ts';
 import type { TokenWebhookSettings } from './reviewed-tokens.ts';
@@ -7,24 +7,24 @@ export const tokenWebhookOptionTable = {
   'authentication-token-webhook-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'A server that is asked whose a token is, as a kubeconfig; none unless given',
+    help: 'Kubeconfig of the token authentication webhook',
   },
   'authentication-token-webhook-version': {
     kind: 'string',
     default: 'v1beta1',
     placeholder: 'VERSION',
-    help: 'The version of the TokenReview that it is sent: v1 or v1beta1',
+    help: 'API version of the TokenReview sent to the webhook: v1 or v1beta1',
   },
   'authentication-token-webhook-cache-ttl': {
     kind: 'string',
     default: '2m',
     placeholder: 'DURATION',
     check: durationProblem,
-    help: 'How long its answers stay good',
+    help: 'How long to cache responses from the webhook',
   },
 } as const satisfies OptionTable;
 
-/** Undefined: there is no such webhook. */
+/** Undefined if no webhook is configured. */
 export async function tokenWebhookSettings(
   flags: OptionValues<typeof tokenWebhookOptionTable>,
   problems: string[],

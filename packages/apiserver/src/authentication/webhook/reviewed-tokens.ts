@@ -1,4 +1,4 @@
-/** The authenticator of tokens that a webhook knows. */
+/** Webhook token authentication. */
 import { createHash } from 'node:crypto';
 import type { UserInfo } from '@flotilla/api';
 import { createTtlCache } from '@flotilla/base';
@@ -7,7 +7,7 @@ import { authenticated } from '../../request/user.ts';
 import type { TokenAuthenticator, TokenVerdict } from '../authenticator.ts';
 
 export interface TokenWebhookSettings extends ReviewWebhookSettings {
-  /** How long an answer stays good, milliseconds. */
+  /** How long a response is cached. */
   readonly cacheTtlMs: number;
 }
 
@@ -20,7 +20,7 @@ interface Status {
 
 const rememberedMax = 10_000;
 
-/** @param ownAudiences those of this API server: a webhook that says nothing of audiences means them */
+/** @param ownAudiences this API server's; assumed if the webhook's response has none. */
 export function reviewedTokens(
   settings: TokenWebhookSettings,
   ownAudiences: readonly string[],
@@ -49,7 +49,7 @@ function verdictOf(
   const meant = named.length > 0 ? named : ownAudiences;
   const audiences = asked.filter((audience) => meant.includes(audience));
   if (asked.length > 0 && audiences.length === 0) return undefined;
-  if (status.authenticated !== true) return error === '' ? undefined : { type: 'refused', why: error };
+  if (status.authenticated !== true) return error === '' ? undefined : { type: 'rejected', why: error };
   const { username = '', uid = '', groups = [], extra } = user;
   const more = { ...(uid !== '' && { uid }), ...(extra && { extra }) };
   return { type: 'known', user: authenticated(username, groups, more), audiences };

@@ -1,4 +1,4 @@
-/** The standard bindings: the users, groups and accounts that have the standard roles. */
+/** The default RoleBindings and ClusterRoleBindings. */
 import type { rbacV1 } from '@flotilla/api';
 import { controllerRoles } from './controller-roles.ts';
 
@@ -26,13 +26,14 @@ export const clusterBindings: readonly BindingRow[] = [
   { name: 'system:kube-dns', subjects: [account('kube-dns')] },
   { name: 'system:kube-scheduler', subjects: [scheduler] },
   { name: 'system:monitoring', subjects: [group('system:monitoring')] },
-  // Kubelets have their rights from the mode `Node`.
+  // Kubelets get their permissions from the Node authorizer.
   { name: 'system:node', subjects: [] },
   { name: 'system:node-proxier', subjects: [user('system:kube-proxy')] },
   { name: 'system:public-info-viewer', subjects: [group('system:authenticated'), group('system:unauthenticated')] },
   { name: 'system:service-account-issuer-discovery', subjects: [group('system:serviceaccounts')] },
   { name: 'system:volume-scheduler', subjects: [scheduler] },
-  // Kubernetes binds each role to a controller's own account. Our controllers run under one name, since all their writes carry one fence.
+  // Kubernetes binds each role to a controller's own ServiceAccount. Our controllers share one identity, since all
+  // their writes carry one fence.
   ...controllerRoles.map(({ name }) => ({ name: controllerPrefix + name, subjects: [account(name), manager] })),
   { name: 'flotilla:kube-scheduler', subjects: [scheduler] },
   { name: 'flotilla:kube-controller-manager', subjects: [manager] },
@@ -46,7 +47,7 @@ export const clusterBindings: readonly BindingRow[] = [
   { name: 'flotilla:kube-proxy', subjects: [user('system:kube-proxy')] },
 ];
 
-/** The bindings within a namespace; `name` is `namespace/name`. */
+/** RoleBindings; `name` is `namespace/name`. */
 export const namespaceBindings: readonly BindingRow[] = [
   { name: 'kube-public/system:controller:bootstrap-signer', subjects: [account('bootstrap-signer')] },
   {

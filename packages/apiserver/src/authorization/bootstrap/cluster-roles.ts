@@ -1,7 +1,7 @@
-/** Roles that Kubernetes 1.36 makes in every cluster: those of people, and of the cluster's components. `role-table.ts` explains the form. */
+/** The default roles of Kubernetes 1.36, for users and for components. `role-table.ts` explains the format. */
 import { roleTable } from './role-table.ts';
 
-/** Cluster roles. */
+/** ClusterRoles. */
 export const clusterRoles = roleTable(`
 admin
 cluster-admin
@@ -177,7 +177,7 @@ system:volume-scheduler
 view -> edit
 `);
 
-/** Roles in a namespace of the system, as `namespace/name`. */
+/** Roles in system namespaces, as `namespace/name`. */
 export const namespaceRoles = roleTable(`
 kube-public/system:controller:bootstrap-signer
   read core configmaps
@@ -200,7 +200,7 @@ kube-system/system:controller:token-cleaner
   create,patch,update core,events.k8s.io events
 `);
 
-/** The roles beyond those of Kubernetes: for the elections of `flotilla.v1`, cluster DNS, network policies and the dashboard's files. */
+/** Flotilla's own roles: for `flotilla.v1` elections, cluster DNS, NetworkPolicies and the dashboard's files. */
 export const ownRoles = roleTable(`
 flotilla:kube-scheduler
   get,lease /flotilla/elections

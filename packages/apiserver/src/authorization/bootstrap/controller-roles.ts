@@ -1,4 +1,4 @@
-/** The cluster roles that Kubernetes 1.36 gives its controllers, each in the name `system:controller:…`. */
+/** The `system:controller:…` ClusterRoles of Kubernetes 1.36. */
 import { roleTable } from './role-table.ts';
 
 /** The name of each role is that of the controller, without the prefix. */

@@ -14,13 +14,13 @@ import type { rbacV1 } from '@flotilla/api';
 export interface RoleRow {
   readonly name: string;
   readonly rules: readonly rbacV1.PolicyRule[];
-  /** The role that gathers these rules, if any. */
+  /** The role that these rules aggregate to, if any. */
   readonly gatheredBy: string | undefined;
 }
 
 const read = ['get', 'list', 'watch'];
 const write = ['create', 'delete', 'deletecollection', 'patch', 'update'];
-const words: Readonly<Record<string, readonly string[]>> = { read, write, all: [...read, ...write] };
+const verbAliases: Readonly<Record<string, readonly string[]>> = { read, write, all: [...read, ...write] };
 
 export function roleTable(text: string): readonly RoleRow[] {
   const rows: RoleRow[] = [];
@@ -39,7 +39,7 @@ export function roleTable(text: string): readonly RoleRow[] {
 
 function ruleOf(line: string): rbacV1.PolicyRule {
   const [verbs = [], second = [], resources, resourceNames] = line.split(' ').map((cell) => cell.split(','));
-  const spelt = verbs.flatMap((verb) => words[verb] ?? [verb]);
+  const spelt = verbs.flatMap((verb) => verbAliases[verb] ?? [verb]);
   if (!resources) return { verbs: spelt, nonResourceURLs: second };
   return {
     verbs: spelt,

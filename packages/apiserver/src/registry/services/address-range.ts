@@ -50,5 +50,8 @@ export function addressRanges(cidrs: string): readonly AddressRange[] {
     throw new OperatingError('INVALID_ADDRESS_RANGE', message);
   });
   if (new Set(ranges.map(({ family }) => family)).size === ranges.length) return ranges;
-  throw new OperatingError('INVALID_ADDRESS_RANGE', `"${cidrs}" has two ranges of one family: name one of each`);
+  throw new OperatingError(
+    'INVALID_ADDRESS_RANGE',
+    `"${cidrs}" has two ranges of the same IP family; specify at most one of each`,
+  );
 }

@@ -16,9 +16,9 @@ import {
 import { type Clock, type IpFamily, type Randomness, ipFamilyOf } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { encodeStored } from '../../cache/version.ts';
-import type { Plan } from '../behaviour.ts';
+import type { Plan } from '../behavior.ts';
 import type { AddressRange } from './address-range.ts';
-import type { Allotment } from './allocator.ts';
+import type { Allocator } from './allocator.ts';
 import { withFamilies } from './families.ts';
 import { type ServiceRange, serviceRanges } from './ranges.ts';
 import { reservations } from './reservations.ts';
@@ -37,7 +37,7 @@ export interface AddressesOptions {
   readonly randomness: Randomness;
 }
 
-export function serviceAddresses({ client, ownRanges, prepared, clock, randomness }: AddressesOptions): Allotment {
+export function serviceAddresses({ client, ownRanges, prepared, clock, randomness }: AddressesOptions): Allocator {
   const addresses = reservations({ client, prefix: ipAddresses.resource.storagePrefix, randomness });
   const readRanges = async (signal: AbortSignal): Promise<readonly ServiceRange[]> => {
     await prepared;
@@ -45,7 +45,7 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
   };
 
   return {
-    async allot(asked, old, signal) {
+    async allocate(asked, old, signal) {
       const had = old ? addressesOf(old) : [];
       if (asked.spec.type === 'ExternalName') return planOf(withAddresses(asked, undefined), had, []);
       const ranges = ownRanges.length > 0 ? ownRanges : await readRanges(signal);
@@ -96,7 +96,7 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
       taken: () =>
         wanted === ''
           ? 'retry'
-          : refused(service, wanted, `failed to allocate IP ${wanted}: provided IP is already allocated`),
+          : rejection(service, wanted, `failed to allocate IP ${wanted}: provided IP is already allocated`),
     });
     return { address: chosen.address, guards: [chosen.range.guard, guard], operations: [operation] };
   }
@@ -141,7 +141,7 @@ function choose(service: Service, address: string, ranges: readonly ServiceRange
   if (range) return { address, range };
   const valid = ranges.map(({ cidr }) => cidr).join(', ');
   const detail = `failed to allocate IP ${address}: the provided IP is not in the valid range. The range of valid IPs is ${valid}`;
-  throw refused(service, address, detail);
+  throw rejection(service, address, detail);
 }
 
 /** The addresses that a service has for itself, one of each of its families. */
@@ -174,7 +174,7 @@ export function ipAddressOf({ metadata }: Service, { address, nowMs, randomness 
   };
 }
 
-function refused(service: Service, address: string, detail: string): Error {
+function rejection(service: Service, address: string, detail: string): Error {
   return invalidObject(services, service.metadata.name, [invalidField('spec.clusterIPs', [address], detail)]);
 }
 

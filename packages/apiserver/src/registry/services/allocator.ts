@@ -1,9 +1,9 @@
-/** All that an API server does for the addresses and node ports of services. */
+/** Allocates cluster IPs and node ports to Services. */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
 import type { KubeObject, Service } from '@flotilla/api';
 import type { StoreWatch } from '../../cache/store-watch.ts';
-import { type Behaviour, type Plan, plainBehaviour } from '../behaviour.ts';
+import { type Behavior, type Plan, plainBehavior } from '../behavior.ts';
 import type { Registry } from '../registry.ts';
 import type { WriteContext } from '../request.ts';
 import type { AddressRange } from './address-range.ts';
@@ -13,10 +13,10 @@ import { portRange, serviceNodePorts } from './node-ports.ts';
 import { moveServicesIntoRanges, nodePortsPrefix } from './repair.ts';
 import { reservations } from './reservations.ts';
 
-export interface ServiceAllotmentOptions {
+export interface ServiceAllocatorOptions {
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
-  /** One of each family. None when the server has none: then services get addresses of the ServiceCIDRs that others made. */
+  /** At most one per IP family. If empty, Services get addresses from ServiceCIDRs that others created. */
   readonly ownRanges: readonly AddressRange[];
   /** E.g. `30000-32767`. */
   readonly nodePortRange: string;
@@ -25,23 +25,23 @@ export interface ServiceAllotmentOptions {
   readonly logger: Logger;
 }
 
-export interface ServiceAllotment {
-  readonly behaviour: Behaviour;
-  /** To be done before the server serves. */
+export interface ServiceAllocator {
+  readonly behavior: Behavior;
+  /** Must finish before the server is ready. */
   prepare(registry: Registry, context: WriteContext): Promise<void>;
   /** Runs until the context's signal is aborted. */
   keep(registry: Registry, context: WriteContext): Promise<void>;
 }
 
 /** @throws OperatingError `INVALID_PORT_RANGE` */
-export function serviceAllotment(options: ServiceAllotmentOptions): ServiceAllotment {
+export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAllocator {
   const { client, ownRanges, nodePortRange, randomness } = options;
   const ports = reservations({ client, prefix: nodePortsPrefix, randomness });
   let settle = (): void => undefined;
   const prepared = new Promise<void>((resolve) => (settle = resolve));
   if (ownRanges.length === 0) settle();
   return {
-    behaviour: serviceBehaviour([
+    behavior: serviceBehavior([
       serviceAddresses({ ...options, prepared }),
       serviceNodePorts(portRange(nodePortRange), ports),
     ]),
@@ -55,23 +55,23 @@ export function serviceAllotment(options: ServiceAllotmentOptions): ServiceAllot
   };
 }
 
-/** Allocates one kind of thing to services. */
-export interface Allotment {
-  allot(service: Service, old: Service | undefined, signal: AbortSignal): Promise<Plan>;
+/** Allocates one type of resource to Services. */
+export interface Allocator {
+  allocate(service: Service, old: Service | undefined, signal: AbortSignal): Promise<Plan>;
   release(service: Service): readonly Operation[];
 }
 
 /**
- * Allocates addresses in the cluster and ports of the nodes to services. The write that needs an address or a port also takes it, and the
- * write that ends the need (deletion, or a change of the type) gives it back.
+ * A cluster IP or node port is allocated in the transaction that needs it, and released in the one that deletes the
+ * Service or changes its type.
  */
-function serviceBehaviour(allotments: readonly Allotment[]): Behaviour {
+function serviceBehavior(allocators: readonly Allocator[]): Behavior {
   return {
-    ...plainBehaviour,
+    ...plainBehavior,
     async plan(object, old, signal) {
       let plan: Plan = { object, guards: [], operations: [] };
-      for (const one of allotments) {
-        const next = await one.allot(plan.object as Service, old as Service | undefined, signal);
+      for (const one of allocators) {
+        const next = await one.allocate(plan.object as Service, old as Service | undefined, signal);
         plan = {
           object: next.object,
           guards: [...plan.guards, ...next.guards],
@@ -80,6 +80,6 @@ function serviceBehaviour(allotments: readonly Allotment[]): Behaviour {
       }
       return plan;
     },
-    release: (object: KubeObject) => allotments.flatMap((one) => one.release(object as Service)),
+    release: (object: KubeObject) => allocators.flatMap((one) => one.release(object as Service)),
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Completes the IP families of a service from its policy, families and addresses, or refuses them with Kubernetes'
+ * Completes the IP families of a service from its policy, families and addresses, or rejects them with Kubernetes'
  * message. A service becomes dual-stack, or single-stack again, only when its policy asks for it, never because the
  * cluster changed.
  */
@@ -73,7 +73,7 @@ function familiesOf(clusterIPs: readonly string[], ipFamilies: readonly string[]
 
 type FamilyFields = Required<{ readonly [Field in keyof Lists | 'ipFamilyPolicy']: NonNullable<ServiceSpec[Field]> }>;
 
-const fieldsInWords = [
+const fieldLabels = [
   ['clusterIPs', 'cluster IP', 'cluster IPs'],
   ['ipFamilies', 'IP family', 'IP families'],
 ] as const;
@@ -81,16 +81,16 @@ const fieldsInWords = [
 /** The policy and the number of addresses and families contradict each other. */
 function countErrors(spec: FamilyFields, old: ServiceSpec | undefined): readonly FieldError[] {
   const { ipFamilyPolicy } = spec;
-  const refuse = (detail: string): FieldError => invalidField('spec.ipFamilyPolicy', ipFamilyPolicy, detail);
-  return fieldsInWords.flatMap(([field, one, many]) => {
+  const reject = (detail: string): FieldError => invalidField('spec.ipFamilyPolicy', ipFamilyPolicy, detail);
+  return fieldLabels.flatMap(([field, one, many]) => {
     const [now, before] = [spec[field], old?.[field] ?? []];
     if (ipFamilyPolicy === singleStack) {
       return now.length === 2
-        ? [refuse(`must be 'RequireDualStack' or 'PreferDualStack' when multiple ${many} are specified`)]
+        ? [reject(`must be 'RequireDualStack' or 'PreferDualStack' when multiple ${many} are specified`)]
         : [];
     }
     const isReduced = now.length > 0 && now.length < before.length && now[0] === before[0];
-    return isReduced ? [refuse(`must be 'SingleStack' to release the secondary ${one}`)] : [];
+    return isReduced ? [reject(`must be 'SingleStack' to release the secondary ${one}`)] : [];
   });
 }
 

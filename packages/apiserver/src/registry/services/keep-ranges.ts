@@ -19,7 +19,7 @@ import { creationOf, patchOf } from '../own-writes.ts';
 import type { AddressRange } from './address-range.ts';
 import { isServed } from './addresses.ts';
 import { usableRanges } from './ranges.ts';
-import { type RepairOptions, repairAllotments } from './repair.ts';
+import { type RepairOptions, repairAllocations } from './repair.ts';
 
 const ownName = 'kubernetes';
 const finalizer = 'networking.k8s.io/service-cidr-finalizer';
@@ -82,10 +82,10 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
       isWaiting = await settleRanges(options);
       if (clock.monotonicMs() - repairedMs >= repairEveryMs) {
         repairedMs = clock.monotonicMs();
-        await repairAllotments(options);
+        await repairAllocations(options);
       }
     } catch (error) {
-      if (!signal.aborted) logger.warn('the addresses of services could not be checked', { error: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to repair Service IP allocations', { error: messageOf(error) });
       pauseMs = retryMs;
     }
     await sleep(clock, pauseMs, AbortSignal.any([signal, changed.signal]));

@@ -14,7 +14,7 @@ import {
   services,
 } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { Allotment } from './allocator.ts';
+import type { Allocator } from './allocator.ts';
 import type { Candidates, Reservations } from './reservations.ts';
 
 export interface PortRange extends Candidates {
@@ -26,7 +26,7 @@ export interface PortRange extends Candidates {
 export function portRange(text: string): PortRange {
   const [, first = 0, last = 0] = (/^(\d{1,5})-(\d{1,5})$/.exec(text) ?? []).map(Number);
   if (first < 1 || last > 65_535 || last < first) {
-    throw new OperatingError('INVALID_PORT_RANGE', `"${text}" is no range of ports such as 30000-32767`);
+    throw new OperatingError('INVALID_PORT_RANGE', `"${text}" is not a port range such as 30000-32767`);
   }
   const size = last - first + 1;
   return {
@@ -39,14 +39,14 @@ export function portRange(text: string): PortRange {
 }
 
 /** Makes the error for a port number that the service can't have. Node ports and health check ports have different errors. */
-type Refuse = (port: number, problem: string) => Error;
+type Reject = (port: number, problem: string) => Error;
 
-export function serviceNodePorts(range: PortRange, reserved: Reservations): Allotment {
+export function serviceNodePorts(range: PortRange, reserved: Reservations): Allocator {
   return {
-    async allot(service, old, signal) {
+    async allocate(service, old, signal) {
       const had = new Set(old ? portsOf(old) : []);
       /** New port number → the function for its error; undefined for a number that this server has drawn. */
-      const taken = new Map<number, Refuse | undefined>();
+      const taken = new Map<number, Reject | undefined>();
       const draw = async (what: string): Promise<number> => {
         const except = new Set([...had, ...taken.keys()].map(String));
         const drawn = await reserved.draw(range, { except, signal });
@@ -54,22 +54,22 @@ export function serviceNodePorts(range: PortRange, reserved: Reservations): Allo
         taken.set(Number(drawn), undefined);
         return Number(drawn);
       };
-      const request = (port: number, refuse: Refuse): number => {
+      const request = (port: number, reject: Reject): number => {
         if (had.has(port) || taken.has(port)) return port;
         if (!range.contains(port)) {
-          throw refuse(port, `provided port is not in the valid range. The range of valid ports is ${range.text}`);
+          throw reject(port, `provided port is not in the valid range. The range of valid ports is ${range.text}`);
         }
-        taken.set(port, refuse);
+        taken.set(port, reject);
         return port;
       };
       const spec = await completed(service, { draw, request });
       const object = { ...service, spec };
       const wanted = new Set(portsOf(object));
       const { namespace = '', name, uid = '' } = service.metadata;
-      const claims = [...taken].map(([port, refuse]) =>
+      const claims = [...taken].map(([port, reject]) =>
         reserved.take(String(port), {
           value: `${namespace}/${name}/${uid}`,
-          taken: () => refuse?.(port, 'provided port is already allocated') ?? 'retry',
+          taken: () => reject?.(port, 'provided port is already allocated') ?? 'retry',
         }),
       );
       return {
@@ -95,15 +95,15 @@ export function portsOf({ spec }: Service): readonly number[] {
 
 interface PortSource {
   draw(what: string): Promise<number>;
-  request(port: number, refuse: Refuse): number;
+  request(port: number, reject: Reject): number;
 }
 
 async function completed({ metadata, spec }: Service, { draw, request }: PortSource): Promise<ServiceSpec> {
   const { ports = [], allocateLoadBalancerNodePorts = true, healthCheckNodePort = 0 } = spec;
   if (!hasNodePorts(spec)) return spec;
   const isDrawn = spec.type === 'NodePort' || allocateLoadBalancerNodePorts;
-  const refusePort =
-    (index: number): Refuse =>
+  const rejectPort =
+    (index: number): Reject =>
     (port, problem) =>
       invalidObject(services, metadata.name, [invalidField(`spec.ports[${index}].nodePort`, port, problem)]);
   const served: ServicePort[] = [];
@@ -111,15 +111,17 @@ async function completed({ metadata, spec }: Service, { draw, request }: PortSou
     // The same port of another protocol shares the number.
     const shared = [...served, ...ports].find((other) => other.port === port.port && other.nodePort)?.nodePort;
     const wanted = port.nodePort || (isDrawn ? shared : 0);
-    if (wanted) served.push({ ...port, nodePort: request(wanted, refusePort(index)) });
+    if (wanted) served.push({ ...port, nodePort: request(wanted, rejectPort(index)) });
     else served.push(isDrawn ? { ...port, nodePort: await draw('nodePort') } : port);
   }
   if (!hasHealthCheck(spec)) return { ...spec, ports: served };
-  const refuseCheck: Refuse = (port, problem) =>
+  const rejectHealthCheckPort: Reject = (port, problem) =>
     internalError(`failed to allocate requested HealthCheck NodePort ${port}: ${problem}`);
   if (served.some(({ nodePort }) => healthCheckNodePort !== 0 && nodePort === healthCheckNodePort)) {
-    throw refuseCheck(healthCheckNodePort, 'provided port is already allocated');
+    throw rejectHealthCheckPort(healthCheckNodePort, 'provided port is already allocated');
   }
-  const health = healthCheckNodePort ? request(healthCheckNodePort, refuseCheck) : await draw('HealthCheck NodePort');
+  const health = healthCheckNodePort
+    ? request(healthCheckNodePort, rejectHealthCheckPort)
+    : await draw('HealthCheck NodePort');
   return { ...spec, ports: served, healthCheckNodePort: health };
 }

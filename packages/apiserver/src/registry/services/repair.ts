@@ -43,7 +43,7 @@ export async function moveServicesIntoRanges({ registry, client, context }: Repa
   }
 }
 
-export async function repairAllotments(options: RepairOptions): Promise<void> {
+export async function repairAllocations(options: RepairOptions): Promise<void> {
   const { client, context } = options;
   const { signal } = context;
   const addressPrefix = ipAddresses.resource.storagePrefix;
@@ -55,7 +55,7 @@ export async function repairAllotments(options: RepairOptions): Promise<void> {
   const present = new Map(found.flatMap(({ kvs }) => kvs).map((one) => [Buffer.from(one.key).toString(), one]));
   const wanted = new Map<string, () => Promise<void>>();
   for (const stored of await storedServices(client, signal)) {
-    for (const [key, value] of allotmentsOf(stored.service, addressPrefix, options)) {
+    for (const [key, value] of allocationsOf(stored.service, addressPrefix, options)) {
       wanted.set(key, () => takeAgain(options, { stored, key, value: value() }));
     }
   }
@@ -66,7 +66,7 @@ export async function repairAllotments(options: RepairOptions): Promise<void> {
   }
 }
 
-function allotmentsOf(
+function allocationsOf(
   service: Service,
   addressPrefix: string,
   { clock, randomness }: RepairOptions,

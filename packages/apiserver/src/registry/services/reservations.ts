@@ -78,9 +78,9 @@ export function reservations({ client, prefix, randomness }: ReservationsOptions
         probes: [{ key, keysOnly: true }],
         verdict([found]) {
           if ((found ?? []).length === 0) return 'held';
-          const refusal = taken();
-          if (refusal === 'retry') return 'retry';
-          throw refusal;
+          const rejection = taken();
+          if (rejection === 'retry') return 'retry';
+          throw rejection;
         },
       };
       return { guard, operation: { type: 'put', key, value } };

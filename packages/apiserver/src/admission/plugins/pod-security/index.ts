@@ -1,7 +1,7 @@
 /**
  * Pod Security: the labels of a namespace limit the power that its pods may have over their nodes. A pod that breaks the level of `enforce`
- * is refused; one that breaks the level of `audit` is noted in the audit log; one that breaks the level of `warn` gets a warning. Objects
- * that make pods, such as Deployments, are never refused.
+ * is rejected; one that breaks the level of `audit` is noted in the audit log; one that breaks the level of `warn` gets a warning. Objects
+ * that make pods, such as Deployments, are never rejected.
  */
 import {
   type CronJob,
@@ -20,7 +20,7 @@ import {
   type ClusterReader,
   existingNamespace,
   qualifiedName,
-  refusal,
+  rejection,
 } from '../../plugin.ts';
 import { type AnyContainer, type PodLike, containersOf } from './check.ts';
 import { type Policy, type Standard, isStricter, labelPrefix, policyOf, standardText, violations } from './policy.ts';
@@ -102,7 +102,7 @@ function judge(attributes: AdmissionAttributes, policy: Policy, pod: PodLike, is
   if (noted) annotate(`${labelPrefix}audit-violations`, `would ${told(policy.audit, noted.details)}`);
   const enforced = isEnforced ? violations(policy.enforce, pod) : undefined;
   if (enforced) {
-    throw refusal(attributes, `violates PodSecurity ${standardText(policy.enforce)}: ${enforced.details}`);
+    throw rejection(attributes, `violates PodSecurity ${standardText(policy.enforce)}: ${enforced.details}`);
   }
   const warned = violations(policy.warn, pod);
   if (warned) warn(`would ${told(policy.warn, warned.details)}`);
@@ -117,7 +117,7 @@ function isSignificant(pod: Pod, old: Pod): boolean {
   return !deepEqual(view(pod), view(old));
 }
 
-/** Checks the labels of a namespace. If they become stricter, a warning lists the pods that would now be refused. */
+/** Checks the labels of a namespace. If they become stricter, a warning lists the pods that would now be rejected. */
 async function checkNamespace(
   attributes: AdmissionAttributes,
   cluster: ClusterReader,

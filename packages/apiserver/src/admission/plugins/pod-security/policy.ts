@@ -47,7 +47,7 @@ export function policyOf(labels: Readonly<Record<string, string>> = {}, defaults
     };
   };
   const [enforce, audit, warn] = [standardOf('enforce'), standardOf('audit'), standardOf('warn')];
-  // The writer of a Deployment should hear that its pods will be refused.
+  // The writer of a Deployment should hear that its pods will be rejected.
   const warnsAsEnforced = isLevel(labels[`${labelPrefix}enforce`] ?? '') && labels[`${labelPrefix}warn`] === undefined;
   if (!warnsAsEnforced || !isStricter(enforce.level, warn.level)) return { policy: { enforce, audit, warn }, errors };
   const { version } = labels[`${labelPrefix}warn-version`] === undefined ? enforce : warn;

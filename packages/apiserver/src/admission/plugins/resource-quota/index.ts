@@ -17,7 +17,7 @@ import {
   type AdmissionPlugin,
   type ClusterReader,
   type Reservation,
-  refusal,
+  rejection,
 } from '../../plugin.ts';
 import { type ObjectChange, chargeOf, charged, obstacle } from './charge.ts';
 
@@ -30,7 +30,7 @@ interface Stored {
 type Learned = Stored | { readonly quota: undefined; readonly revision: number };
 
 export function resourceQuota(clock: Clock): AdmissionPlugin {
-  const turns = createTurns();
+  const locks = createKeyedLock();
   /** Key → the state of a quota that this server knows before its cache does. */
   const newest = new Map<string, Learned>();
 
@@ -59,7 +59,7 @@ export function resourceQuota(clock: Clock): AdmissionPlugin {
       const charge = chargeOf(quota, change);
       if (charge.size === 0) return [];
       const result = charged(quota, charge);
-      if (typeof result === 'string') throw refusal(attributes, result);
+      if (typeof result === 'string') throw rejection(attributes, result);
       return [{ quota: result, revision }];
     });
     if (next.length === 0) return undefined;
@@ -83,12 +83,12 @@ export function resourceQuota(clock: Clock): AdmissionPlugin {
       const change = { resource: kind.resource, before: current, after, nowMs: clock.wallMs() };
       for (const { quota } of quotas) {
         const problem = obstacle(quota, change);
-        if (problem !== undefined) throw refusal(attributes, problem);
+        if (problem !== undefined) throw rejection(attributes, problem);
       }
       const isConcerned = ({ quota }: Stored): boolean => chargeOf(quota, change).size > 0;
       if (!quotas.some(isConcerned)) return undefined;
 
-      const leave = await turns.enter(namespace);
+      const leave = await locks.enter(namespace);
       let reservation: Reservation | undefined;
       try {
         reservation = await reserve(attributes, change, cluster, leave);
@@ -123,7 +123,7 @@ function unchanged({ quota, revision }: Stored, learn: (now: Learned) => void): 
   };
 }
 
-export interface Turns {
+interface KeyedLock {
   /** Waits for all earlier holders of the key. @returns a function that releases the key; it must be called. */
   enter(key: string): Promise<() => void>;
 }
@@ -132,7 +132,7 @@ export interface Turns {
  * A lock for each key: writers of the same key run one after another. A compare then fails only because of other
  * servers.
  */
-function createTurns(): Turns {
+function createKeyedLock(): KeyedLock {
   const last = new Map<string, Promise<void>>();
   return {
     async enter(key) {

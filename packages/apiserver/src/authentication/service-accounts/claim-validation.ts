@@ -1,6 +1,6 @@
 /**
- * A token is valid only while its account exists, and the pod, node or Secret that it is bound to: each must have the
- * uid that the token names.
+ * A token is valid only while its ServiceAccount and its bound object (pod, node or Secret) exist with the UIDs in its
+ * claims.
  */
 import {
   type Kind,
@@ -15,7 +15,7 @@ import {
 import type { KnownObjects } from '../../cache/known-objects.ts';
 import type { AccountClaims, LegacyClaims, ObjectClaim } from './claims.ts';
 
-/** Milliseconds after its deletion time in which an object still counts as existing: a pod that ends may need its token to do so. */
+/** Grace period after an object's deletion timestamp: a terminating pod may still need its token. */
 const endingGraceMs = 60_000;
 
 const invalidated = 'service account token has been invalidated';
@@ -26,14 +26,14 @@ function hasEnded({ metadata }: KubeObject, nowMs: number): boolean {
   return metadata.deletionTimestamp !== undefined && Date.parse(metadata.deletionTimestamp) < nowMs - endingGraceMs;
 }
 
-/** The kinds of objects that decide on a token. */
+/** The kinds that a token's validity depends on. */
 export function decidingKinds({ pod, node, secret }: AccountClaims): readonly Kind[] {
   const bound = pod ? [pods] : node ? [nodes] : secret ? [secrets] : [];
   return [serviceAccounts, ...bound];
 }
 
-/** Why the token is no longer valid, in Kubernetes' words; undefined for a valid one. */
-export function fallenClaim(claims: AccountClaims, find: FindObject, nowMs: number): string | undefined {
+/** Why the token is no longer valid, in Kubernetes' wording; undefined if it is valid. */
+export function invalidClaim(claims: AccountClaims, find: FindObject, nowMs: number): string | undefined {
   const { namespace, serviceaccount, pod, node, secret } = claims;
   const { name, uid } = serviceaccount;
   const account = find({ kind: serviceAccounts, namespace, name });
@@ -56,8 +56,8 @@ export function fallenClaim(claims: AccountClaims, find: FindObject, nowMs: numb
 }
 
 /**
- * As `fallenClaim`, for a token that is stored in a Secret: the Secret must still have this token. `noteUse` gets the Secret of a genuine
- * token, also of one that is marked invalid: somebody still needs that token, so it must not be deleted.
+ * Like `invalidClaim`, for a legacy token: the Secret must still hold it. `noteUse` is called for every genuine token,
+ * even an invalidated one: somebody still uses it, so it must not be cleaned up.
  */
 export function fallenLegacyClaim(
   claims: LegacyClaims,

@@ -1,16 +1,16 @@
-/** A request for access as a SubjectAccessReview puts it. */
+/** Converts request attributes to a SubjectAccessReview spec. */
 import type { LabelOperator } from '@flotilla/api';
 import type { Attributes, ResourceAttributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 
-/** The spec as expressions see it: every text is there, also an empty one. */
+/** The spec as CEL expressions see it: every string field is present, even if empty. */
 export function wholeQuestion({ name: user, uid = '', groups, extra = {} }: User, attributes: Attributes): unknown {
   const who = { user, uid, groups, extra };
   if (attributes.type === 'path') return { ...who, ...questionOf(attributes) };
   return { ...who, resourceAttributes: { ...namesIn(attributes), ...selectorsIn(attributes) } };
 }
 
-/** The part of a SubjectAccessReview's spec that says what is asked for. */
+/** The resource or non-resource attributes of a SubjectAccessReview spec. */
 export function questionOf(attributes: Attributes): Readonly<Record<string, unknown>> {
   if (attributes.type === 'resource') return { resourceAttributes: resourceQuestion(attributes) };
   return { nonResourceAttributes: { path: attributes.path, verb: attributes.verb } };
@@ -23,7 +23,7 @@ const operators: Readonly<Partial<Record<LabelOperator, string>>> = {
   missing: 'DoesNotExist',
 };
 
-/** Selectors only narrow a question, so those that reviews can't express are left out. */
+/** Selectors only narrow a request, so those that a review cannot express are omitted. */
 function resourceQuestion(attributes: ResourceAttributes): unknown {
   const asked = Object.entries(namesIn(attributes)).filter(([, value]) => value !== '');
   return { ...Object.fromEntries(asked), ...selectorsIn(attributes) };

@@ -25,22 +25,25 @@ class ConversionNeeded extends Error {
 
 const keyOf = (object: KubeObject, { apiVersion }: Kind): string => `${apiVersion} ${JSON.stringify(object)}`;
 
-export function conversionsAtHand(convert: Convert, versions: readonly Kind[]): Pick<Conversion, 'now' | 'during'> {
+export function synchronousConversions(
+  convert: Convert,
+  versions: readonly Kind[],
+): Pick<Conversion, 'now' | 'during'> {
   /** The outcomes of the function that is running; undefined between two runs. */
-  let atHand: Outcomes | undefined;
+  let outcomesOfRun: Outcomes | undefined;
 
   const runWith = <T>(outcomes: Outcomes, compute: () => T): T => {
-    atHand = outcomes;
+    outcomesOfRun = outcomes;
     try {
       return compute();
     } finally {
-      atHand = undefined;
+      outcomesOfRun = undefined;
     }
   };
 
   return {
     now(object, kind) {
-      const outcome = atHand?.get(keyOf(object, kind));
+      const outcome = outcomesOfRun?.get(keyOf(object, kind));
       if (!outcome) throw new ConversionNeeded(object, kind);
       if (outcome.status === 'rejected') throw outcome.reason;
       return outcome.value[0] ?? object;

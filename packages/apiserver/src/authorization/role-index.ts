@@ -1,6 +1,6 @@
 /**
- * Roles and bindings as they are stored, kept so that a decision looks only at the bindings of its user and groups, however many
- * others there are. The book follows the caches: it changes in the turn in which they do.
+ * An index of roles and bindings by subject, so that a decision looks only at the bindings of its user and groups. It
+ * is updated synchronously with the caches.
  */
 import {
   type ClusterRole,
@@ -26,10 +26,10 @@ export interface Grant {
   readonly subject: rbacV1.Subject;
 }
 
-export interface RoleBook {
+export interface RoleIndex {
   /**
    * Calls `see` with each grant of a user and the rules of its role, until `see` returns true.
-   * @param namespace empty: only grants that are valid everywhere.
+   * @param namespace empty for cluster-wide grants only.
    */
   visit(user: User, namespace: string, see: (rules: readonly Rule[] | undefined, grant: Grant) => boolean): void;
 }
@@ -39,9 +39,9 @@ export const roleKinds: readonly Kind[] = [clusterRoles, roles, clusterRoleBindi
 /** Grants by subject, and by the key of their binding. */
 type Grants = Map<string, Map<string, Grant>>;
 
-export function createRoleBook(caches: KindCaches): RoleBook {
+export function createRoleIndex(caches: KindCaches): RoleIndex {
   const rulesOfRoles = new Map<string, readonly Rule[]>();
-  /** Namespace → its grants; the grants of the empty namespace are valid everywhere. */
+  /** Grants by namespace; those of the empty namespace are cluster-wide. */
   const grants = new Map<string, Grants>();
 
   const roleTold = (key: string, role: ClusterRole | Role | undefined): void => {
@@ -96,7 +96,7 @@ export function createRoleBook(caches: KindCaches): RoleBook {
   };
 }
 
-/** Service accounts are users. The default namespace of a service account is that of the binding. */
+/** ServiceAccounts are indexed as users. Their namespace defaults to the binding's. */
 function subjectKey({ kind, name, namespace }: rbacV1.Subject, bindingNamespace: string): string {
   if (kind !== 'ServiceAccount') return `${kind}/${name}`;
   return `User/${accountUserName({ namespace: namespace || bindingNamespace, name })}`;

@@ -16,8 +16,8 @@ export interface Plan {
   readonly operations: readonly Operation[];
 }
 
-export interface Behaviour {
-  /** @param old absent for a creation. @throws ApiError when nothing can be allotted. */
+export interface Behavior {
+  /** @param old absent for a creation. @throws ApiError when nothing can be allocated. */
   plan(object: KubeObject, old: KubeObject | undefined, signal: AbortSignal): Promise<Plan>;
   /** Returns further operations for the transaction that removes the object. */
   release(object: KubeObject): readonly Operation[];
@@ -25,8 +25,8 @@ export interface Behaviour {
   lease(): Promise<bigint>;
 }
 
-/** The behaviour of most kinds: nothing beside the object. */
-export const plainBehaviour: Behaviour = {
+/** The behavior of most kinds: nothing beside the object. */
+export const plainBehavior: Behavior = {
   plan: (object) => Promise.resolve({ object, guards: [], operations: [] }),
   release: () => [],
   lease: () => Promise.resolve(0n),
