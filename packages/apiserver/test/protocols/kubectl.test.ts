@@ -34,7 +34,8 @@ function follow(process: ChildProcess): { printed(wanted: string): Promise<strin
   });
   return {
     async printed(wanted) {
-      while (!output.includes(wanted)) {
+      // kubectl writes a row in pieces, so only complete lines count.
+      while (!output.slice(0, output.lastIndexOf('\n') + 1).includes(wanted)) {
         await new Promise<void>((resolve) => {
           wake = resolve;
         });
