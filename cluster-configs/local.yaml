@@ -1,9 +1,9 @@
 # A cluster on one machine whose every part may die: each component is a process of its own.
-# packages/cli/README.md says what each field means.
+# packages/cluster/README.md says what each field means.
 name: local
 processes: separate
 
-frontDoor: { port: 6443 }
+apiLoadBalancer: { port: 6443 }
 
 brain:
   heartbeatIntervalMs: 200

@@ -3,8 +3,6 @@
  * - packages import each other only as the table in `docs/architecture.md` allows;
  * - the folders of a package form no import cycle;
  * - no folder is crowded.
- *
- * Some packages do not meet the last two rules yet: see `knownProblems`. With `--all` their problems are printed too.
  */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -21,10 +19,13 @@ const table = new Map(
 /** Both `import … from '@flotilla/NAME/ENTRY'` and `import('…')`; a clause that begins with `type` is captured. */
 const imports = /(?:^(?:import|export) (type )?[^;']*|\bimport\()'@flotilla\/([\w-]+)([^']*)'/gm;
 
-function allows(cell: string, [, type, name, entry]: RegExpExecArray): boolean {
+function allows(importer: string, [, type, name = '', entry]: RegExpExecArray): boolean {
+  const cell = table.get(importer) ?? '';
+  const rows = [...table.keys()];
   if (entry?.startsWith('/test/') || name === 'cli' || name === 'simulator') return false;
   if (cell.startsWith('types of') && !type) return false;
-  return name === 'base' || cell === 'everything' || cell.includes(`\`${name}\``);
+  if (cell === 'all above') return rows.indexOf(name) < rows.indexOf(importer);
+  return name === 'base' || cell.includes(`\`${name}\``);
 }
 
 /** All files below `directory`, with paths relative to it. */
@@ -40,12 +41,11 @@ function sourcesOf(name: string): readonly string[] {
 }
 
 function forbiddenImports(name: string): readonly string[] {
-  const cell = table.get(name);
-  if (cell === undefined) return [`packages/${name} has no row in the table in ${tableFile}`];
+  if (!table.has(name)) return [`packages/${name} has no row in the table in ${tableFile}`];
   const directory = `packages/${name}/src`;
   return sourcesOf(name).flatMap((file) =>
     [...readFileSync(`${directory}/${file}`, 'utf8').matchAll(imports)]
-      .filter((found) => !allows(cell, found))
+      .filter((found) => !allows(name, found))
       .map(([, , other, entry]) => `${directory}/${file} may not import @flotilla/${other}${entry}: see ${tableFile}`),
   );
 }
@@ -127,25 +127,11 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
     .map(([folder, count]) => `${folder} has ${count} files, over ${maxFilesPerFolder}: split it by subject`);
 }
 
-/** Package → how many import cycles and crowded folders it still has. The numbers must be exact, and may only go down. */
-const knownProblems: Readonly<Record<string, number>> = {
-  cli: 7,
-};
-
-function layoutProblems(name: string): readonly string[] {
-  const found = [...folderCycles(name), ...crowdedFolders([`packages/${name}/src`, `packages/${name}/test`])];
-  const known = process.argv.includes('--all') ? 0 : (knownProblems[name] ?? 0);
-  if (found.length === known) return [];
-  if (found.length > known)
-    return [...found, `packages/${name} has ${found.length} such problems; ${known} are allowed`];
-  return [`packages/${name} has ${found.length} layout problems left: lower its number in test/check-imports.ts`];
-}
-
 const packages = readdirSync('packages');
 const problems = [
   ...packages.flatMap(forbiddenImports),
-  ...packages.flatMap(layoutProblems),
-  ...crowdedFolders(['test']),
+  ...packages.flatMap(folderCycles),
+  ...crowdedFolders(['test', ...packages.flatMap((name) => [`packages/${name}/src`, `packages/${name}/test`])]),
 ];
 for (const problem of problems) console.error(problem);
 if (problems.length > 0) process.exitCode = 1;

@@ -14,9 +14,9 @@ import {
   secrets,
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createRenewableClient, kubeconfigOf } from '@flotilla/api-client';
-import { createTaskGroup, silentLogger } from '@flotilla/base';
+import { createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
-import { loadComponent } from '@flotilla/cli';
+import { loadComponent, startComponent } from '@flotilla/cluster';
 import { startControllers } from '@flotilla/controllers';
 import t from 'tap';
 import { startTestApiServer } from './api-server.ts';
@@ -98,23 +98,25 @@ t.test('a machine joins with a bootstrap token, and comes and serves with certif
   writeFileSync(ca ?? '', authority.certificate);
   const component = await loadComponent('kubelet');
   const startKubelet = () =>
-    component.start({
-      argv: [
-        `--bootstrap-kubeconfig=${bootstrap}`,
-        `--kubeconfig=${kubeconfig}`,
-        `--client-ca-file=${ca}`,
-        `--root-dir=${join(directory, 'root')}`,
-        '--rotate-server-certificates',
-        '--hostname-override=new-node',
-        '--port=0',
-        '--shutdown-grace-period=30s',
-      ],
-      env: {},
-      logger: () => silentLogger,
-    });
+    startComponent(
+      component,
+      {
+        argv: [
+          `--bootstrap-kubeconfig=${bootstrap}`,
+          `--kubeconfig=${kubeconfig}`,
+          `--client-ca-file=${ca}`,
+          `--root-dir=${join(directory, 'root')}`,
+          '--rotate-server-certificates',
+          '--hostname-override=new-node',
+          '--port=0',
+          '--shutdown-grace-period=30s',
+        ],
+      },
+      { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} },
+    );
   const kubelet = await startKubelet();
   await kubelet.ready;
-  t.equal(kubelet.endsWithinMs, 30_000, 'its process waits for the pods to end');
+  t.equal(kubelet.shutdownMs, 30_000, 'its process waits for the pods to end');
   const shown = new X509Certificate(readFileSync(join(directory, 'root/pki/kubelet-client-current.pem')));
   t.equal(shown.subject, 'O=system:nodes\nCN=system:node:new-node');
   t.ok(existsSync(kubeconfig ?? ''));
@@ -130,14 +132,14 @@ t.test('a machine joins with a bootstrap token, and comes and serves with certif
   await resource.subresource('approval').update({ name: pending.metadata.name }, approved);
   const served = await until(() => servedAt(port ?? 0, authority.certificate));
   t.equal(served.subjectAltName, 'DNS:new-node, IP Address:127.0.0.1');
-  await kubelet.close();
+  await kubelet.close?.();
 
   await admin.resource(secrets).delete(secret);
   const before = (await resource.list()).items.length;
   const again = await startKubelet();
   await again.ready;
   t.equal((await resource.list()).items.length, before, 'the certificates that it has are good enough');
-  await again.close();
+  await again.close?.();
   await controllers.close();
   await server.stop();
 });

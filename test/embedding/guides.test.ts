@@ -143,7 +143,7 @@ t.test('the code of the guides', async (t) => {
       });
       t.match(
         await flotilla('why', 'huge', '--scheduler-config', config),
-        /^default\/huge has no node yet: 0\/\d+ nodes are available: .*\n\nNODE +REFUSED BY +REASON\n\S+ +NodeResourcesFit +Insufficient cpu \(\w+ cpu too little\)/,
+        /^default\/huge has no node yet: 0\/\d+ nodes are available: .*\n\nNODE +REFUSED BY +REASON\n\S+ +NodeResourcesFit +Insufficient cpu \(short by \w+ cpu\)/,
       );
     },
   );

@@ -12,9 +12,10 @@ import { createRequire, isBuiltin } from 'node:module';
 import { basename } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { readScript } from '@flotilla/base/child-process';
+import { daemons } from '@flotilla/cluster/daemon';
 import { build } from 'esbuild';
-import { writeDoorTypes } from './door-types.js';
-import { licencesOf } from './licences.js';
+import { writeEntryTypes } from './entry-types.js';
+import { licensesOf } from './licenses.js';
 import * as x509 from './x509.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -167,12 +168,10 @@ const threads = {
   entryPoints: {
     'file-thread': 'packages/brain/dist/log/file-thread.js',
     'bcrypt-thread': 'packages/brain/dist/auth/bcrypt-thread.js',
-    'certificate-thread': 'packages/cli/dist/pki/certificate-thread.js',
+    'certificate-thread': 'packages/cluster/dist/pki/certificate-thread.js',
   },
   plugins,
 };
-const loader = readFileSync(`${root}packages/cli/dist/components/load-component.js`, 'utf8');
-const components = [...loader.matchAll(/import\('[.]\/(\w+)[.]js'\)\)[.](\w+)/g)];
 const bundleUrl = "const bundleUrl=require('node:url').pathToFileURL(__filename).href;";
 const script = {
   ...options,
@@ -186,7 +185,7 @@ const starters = {
   ...script,
   entryPoints: {
     start: 'packages/cli/dist/start.js',
-    'cluster-thread': 'packages/cli/dist/embedded/cluster-thread.js',
+    'cluster-thread': 'packages/sdk/dist/test-cluster/cluster-thread.js',
   },
 };
 const libraries = [
@@ -196,10 +195,10 @@ const libraries = [
   { undici: loaded.resolve('undici') },
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
-const doors = {
+const publicEntries = {
   brain: 'packages/brain/dist/embedded/start-brain',
-  client: 'packages/cli/dist/doors/client',
-  cluster: 'packages/cli/dist/doors/cluster',
+  client: 'packages/sdk/dist/client',
+  cluster: 'packages/sdk/dist/cluster',
 };
 /** The typed client is in the package once. */
 const throughClient = {
@@ -208,12 +207,12 @@ const throughClient = {
     onResolve({ filter: /^@flotilla[/]api-client$/ }, () => ({ path: './client.cjs', external: true }));
   },
 };
-const doorFiles = Object.entries(doors).map(([name, path]) => ({
+const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
   ...script,
   entryPoints: { [name]: `${path}.js` },
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
 }));
-/** Scripts that are run with kept code: one function each, as `kept-code.ts` calls it. */
+/** Scripts that are run with kept code: one function each, as `code-cache.ts` calls it. */
 const kept = {
   ...script,
   // A script that was run with kept code can't import on Node 20: it requires instead.
@@ -222,13 +221,17 @@ const kept = {
   footer: { js: '})' },
   plugins: [signed, ...plugins],
 };
-const processes = components.map(([, name, exported]) => ({
+const processes = daemons.map(({ kind }) => ({
   ...kept,
-  entryPoints: { [`${name}-process`]: main },
-  plugins: [onlyComponent(name, exported), ...kept.plugins],
+  entryPoints: { [`${kind}-process`]: main },
+  plugins: [onlyImports((path) => path.includes('/components/') && basename(path) === `${kind}.js`), ...kept.plugins],
 }));
 const program = { ...kept, entryPoints: { program: main } };
-const clusterScript = { ...kept, entryPoints: { 'cluster-script': 'packages/cli/dist/embedded/cluster-script.js' } };
+const clusterScript = {
+  ...kept,
+  entryPoints: { 'cluster-script': 'packages/sdk/dist/test-cluster/cluster-script.js' },
+  plugins: [onlyImports((path) => !/[/](worker|gateway)[/]/.test(path)), ...kept.plugins],
+};
 /** The page for browsers, which the API server serves. */
 const dashboard = {
   absWorkingDir: root,
@@ -243,7 +246,7 @@ const dashboard = {
   metafile: true,
 };
 const built = await Promise.all(
-  [threads, starters, ...libraries, ...doorFiles, program, ...processes, clusterScript, dashboard].map((one) =>
+  [threads, starters, ...libraries, ...publicFiles, program, ...processes, clusterScript, dashboard].map((one) =>
     build(one),
   ),
 );
@@ -252,10 +255,10 @@ for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
 }
 copyFileSync(`${root}packages/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
-writeDoorTypes({ doors, root, directory: `${outdir}.new/types` });
+writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
 writeFileSync(
   `${outdir}.new/LICENSES.txt`,
-  licencesOf(
+  licensesOf(
     built.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
     root,
   ),
@@ -263,17 +266,17 @@ writeFileSync(
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);
 
-/** Leaves one component of the command, and nothing of what serves people. */
-function onlyComponent(name, exported) {
+/** Leaves out the components and commands that the catalog and `main.js` load lazily, except those that `isNeeded`. */
+function onlyImports(isNeeded) {
   return {
-    name: 'only-component',
+    name: 'only-imports',
     setup({ onResolve, onLoad }) {
-      onLoad({ filter: /[\\/]load-component[.]js$/ }, () => ({
-        contents: `import { ${exported} } from './${name}.js'; export const loadComponent = async () => ${exported};`,
-        resolveDir: `${root}packages/cli/dist/components`,
-      }));
-      onLoad({ filter: /[\\/](run-program|real-cluster)[.]js$/ }, () => ({
-        contents: 'export let runProgram, runRealCluster;',
+      onResolve({ filter: /./ }, ({ path, kind, importer }) => {
+        const isLazy = kind === 'dynamic-import' && /(plan[\\/]catalog|cli[\\/]dist[\\/]main)[.]js$/.test(importer);
+        return isLazy && !isNeeded(path) ? { path, namespace: 'left-out' } : undefined;
+      });
+      onLoad({ filter: /./, namespace: 'left-out' }, ({ path }) => ({
+        contents: `throw new Error('${path} is not part of this script');`,
       }));
     },
   };

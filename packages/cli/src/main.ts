@@ -1,30 +1,49 @@
 /**
- * The `flotilla` command. A component's process loads that component and nothing else, so components are dispatched
- * before the code of the interactive commands is loaded.
+ * The `flotilla` command. A daemon's process loads that daemon and nothing else, so daemons are dispatched before the
+ * code of the interactive commands is loaded.
  */
-import { isComponentName } from './components/component.ts';
-import { runComponent } from './components/run-component.ts';
-import { explainsItself } from './failure-text.ts';
-import { keepCompiledCode } from './kept-code.ts';
+import { describeOptions } from '@flotilla/base';
+import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { type DaemonCommand, daemons, runDaemon } from '@flotilla/cluster/daemon';
+import { explainsItself } from './terminal/failure-text.ts';
+
+const envtest: DaemonCommand = {
+  kind: 'envtest',
+  summary: 'print the directory of the binaries for envtest; with flags, be its kube-apiserver',
+  load: async () => (await import('@flotilla/sdk/envtest')).envtest,
+};
 
 async function main(): Promise<number> {
   const [word, ...rest] = process.argv.slice(2);
-  if (isComponentName(word)) return runComponent(word, rest);
-  // `startCluster` gives this word to a child of its own; people can't type it.
+  const wantsHelp = rest.includes('--help') || rest.includes('-h');
+  if (word === 'brain' && !wantsHelp && (rest[0] === 'restore' || rest[0] === 'snapshot')) {
+    const commands = await import('./commands/brain.ts');
+    process.stdout.write(`${await commands[rest[0]](rest.slice(1))}\n`);
+    return 0;
+  }
+  // With flags, `envtest` is the kube-apiserver that envtest starts.
+  const daemon = word === 'envtest' && rest.length > 0 ? envtest : daemons.find(({ kind }) => kind === word);
+  if (daemon) return wantsHelp ? printHelp(daemon) : runDaemon(daemon.kind, await daemon.load(), rest);
+  // `startCluster` passes this word to a child of its own; people can't use it.
   if (word === 'real-cluster' && process.send) {
-    const { runRealCluster } = await import('./embedded/real-cluster.ts');
+    const { runRealCluster } = await import('@flotilla/sdk/real-cluster');
     return runRealCluster(Number(rest[0]));
   }
   const { runProgram } = await import('./commands/run-program.ts');
   const code = await runProgram(process.argv);
-  // `up` saves its compiled code when the cluster is ready. With `--detach` another process does that, and this one has
-  // run little.
-  if (code === 0 && word !== 'up') keepCompiledCode();
+  // `up` saves its code cache when the cluster is ready. With `--detach` another process does, and this one has run little.
+  if (code === 0 && word !== 'up') saveCodeCache();
   return code;
 }
 
+async function printHelp(command: DaemonCommand): Promise<number> {
+  const { flags, envPrefix } = await command.load();
+  process.stdout.write(`flotilla ${command.kind}: ${command.summary}\n\n${describeOptions(flags, envPrefix)}`);
+  return 0;
+}
+
 function fail(error: unknown): void {
-  // A component's output is its log, and the trace of a bug belongs there.
+  // A daemon's output is its log, and the trace of a bug belongs there.
   if (!explainsItself(error)) throw error;
   process.stderr.write(`flotilla: ${error.message}\n`);
   process.exit(1);

@@ -1,4 +1,5 @@
-import { type ClusterView, renderChanges, renderSummary, renderView, scheduledBetween } from '@flotilla/cli';
+import { renderChanges, renderSummary, renderView, scheduledBetween } from '@flotilla/cli';
+import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
 
 const pod = { name: 'web-1', namespace: 'default', status: 'Running', ready: true, node: 'n1', address: '127.1.0.1' };

@@ -46,7 +46,7 @@ t.test('a simulation says where pods would go, and how many more fit', async (t)
   t.match(tooMany, /2 of 8 would wait\.$/m);
   t.match(
     tooMany,
-    /waits: 0\/2 nodes are available: 2 Insufficient cpu\. Node [ab] comes closest: it has 200m cpu too little\./,
+    /waits: 0\/2 nodes are available: 2 Insufficient cpu\. Node [ab] comes closest: it is short by 200m cpu\./,
   );
 });
 

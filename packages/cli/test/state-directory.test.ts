@@ -15,14 +15,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
-import {
-  chooseRunning,
-  etcdctlEnvironment,
-  prepareStateDirectory,
-  processIdentity,
-  runDown,
-  stateDirectory,
-} from '@flotilla/cli';
+import { chooseRunning, runDown } from '@flotilla/cli';
+import { etcdctlEnvironment, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 
 const somebodyElse = 65_534;

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '@flotilla/base';
-import { processIdentity } from '@flotilla/cli';
+import { processIdentity } from '@flotilla/cluster';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
 
@@ -49,7 +49,8 @@ interface Tap {
 }
 
 function freshPlace(t: Tap): Place {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-up-'));
+  // No component may take a comma in a path for a list separator.
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-up,-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const env = { ...process.env, KUBECONFIG: '' };
   return {
@@ -331,15 +332,15 @@ void t.test('what is wrong is said in one sentence, and the exit code is not 0',
   await once(server, 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
-  place.write('test.yaml', config('separate', `frontDoor: { port: ${port} }`));
+  place.write('test.yaml', config('separate', `apiLoadBalancer: { port: ${port} }`));
   t.match(await place.run('up', '--config', 'test.yaml'), {
     code: 1,
-    stderr: `flotilla: port ${port}, for the front door, is in use by another program: stop that program, or change frontDoor.port in test.yaml\n`,
+    stderr: `flotilla: port ${port}, for the API load balancer, is in use by another program: stop that program, or change apiLoadBalancer.port in test.yaml\n`,
   });
   place.write('broken.yaml', 'name: broken\n');
   t.match(await place.run('up', '--config', 'broken.yaml', '--detach'), {
     code: 1,
-    stderr: /^flotilla: broken\.yaml:1: brain must be a mapping/,
+    stderr: /^flotilla: broken\.yaml:1: brain is missing/,
   });
   t.match(await place.run('up', '--config', 'nowhere.yaml'), {
     code: 1,

@@ -3,3 +3,5 @@ export { type Cni, type CniSettings, openCni } from './cni.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
 export { type NodeIpv6, planRoutes } from './route-plan.ts';
+export { startConnectProxy } from './connect-proxy.ts';
+export { type Backend, type Forwarder, type ListenAddress, startForwarder } from './forwarder.ts';

@@ -42,7 +42,7 @@ t.test('pods get nodes, and one that fits nowhere says why and what comes closes
   const told = (await client.resource(events).list()).items.filter(
     ({ involvedObject }) => involvedObject.name === 'large',
   );
-  t.match(told[0]?.message, /Node a comes closest: it has 1 cpu too little\.$/);
+  t.match(told[0]?.message, /Node a comes closest: it is short by 1 cpu\.$/);
   const seen = await metrics();
   t.match(seen, /^scheduler_pending_pods\{queue="unschedulable"\} 1$/m);
   t.match(seen, /^scheduler_schedule_attempts_total\{result="scheduled",profile="default-scheduler"\} 1$/m);

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
-import { processIdentity } from '@flotilla/cli';
+import { processIdentity } from '@flotilla/cluster';
 import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
 import { type Cluster, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';

@@ -7,7 +7,7 @@ import {
   hasAuthority,
   makeStoreCertificates,
   peerName,
-} from '../pki/store-certificates.ts';
+} from '@flotilla/cluster';
 
 export interface CertsCommandOptions {
   /** `NAME` or `NAME=HOST,…`. */

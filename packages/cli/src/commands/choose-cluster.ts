@@ -1,11 +1,16 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
 import { existsSync, readdirSync } from 'node:fs';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { loadClusterConfig } from '../config/load.ts';
-import { configFileOf, shippedConfig } from '../config/shipped-configs.ts';
-import { type RunningCluster, readRunning } from '../state/running-file.ts';
-import { ownCommand, pathWord, stateFlag } from '../state/shell-words.ts';
-import { defaultStateBase, stateDirectory } from '../state/state-directory.ts';
+import {
+  type RunningCluster,
+  configFileOf,
+  defaultStateBase,
+  loadClusterConfig,
+  readRunning,
+  shippedConfig,
+  stateDirectory,
+} from '@flotilla/cluster';
+import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
 
 export interface ClusterChoice {
   readonly stateDir: string;

@@ -1,7 +1,6 @@
 /** The flags that choose a cluster, and the credential for it. */
 import type { Command } from 'commander';
-import { configFileOf } from '../config/shipped-configs.ts';
-import { defaultStateBase } from '../state/state-directory.ts';
+import { configFileOf, defaultStateBase } from '@flotilla/cluster';
 import type { ClusterChoice } from './choose-cluster.ts';
 
 export interface KubeFlags extends ClusterChoice {

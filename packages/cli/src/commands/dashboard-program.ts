@@ -10,11 +10,11 @@ export function addDashboardCommand(program: Command, { screen, env, signal }: P
     .description('show the cluster in a browser, with the rights of your kubeconfig')
     .option('--port <number>', 'port on 127.0.0.1; 0 is any free one', '0')
     .action(async (flags: KubeFlags & { port: string }, command: Command) => {
-      const { openBrowserDoor } = await import('../dashboard/browser-door.ts');
-      const door = await openBrowserDoor(chooseKubeconfig({ ...flags, env }), Number(flags.port));
+      const { startDashboardProxy } = await import('./dashboard-proxy.ts');
+      const proxy = await startDashboardProxy(chooseKubeconfig({ ...flags, env }), Number(flags.port));
       const place = command.getOptionValueSource('namespace') === 'cli' ? `#/?namespace=${flags.namespace}` : '';
-      screen.write(`${door.link}${place}\n\nThe link has your rights: keep it to yourself. Ctrl-C ends it.\n`);
+      screen.write(`${proxy.link}${place}\n\nThe link has your rights: keep it to yourself. Ctrl-C ends it.\n`);
       if (!signal.aborted) await once(signal, 'abort');
-      door.close();
+      proxy.close();
     });
 }

@@ -1,6 +1,6 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. */
 import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
-import { processIdentity } from '../supervisor/process-identity.ts';
+import { processIdentity } from '@flotilla/cluster';
 import { type ClusterChoice, chooseRunning } from './choose-cluster.ts';
 
 const deadlineMs = 10_000;

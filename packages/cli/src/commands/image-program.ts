@@ -1,4 +1,4 @@
-/** The words and flags of `flotilla image`. */
+/** The subcommands and flags of `flotilla image`. */
 import type { Command } from 'commander';
 import type { ImageFlags } from './image.ts';
 import type { ProgramContext } from './program.ts';

@@ -9,7 +9,7 @@ import {
   parseImageName,
   readRegistrySettings,
 } from '@flotilla/oci';
-import { textTable } from '../kube/text-table.ts';
+import { textTable } from '../terminal/text-table.ts';
 
 export interface ImageFlags {
   readonly imageDir?: string;

@@ -1,14 +1,14 @@
 /**
- * The commands that people type. Components are dispatched earlier, in main.ts; here they only get their line in the
+ * The commands that people type. Daemons are dispatched earlier, in main.ts; here they only get their line in the
  * help. A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
  */
 import { readFileSync } from 'node:fs';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { configFileOf, defaultConfigName, packageFiles, shippedConfig } from '@flotilla/cluster';
+import { daemons } from '@flotilla/cluster/daemon';
 import { Command, Option } from 'commander';
-import { componentNames, componentSummaries } from '../components/component.ts';
-import { configFileOf, defaultConfigName, shippedConfig } from '../config/shipped-configs.ts';
-import type { Screen } from '../view/screen.ts';
-import type { KubeConnection } from '../kube/kube-connection.ts';
+import type { Screen } from '../terminal/screen.ts';
+import type { KubeConnection } from '@flotilla/sdk';
 import { certsHelp, runCerts } from './certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
@@ -16,7 +16,6 @@ import { addDashboardCommand } from './dashboard-program.ts';
 import { addImageCommands } from './image-program.ts';
 import { addSchedulingCommands } from './scheduling-program.ts';
 import { tellParent, upDetached } from './up-detached.ts';
-import { ownVersion } from './version.ts';
 
 export interface ProgramContext {
   readonly screen: Screen;
@@ -25,10 +24,9 @@ export interface ProgramContext {
   readonly signal: AbortSignal;
 }
 
-const exampleManifest = new URL('../../../../examples/web.yaml', import.meta.url);
-
 export function createProgram(context: ProgramContext): Command {
-  const version = `flotilla ${ownVersion()} (Node ${process.version})`;
+  const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
+  const version = `flotilla ${manifest.version} (Node ${process.version})`;
   const program = new Command('flotilla')
     .description('A Kubernetes-shaped cluster in one command.')
     .version(version, '--version', 'print the version')
@@ -40,12 +38,16 @@ export function createProgram(context: ProgramContext): Command {
   addSchedulingCommands(program, context);
   addImageCommands(program, context);
   addCertsCommand(program, context);
-  for (const name of componentNames) program.command(name).description(componentSummaries[name]).allowUnknownOption();
+  for (const { kind, summary } of daemons) program.command(kind).description(summary).allowUnknownOption();
   const say = (line: string): void => context.screen.write(`${line}\n`);
+  program
+    .command('envtest')
+    .description('print the directory of the binaries for envtest, which tests Go operators')
+    .action(() => say(packageFiles.envtest));
   program
     .command('example')
     .description('print a manifest to begin with: a web server with three replicas')
-    .action(() => context.screen.write(readFileSync(exampleManifest, 'utf8')));
+    .action(() => context.screen.write(readFileSync(packageFiles.example, 'utf8')));
   program
     .command('version')
     .description('print the version')
@@ -108,13 +110,13 @@ function addCertsCommand(program: Command, { screen }: ProgramContext): void {
 function addObjectCommands(program: Command, context: ProgramContext): void {
   const { screen, env, signal } = context;
   const say = (line: string): void => screen.write(`${line}\n`);
-  const loadVerbs = () => import('../kube/verbs.ts');
+  const loadVerbs = () => import('./verbs.ts');
   const loadManifests = async (file: string | undefined) => {
-    const { readManifests } = await import('../kube/manifests.ts');
+    const { readManifests } = await import('@flotilla/sdk/manifests');
     return file === undefined ? [] : readManifests(file);
   };
   const connected = async (flags: KubeFlags, use: (connection: KubeConnection) => Promise<void>): Promise<void> => {
-    const { openKubeConnection } = await import('../kube/kube-connection.ts');
+    const { openKubeConnection } = await import('@flotilla/sdk');
     const connection = await openKubeConnection(chooseKubeconfig({ ...flags, env }));
     try {
       await use(connection);
@@ -171,7 +173,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
     .description('show where a service answers on this machine')
     .action((name: string, flags: KubeFlags) =>
       connected(flags, async (connection) => {
-        const { serviceUrls } = await import('../kube/service-url.ts');
+        const { serviceUrls } = await import('../view/service-url.ts');
         say(await serviceUrls(connection, { namespace: flags.namespace, name }));
       }),
     );

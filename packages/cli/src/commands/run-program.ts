@@ -1,13 +1,13 @@
 /** Runs a command that people typed: gives it the terminal, ends it on a signal, and turns errors into one sentence. */
 import { codeOf, systemClock } from '@flotilla/base';
 import { CommanderError } from 'commander';
-import { failureText } from '../failure-text.ts';
-import type { Screen } from '../view/screen.ts';
+import { failureText } from '../terminal/failure-text.ts';
+import type { Screen } from '../terminal/screen.ts';
 import { createProgram } from './program.ts';
 import { tellParent } from './up-detached.ts';
 
 /** A second signal within this time is the same request, milliseconds. */
-const impatientAfterMs = 500;
+const debounceMs = 500;
 
 /** @returns the exit code */
 export async function runProgram(argv: readonly string[]): Promise<number> {
@@ -21,7 +21,7 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
     }
     // One Ctrl-C can arrive twice, from the terminal and from npm or make. A later signal means that the user does not
     // want to wait. The components then notice that the supervisor is gone, and end.
-    if (systemClock.monotonicMs() - askedMs > impatientAfterMs) process.exit(130);
+    if (systemClock.monotonicMs() - askedMs > debounceMs) process.exit(130);
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop);
   process.on('uncaughtException', (error) => {

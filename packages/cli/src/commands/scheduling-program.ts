@@ -1,4 +1,4 @@
-/** The words and flags of the questions to the scheduler: `flotilla why` and `flotilla simulate`. */
+/** The flags of `flotilla why` and `flotilla simulate`. */
 import type { Command } from 'commander';
 import { chooseKubeconfig } from './choose-cluster.ts';
 import { type KubeFlags, withKube } from './cluster-flags.ts';

@@ -31,9 +31,9 @@ import {
   snapshotOf,
   tableOf,
 } from '@flotilla/scheduler';
-import { readinessOf } from '../embedded/readiness.ts';
-import { readManifests } from '../kube/manifests.ts';
-import { textTable } from '../kube/text-table.ts';
+import { readinessOf } from '@flotilla/sdk';
+import { readManifests } from '@flotilla/sdk/manifests';
+import { textTable } from '../terminal/text-table.ts';
 import { workloadPods } from './workload-pods.ts';
 
 interface Asked {
@@ -115,7 +115,7 @@ function explanationTables(explanations: readonly NodeExplanation[], chosen: str
     ['NODE', 'REFUSED BY', 'REASON'],
     ...refusing.map(({ node, rejection: { plugin, rejection } }) => {
       const missing = (rejection.shortfalls ?? []).map(amountText).join(', ');
-      return [node, plugin, rejection.reasons.join(', ') + (missing === '' ? '' : ` (${missing} too little)`)];
+      return [node, plugin, rejection.reasons.join(', ') + (missing === '' ? '' : ` (short by ${missing})`)];
     }),
   ]);
   return [...(fitting.length > 0 ? [scores] : []), ...(refusing.length > 0 ? [refusals] : [])];

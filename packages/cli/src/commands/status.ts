@@ -1,20 +1,19 @@
 /** `flotilla status`: prints the state of a cluster that is up. */
-import { observeCluster } from '../view/observe.ts';
-import { openObserver } from '../view/open-observer.ts';
+import { observeCluster, openAdminClients } from '@flotilla/cluster/observe';
 import { renderView } from '../view/render.ts';
 import { type ClusterChoice, chooseRunning } from './choose-cluster.ts';
 
 export async function clusterStatus(choice: ClusterChoice): Promise<string> {
   const { cluster, configFile, server, brainEndpoints, storeCredential, kubeconfig, processes, ready, pods, pid } =
     chooseRunning(choice);
-  const observer = await openObserver({ endpoints: brainEndpoints, storeCredential, kubeconfig });
+  const admin = await openAdminClients({ kubeconfig, store: { endpoints: brainEndpoints, tls: storeCredential } });
   try {
-    const view = await observeCluster(observer, new AbortController().signal);
+    const view = await observeCluster(admin, new AbortController().signal);
     const state = ready ? 'up' : 'starting';
     const head = `cluster ${cluster} (${configFile}) is ${state}: ${server}, supervisor process ${pid}`;
     const sentence = pods === '' ? '' : `\n${pods}`;
     return `${head}${sentence}\n\n${renderView(view, processes)}`;
   } finally {
-    observer.close();
+    admin.close();
   }
 }

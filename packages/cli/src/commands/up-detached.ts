@@ -2,8 +2,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
-import { loadClusterConfig } from '../config/load.ts';
-import { prepareStateDirectory, stateDirectory } from '../state/state-directory.ts';
+import { loadClusterConfig, prepareStateDirectory, stateDirectory } from '@flotilla/cluster';
 
 /** Set in the environment of the background process: it means that the parent waits for messages. */
 export const detachedVariable = 'FLOTILLA_DETACHED';

@@ -1,12 +1,25 @@
 /** `flotilla up` in the foreground. */
-import { createTaskGroup, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import { keepCompiledCode } from '../kept-code.ts';
-import { readManifests } from '../kube/manifests.ts';
-import { ownCommand, pathWord } from '../state/shell-words.ts';
-import { type UpCluster, withCluster } from '../supervisor/up.ts';
+import {
+  OperatingError,
+  type TaskGroup,
+  createTaskGroup,
+  silentLogger,
+  systemClock,
+  systemRandomness,
+} from '@flotilla/base';
+import {
+  AlreadyUpError,
+  type LocalCluster,
+  type Progress,
+  loadClusterConfig,
+  withLocalCluster,
+} from '@flotilla/cluster';
+import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
+import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
+import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
 import { flagsToChoose } from './choose-cluster.ts';
 import { detachedVariable } from './up-detached.ts';
-import { type Screen, createLiveScreen } from '../view/screen.ts';
 
 export interface UpCommandOptions {
   readonly configFile: string;
@@ -24,72 +37,104 @@ export interface UpCommandOptions {
 const maxBalancersInSight = 3;
 
 export async function runUp(options: UpCommandOptions): Promise<void> {
-  const { configFile, stateDir, apply, env, signal, onReady } = options;
+  const { configFile, stateDir, apply, env, signal } = options;
   const screen = createLiveScreen(options.screen);
-  const { print } = screen;
-  // The terminal is given back however the process ends, and before the last words are printed.
+  // The terminal is restored however the process exits, and before its last error is printed.
   process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
   // Read the manifest first, so that a mistake in it shows before the cluster starts.
   const manifests = apply === undefined ? [] : readManifests(apply);
+  const startedMs = systemClock.monotonicMs();
+  const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
+  const config = loadClusterConfig(configFile);
+  const onProgress = (progress: Progress): void =>
+    screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
+  const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger };
   const following = createTaskGroup();
-  const running = withCluster(
-    {
-      configFile,
-      stateBase: stateDir,
-      print,
-      clock: systemClock,
-      randomness: systemRandomness,
-      logger: silentLogger,
-      env: { ...env, [detachedVariable]: undefined },
-      signal,
-    },
-    async (cluster) => {
-      if (manifests.length > 0) {
-        const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
-          import('../kube/kube-connection.ts'),
-          import('../kube/verbs.ts'),
-        ]);
-        const connection = await openKubeConnection(cluster.state.kubeconfig);
-        await applyManifests(connection, manifests, { namespace: 'default', tell: print });
-        connection.close();
-      }
-      const { followLoadBalancers } = await import('../view/load-balancers.ts');
-      const { observer, launcher } = cluster;
-      const balancers = await followLoadBalancers(following, { api: observer.api, clock: systemClock, print });
-      const steps = nextSteps(cluster, options);
-      const logs = `Logs: ${pathWord(cluster.state.root)}/logs`;
-      const { openBrowserDoor } = await import('../dashboard/browser-door.ts');
-      const door = await openBrowserDoor(cluster.state.kubeconfig);
-      const dashboard = `Dashboard: ${door.link}`;
-      print(['', greeting(cluster, env), '', ...steps, '', dashboard, logs].join('\n'));
-      onReady();
-      keepCompiledCode();
-      const { runLiveView } = await import('../view/live-view.ts');
-      const frame = () => ({
-        cluster: cluster.config.name,
-        footer: [...balancers().slice(0, maxBalancersInSight), dashboard, `${logs}. In another terminal:`, ...steps],
-      });
-      await runLiveView({
-        observer,
-        screen,
-        frame,
-        processes: () => launcher.processes,
-        clock: systemClock,
-        signal,
-      }).finally(door.close);
-    },
-  );
   try {
-    await running;
+    await withLocalCluster(
+      {
+        ...system,
+        config,
+        configFile,
+        stateBase: stateDir,
+        env: { ...env, [detachedVariable]: undefined },
+        signal,
+        onProgress,
+      },
+      async (cluster) => {
+        const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
+        const greeting = `Cluster ${config.name} is up after ${seconds()} s. ${where}`;
+        if (manifests.length > 0) await applyTo(cluster, manifests, screen);
+        await show({ ...cluster, name: config.name, greeting }, { ...options, screen, following });
+      },
+    );
+  } catch (error) {
+    if (!(error instanceof AlreadyUpError)) throw error;
+    const flags = `${stateFlag(stateDir)} --cluster ${config.name}`;
+    const hint = `\`${ownCommand} down${flags}\` stops it, \`${ownCommand} status${flags}\` shows it`;
+    throw new OperatingError(error.code, `${error.message}: ${hint}`, { cause: error });
   } finally {
     screen.close();
     await following.close();
   }
 }
 
+function progressText(progress: Progress): string {
+  if (progress.type === 'ready') return 'ready: elected, serving, and the first write was answered';
+  if (progress.type === 'runtime') return progress.summary;
+  const { event, serves } = progress;
+  if (event.type === 'ready') {
+    return `${event.name} is ${event.restarts === 0 ? 'ready' : 'back'}${serves === undefined ? '' : ` on ${serves}`}`;
+  }
+  const again = event.againInMs === undefined ? '' : `; starting it again in ${Math.round(event.againInMs)} ms`;
+  return `${event.name} ${event.how}${again}`;
+}
+
+async function applyTo({ state }: LocalCluster, manifests: readonly Manifest[], { print }: LiveScreen): Promise<void> {
+  const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
+    import('@flotilla/sdk'),
+    import('./verbs.ts'),
+  ]);
+  const connection = await openKubeConnection(state.kubeconfig);
+  await applyManifests(connection, manifests, { namespace: 'default', tell: print });
+  connection.close();
+}
+
+interface ShownCluster extends LocalCluster {
+  readonly name: string;
+  readonly greeting: string;
+}
+
+interface ShowOptions extends Omit<UpCommandOptions, 'screen'> {
+  readonly screen: LiveScreen;
+  readonly following: TaskGroup;
+}
+
+/** Prints what to type next, then keeps a live view until the signal is aborted. */
+async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> {
+  const { name, greeting, state, admin, processes } = cluster;
+  const { screen, following, signal } = options;
+  const { followLoadBalancers } = await import('../view/load-balancers.ts');
+  const balancers = await followLoadBalancers(following, { api: admin.api, clock: systemClock, print: screen.print });
+  const steps = nextSteps(cluster, options);
+  const logs = `Logs: ${pathWord(state.root)}/logs`;
+  const { startDashboardProxy } = await import('./dashboard-proxy.ts');
+  const proxy = await startDashboardProxy(state.kubeconfig);
+  const dashboard = `Dashboard: ${proxy.link}`;
+  screen.print(['', greeting, '', ...steps, '', dashboard, logs].join('\n'));
+  options.onReady();
+  saveCodeCache();
+  const { runLiveView } = await import('../view/live-view.ts');
+  const frame = () => ({
+    cluster: name,
+    footer: [...balancers().slice(0, maxBalancersInSight), dashboard, `${logs}. In another terminal:`, ...steps],
+  });
+  await runLiveView({ admin, screen, frame, processes, clock: systemClock, signal }).finally(proxy.close);
+}
+
 /** Returns the commands to type next, a line each. The live view keeps them in sight, so they are few. */
-function nextSteps({ config, state }: UpCluster, { stateDir, env, apply }: UpCommandOptions): readonly string[] {
-  const flags = flagsToChoose({ cluster: config.name, stateDir, env });
+function nextSteps({ name, state }: ShownCluster, { stateDir, env, apply }: ShowOptions): readonly string[] {
+  const flags = flagsToChoose({ cluster: name, stateDir, env });
   const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
   return [
     `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,
@@ -102,9 +147,4 @@ function nextSteps({ config, state }: UpCluster, { stateDir, env, apply }: UpCom
 
 function isDetached(env: UpCommandOptions['env']): boolean {
   return env[detachedVariable] !== undefined;
-}
-
-function greeting({ config, readyMs }: UpCluster, env: UpCommandOptions['env']): string {
-  const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
-  return `Cluster ${config.name} is up after ${(readyMs / 1000).toFixed(2)} s. ${where}`;
 }

@@ -2,7 +2,7 @@
 import { type KubeObject, nodes, pods } from '@flotilla/api';
 import { type ApiClient, type ResourceType, createInformer } from '@flotilla/api-client';
 import type { TaskGroup } from '@flotilla/base';
-import { type ReadObjects, nodeView, podView } from './observe.ts';
+import { type ReadObjects, nodeView, podView } from '@flotilla/cluster/observe';
 
 /** Follows for as long as the group lives. */
 export function followObjects(api: ApiClient, group: TaskGroup, onChange: () => void): ReadObjects {

@@ -1,15 +1,15 @@
 /** Keeps a view of the cluster on a terminal, drawn over itself, or prints what changes where there is no terminal. */
 import { type Clock, createTaskGroup, sleep } from '@flotilla/base';
-import type { RunningProcess } from '../state/running-file.ts';
+import type { AdminClients, RunningProcess } from '@flotilla/cluster';
 import { Activity } from './activity.ts';
 import { followObjects } from './followed-objects.ts';
-import { type ClusterView, type Observer, observeCluster } from './observe.ts';
+import { type ClusterView, observeCluster } from '@flotilla/cluster/observe';
 import { renderChanges, scheduledBetween } from './render.ts';
-import type { LiveScreen } from './screen.ts';
+import type { LiveScreen } from '../terminal/screen.ts';
 import { type Frame, renderSummary } from './summary.ts';
 
 export interface LiveViewOptions {
-  readonly observer: Observer;
+  readonly admin: AdminClients;
   readonly screen: LiveScreen;
   readonly frame: () => Frame;
   readonly processes: () => readonly RunningProcess[];
@@ -20,17 +20,10 @@ export interface LiveViewOptions {
 const periodMs = 1000;
 
 /** Runs until its signal is aborted. */
-export async function runLiveView({
-  observer,
-  screen,
-  frame,
-  processes,
-  clock,
-  signal,
-}: LiveViewOptions): Promise<void> {
+export async function runLiveView({ admin, screen, frame, processes, clock, signal }: LiveViewOptions): Promise<void> {
   const activity = new Activity(clock);
   const following = createTaskGroup();
-  const objects = followObjects(observer.api, following, activity.note);
+  const objects = followObjects(admin.api, following, activity.note);
   let before: ClusterView | undefined;
   let lookedMs = clock.monotonicMs();
   let statesBefore = '';
@@ -40,7 +33,7 @@ export async function runLiveView({
     if (states.join() !== statesBefore) activity.note();
     statesBefore = states.join();
     if (activity.takeTurn()) {
-      const view = await observeCluster(observer, signal, objects);
+      const view = await observeCluster(admin, signal, objects);
       if (signal.aborted) break;
       const changes = before ? renderChanges(before, view) : [];
       if (changes.length > 0) activity.note();

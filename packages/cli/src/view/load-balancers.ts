@@ -2,7 +2,7 @@
 import { type Service, services } from '@flotilla/api';
 import { type ApiClient, createInformer, keyOf } from '@flotilla/api-client';
 import { type Clock, type TaskGroup, sleep } from '@flotilla/base';
-import { balancerUrls } from '../kube/service-url.ts';
+import { balancerUrls } from './service-url.ts';
 
 export interface LoadBalancersOptions {
   readonly api: ApiClient;

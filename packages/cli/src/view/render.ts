@@ -1,7 +1,7 @@
 /** A cluster's view as text: whole for `flotilla status`, and as lines of changes for `flotilla up` without a terminal. */
-import type { RunningProcess } from '../state/running-file.ts';
-import { textTable } from '../kube/text-table.ts';
-import type { ClusterView, PodView } from './observe.ts';
+import type { RunningProcess } from '@flotilla/cluster';
+import { textTable } from '../terminal/text-table.ts';
+import type { ClusterView, PodView } from '@flotilla/cluster/observe';
 
 export function renderView(view: ClusterView, processes: readonly RunningProcess[]): string {
   const sections = [

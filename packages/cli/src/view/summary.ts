@@ -2,11 +2,11 @@
  * The picture of `flotilla up`: problems, a line for each component, pods, and the commands to type next. When the terminal is too small,
  * pods go first, then components, then problems. `flotilla status` shows everything.
  */
-import { textTable } from '../kube/text-table.ts';
-import type { RunningProcess } from '../state/running-file.ts';
-import type { ClusterView, PodView } from './observe.ts';
+import { textTable } from '../terminal/text-table.ts';
+import type { RunningProcess } from '@flotilla/cluster';
+import type { ClusterView, PodView } from '@flotilla/cluster/observe';
 import { podKey, waitsForNode } from './render.ts';
-import type { ScreenSize } from './screen.ts';
+import type { ScreenSize } from '../terminal/screen.ts';
 
 /** The parts of the picture that stay in sight. */
 export interface Frame {

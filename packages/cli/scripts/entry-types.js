@@ -1,0 +1,124 @@
+/**
+ * The types of what programs import from the npm package. TypeScript writes a description for each module, and ours import each other by the
+ * names of workspaces, which the package does not have. So the descriptions that an entry point needs are copied, and import each other by place.
+ * A name is followed through the index of its workspace to the module that has it: an index would bring all others along. The copies
+ * describe CommonJS, so that programs of both module systems can import them.
+ */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+
+const named = /\b(import|export)( type)? \{([^}]*)\} from ['"]([^'"]+)['"];/g;
+const inline = /\bimport\(['"]([^'"]+)['"]\)[.](\w+)/g;
+const starred = /\bexport (?:type )?[*] from ['"]([^'"]+)['"];/g;
+const anySpecifier = /(\bfrom |\bimport\()(['"])([.][^'"]*)\2/g;
+
+/** @param entries name → path of the compiled module from `root`, without its ending */
+export function writeEntryTypes({ entries, root, directory }) {
+  const texts = new Map();
+  const copied = new Set();
+  for (const [name, path] of Object.entries(entries)) {
+    copy(`${path}.d.ts`);
+    write(`${name}.d.cts`, `export * from '${importPath(`${name}.d.cts`, `${path}.d.ts`)}';\n`);
+  }
+
+  function copy(file) {
+    if (copied.has(file)) return;
+    copied.add(file);
+    const place = placeOf(file);
+    const byPlace = textOf(file)
+      .replace(named, (statement, word, type = '', names, specifier) => {
+        if (!specifier.startsWith('@flotilla/')) return statement;
+        return namesIn(names)
+          .map(({ isType, name, as }) => {
+            const home = homeOf(specifier, name);
+            return `${word}${type} { ${isType ? 'type ' : ''}${home.name} as ${as} } from '${homePath(place, home)}';`;
+          })
+          .join('\n');
+      })
+      .replace(inline, (whole, specifier, name) => {
+        if (!specifier.startsWith('@flotilla/')) return whole;
+        const home = homeOf(specifier, name);
+        return `import('${homePath(place, home)}').${home.name}`;
+      })
+      .replace(anySpecifier, (whole, before, quote, specifier) => {
+        if (specifier.endsWith('.cjs')) return whole;
+        const target = besides(file, specifier);
+        copy(target);
+        return `${before}${quote}${importPath(place, target)}${quote}`;
+      });
+    const foreign = /from ['"]((?![.]|node:)[^'"]+)['"]/.exec(byPlace)?.[1];
+    if (foreign !== undefined) throw new Error(`${file}: the package has no types of ${foreign}`);
+    write(place, byPlace);
+  }
+
+  function homePath(place, { file }) {
+    copy(file);
+    return importPath(place, file);
+  }
+
+  /** The module that declares what a workspace exports by this name. */
+  function homeOf(specifier, name) {
+    const [, workspace, subpath] = /^@flotilla[/]([\w-]+)(?:[/](.+))?$/.exec(specifier);
+    const { exports } = JSON.parse(readFileSync(join(root, 'packages', workspace, 'package.json'), 'utf8'));
+    const home = declaration(
+      join('packages', workspace, exports[subpath === undefined ? '.' : `./${subpath}`].types),
+      name,
+    );
+    if (!home) throw new Error(`${specifier} exports no ${name}`);
+    return home;
+  }
+
+  function declaration(file, name) {
+    const text = textOf(file);
+    // Some modules export what they import.
+    for (const [, , , names, specifier] of text.matchAll(named)) {
+      const found = namesIn(names).find(({ as }) => as === name);
+      if (!found) continue;
+      return specifier.startsWith('.')
+        ? declaration(besides(file, specifier), found.name)
+        : homeOf(specifier, found.name);
+    }
+    if (new RegExp(`^export (?:declare )?(?:abstract )?[a-z]+ ${name}\\b`, 'm').test(text)) return { file, name };
+    for (const [, specifier] of text.matchAll(starred)) {
+      const found = declaration(besides(file, specifier), name);
+      if (found) return found;
+    }
+    return undefined;
+  }
+
+  function textOf(file) {
+    const text =
+      texts.get(file) ?? readFileSync(join(root, file), 'utf8').replace(/\n[/][/]# sourceMappingURL=.*/, '\n');
+    texts.set(file, text);
+    return text;
+  }
+
+  function write(place, text) {
+    mkdirSync(dirname(join(directory, place)), { recursive: true });
+    writeFileSync(join(directory, place), text);
+  }
+}
+
+/** `type A, b as c` → the names there and here. */
+function namesIn(list) {
+  const words = list.split(',').map((word) => word.trim());
+  return words.filter(Boolean).map((word) => {
+    const [, type, name, as = name] = /^(type )?(\w+)(?: as (\w+))?$/.exec(word);
+    return { isType: type !== undefined, name, as };
+  });
+}
+
+function besides(file, specifier) {
+  return join(dirname(file), specifier).replace(/(?:[.]d)?[.][jt]s$/, '.d.ts');
+}
+
+/** `packages/api/dist/object.d.ts` → `api/object.d.cts` */
+function placeOf(file) {
+  return file.replace(/^packages[/]([\w-]+)[/](?:dist[/])?/, '$1/').replace(/[.]d[.]ts$/, '.d.cts');
+}
+
+/** How a description at `place` imports the copy of another one. */
+function importPath(place, file) {
+  const path = relative(dirname(place), placeOf(file)).replace(/[.]d[.]cts$/, '.cjs');
+  return path.startsWith('.') ? path : `./${path}`;
+}

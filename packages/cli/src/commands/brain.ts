@@ -1,0 +1,84 @@
+/** `flotilla brain restore` and `flotilla brain snapshot status`, after `etcdutl`. Each returns the text to print. */
+import { OperatingError, type OptionTable, createLogger, parseOptions } from '@flotilla/base';
+import {
+  type SnapshotFileStatus,
+  brainOptionTable,
+  brainSettings,
+  restoreMember,
+  snapshotStatus,
+} from '@flotilla/brain';
+
+const environment = { env: process.env, envPrefix: 'ETCD_' };
+
+/** The flags of `etcdutl snapshot restore`, in addition to the member's flags. */
+const restoreOptionTable = {
+  ...brainOptionTable,
+  'bump-revision': { kind: 'integer', default: 0, min: 0, help: 'How much to raise the revision by' },
+  'mark-compacted': {
+    kind: 'boolean',
+    default: false,
+    help: 'Compact up to the raised revision; requires --bump-revision',
+  },
+} as const satisfies OptionTable;
+
+/** `restore FILE` and the flags that the member will be started with. */
+export async function restore(argv: readonly string[]): Promise<string> {
+  const [file, ...flags] = argv;
+  if (file === undefined || file.startsWith('-')) {
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      'name the snapshot first: flotilla brain restore FILE --data-dir PATH …',
+    );
+  }
+  const given = parseOptions(restoreOptionTable, { argv: flags, ...environment });
+  const { 'bump-revision': bumpRevisionBy, 'mark-compacted': markCompacted, ...values } = given;
+  if (markCompacted !== bumpRevisionBy > 0) {
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      '--bump-revision and --mark-compacted go together: give both, or none of them',
+    );
+  }
+  const settings = brainSettings(values);
+  const logger = createLogger({ component: 'brain', level: 'warn' });
+  const { revision } = await restoreMember(settings, { file, logger, bumpRevisionBy });
+  return `restored revision ${revision} into ${settings.dataDir}: start the member with the same flags`;
+}
+
+const snapshotOptionTable = {
+  'write-out': {
+    kind: 'string',
+    default: 'simple',
+    check: (value: string) => (Object.hasOwn(statusForms, value) ? undefined : `"${value}" is neither simple nor json`),
+    help: 'simple or json',
+  },
+} as const satisfies OptionTable;
+
+/** The output formats of `etcdutl snapshot status`. */
+const statusForms: Readonly<Record<string, (status: SnapshotFileStatus) => string>> = {
+  simple: ({ hash, revision, keyCount, sizeBytes }) =>
+    [hash.toString(16), revision, keyCount, sizeText(sizeBytes)].join(', '),
+  json: ({ hash, revision, keyCount, sizeBytes }) =>
+    JSON.stringify({ hash, revision, totalKey: keyCount, totalSize: sizeBytes }),
+};
+
+/** `snapshot status FILE`. */
+export async function snapshot(argv: readonly string[]): Promise<string> {
+  const [verb, file, ...flags] = argv;
+  if (verb !== 'status' || file === undefined || file.startsWith('-')) {
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      'name the snapshot: flotilla brain snapshot status FILE [--write-out=json]',
+    );
+  }
+  const { 'write-out': form } = parseOptions(snapshotOptionTable, { argv: flags, ...environment });
+  const status = await snapshotStatus(file);
+  return statusForms[form]?.(status) ?? '';
+}
+
+/** In powers of 1000, with one decimal below ten: `9.5 MB`, `21 kB`. */
+function sizeText(bytes: number): string {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
+  const power = bytes < 10 ? 0 : Math.min(units.length - 1, Math.floor(Math.log10(bytes) / 3));
+  const value = Math.floor((bytes / 1000 ** power) * 10 + 0.5) / 10;
+  return `${value < 10 && bytes >= 10 ? value.toFixed(1) : value.toFixed(0)} ${units[power]}`;
+}

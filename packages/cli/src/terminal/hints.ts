@@ -1,0 +1,28 @@
+/** Words of the commands that we suggest, written so that a shell reads them as they are meant. */
+import { basename, delimiter, dirname, isAbsolute, relative, resolve } from 'node:path';
+import { defaultStateBase, shellQuote } from '@flotilla/cluster';
+
+/**
+ * The command in a hint, as it works in another terminal. It is never run through npx, which would fetch whatever
+ * package has our name in the registry.
+ */
+export const ownCommand = commandWord(process.argv[1] ?? 'flotilla');
+
+function commandWord(script: string): string {
+  const directory = dirname(script);
+  // npm and the README put `node_modules/.bin` on the PATH of one shell only.
+  const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
+  return isOnPath ? basename(script) : pathWord(script, './');
+}
+
+/** A path below the working directory is written relative to it, behind `prefix`. Any other path is absolute. */
+export function pathWord(path: string, prefix = ''): string {
+  const word = (text: string): string => (/^[\w./-]+$/.test(text) ? text : shellQuote(text));
+  const fromHere = relative('.', path) || '.';
+  return fromHere.startsWith('..') || isAbsolute(fromHere) ? word(resolve(path)) : prefix + word(fromHere);
+}
+
+/** Returns ` --state-dir PATH`, or nothing for the default directory. */
+export function stateFlag(base: string): string {
+  return resolve(base) === resolve(defaultStateBase) ? '' : ` --state-dir ${pathWord(base)}`;
+}

@@ -1,0 +1,113 @@
+/** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
+import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
+import type { Outputs, Shared } from '../components/component.ts';
+import { createComponentManager } from '../manager/component-manager.ts';
+import type { ProcessEvent } from '../manager/supervised-process.ts';
+import { type ComponentPlan, planComponents } from '../plan/catalog.ts';
+import type { ClusterSpec } from '../spec.ts';
+import type { RunningProcess } from '../state/running-file.ts';
+import { type Instance, type LaunchContext, launch } from './launch.ts';
+
+export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomness' | 'env' | 'logger'> {
+  /** Called when a daemon becomes ready or exits. `serves` is its `host:port`, if it has one. */
+  readonly onEvent?: (event: ProcessEvent, serves: string | undefined) => void;
+}
+
+export interface Assembly {
+  /** Reconciles the running components with a changed spec. */
+  apply(spec: ClusterSpec): void;
+  /**
+   * Resolves when all components of these kinds serve. Default: of all kinds.
+   * @throws the error of any component that failed
+   */
+  ready(kinds?: readonly string[]): Promise<void>;
+  /** Rejects when a component has failed and will not be restarted. */
+  readonly failed: Promise<never>;
+  /** The daemons that have been launched. */
+  readonly processes: readonly RunningProcess[];
+  /** Names of the components that have been launched and do not serve yet. */
+  readonly starting: readonly string[];
+  readonly shared: Shared;
+  /** Stops all components in reverse order. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** Begins to start all components of a cluster on this machine. The state directory must exist. */
+export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions): Assembly {
+  let spec = firstSpec;
+  let outputs: Outputs = {};
+  let shared: Shared = {};
+  let onFailure: LaunchContext['onFailure'];
+  const failed = new Promise<never>((_, reject) => (onFailure = reject));
+  markHandled(failed);
+
+  const reconcile = (): void => manager.apply(planComponents(spec, { outputs }));
+  const manager = createComponentManager<ComponentPlan, Instance>({
+    clock: options.clock,
+    launch(plan) {
+      const onEvent = (event: ProcessEvent): void => options.onEvent?.(event, plan.serves);
+      return launch(plan, { ...options, shared, restart: spec.supervision.restart, onEvent, onFailure });
+    },
+    onReady(_, instance) {
+      shared = { ...shared, ...instance.shared };
+      outputs = { ...outputs, ...instance.outputs };
+      if (instance.outputs) reconcile();
+    },
+  });
+  reconcile();
+
+  return {
+    apply(next) {
+      spec = next;
+      reconcile();
+    },
+    ready: (kinds) => Promise.race([manager.ready(kinds), failed]),
+    failed,
+    get processes() {
+      return manager.components.flatMap(({ plan: { name, kind, isDaemon }, instance }) => {
+        if (!isDaemon || !instance) return [];
+        return { name, component: kind, pid: instance.pid, state: instance.state, restarts: instance.restarts };
+      });
+    },
+    get starting() {
+      return manager.components.flatMap(({ plan, instance }) =>
+        !instance || instance.state === 'ready' ? [] : plan.name,
+      );
+    },
+    get shared() {
+      return shared;
+    },
+    close: () => manager.close(),
+  };
+}
+
+/** Time limit for each phase of a start. */
+export const startTimeoutMs = 60_000;
+
+interface StartOptions {
+  readonly clock: Clock;
+  /** Path of the logs, for the message. */
+  readonly logs: string;
+  /** Names of the components that have not started yet. */
+  readonly waitingFor: () => readonly string[];
+}
+
+/** Resolves when all have started. @throws OperatingError `NOT_READY`, naming those that have not */
+export async function untilStarted(all: Promise<unknown>, { waitingFor, clock, logs }: StartOptions): Promise<void> {
+  const over = new AbortController();
+  const late = sleep(clock, startTimeoutMs, over.signal).then(() => {
+    if (!over.signal.aborted) throw notReady(`${waitingFor().join(', ')} did not start`, logs);
+  });
+  try {
+    await Promise.race([all, late]);
+  } finally {
+    over.abort();
+  }
+}
+
+export function notReady(missing: string, logs: string): OperatingError {
+  return new OperatingError(
+    'NOT_READY',
+    `not ready after ${startTimeoutMs / 1000} s: ${missing}; the logs are ${logs}`,
+  );
+}

@@ -1,0 +1,103 @@
+/**
+ * Runs a daemon as this process: starts it, tells the supervisor (if there is one) that it is ready, and closes it on
+ * SIGTERM, on SIGINT, or when the supervisor is gone.
+ */
+import { OperatingError, type Running, createLogger, isRecord, messageOf, sleep, systemClock } from '@flotilla/base';
+import { saveCodeCache } from '../code-cache.ts';
+import { type ComponentInput, type Daemon, type Started, daemonOptions } from '../components/component.ts';
+import { tellSupervisor } from '../manager/supervised-process.ts';
+import { catalog } from '../plan/catalog.ts';
+
+export type { Daemon } from '../components/component.ts';
+
+/** A component that has a command: `flotilla KIND`. */
+export interface DaemonCommand {
+  readonly kind: string;
+  /** Its line in `flotilla --help`. */
+  readonly summary: string;
+  load(): Promise<Daemon>;
+}
+
+export const daemons = catalog.filter((entry): entry is DaemonCommand => entry.summary !== undefined);
+
+/** The supervisor passes a plan's options as JSON in this flag, so that no value needs quoting. Users' flags follow it. */
+export const optionsFlag = '--planned-options=';
+
+/** The process exits after this time even if the daemon has not closed: there may be no supervisor to kill it. */
+const closeDeadlineMs = 5000;
+
+/** @returns the exit code */
+export async function runDaemon(name: string, daemon: Daemon, argv: readonly string[]): Promise<number> {
+  const stopRequested = untilStopRequested();
+  let running: Started & Running;
+  try {
+    const starting = daemon.start(daemonOptions(daemon, inputOf(argv), process.env), {
+      env: process.env,
+      clock: systemClock,
+      logger: (level = 'info') => createLogger({ component: name, level }),
+      shared: {},
+    });
+    // A start may wait for other processes, as a member waits for its peers. A request to stop ends that wait too.
+    const started = await Promise.race([starting, stopRequested.then(() => sleep(systemClock, closeDeadlineMs))]);
+    if (!started) return 0;
+    running = started;
+  } catch (error) {
+    if (!(error instanceof OperatingError)) throw error;
+    process.stderr.write(`flotilla ${name}: ${error.message}\n`);
+    await tellSupervisor({ type: 'failed', message: error.message });
+    return 1;
+  }
+  const stopped = Promise.race([stopRequested, running.stopped.then(() => undefined, messageOf)]);
+  const failure = await serve(daemon, running, stopped);
+  if (failure !== undefined) process.stderr.write(`flotilla ${name}: stopped by a failure: ${failure}\n`);
+  const deadlineMs = closeDeadlineMs + (running.shutdownMs ?? 0);
+  const closed = await Promise.race([
+    running.close().then(() => true),
+    sleep(systemClock, deadlineMs).then(() => false),
+  ]);
+  if (!closed) process.stderr.write(`flotilla ${name}: not closed after ${deadlineMs} ms; exiting anyway\n`);
+  return failure === undefined && closed ? 0 : 1;
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+function inputOf(argv: readonly string[]): ComponentInput {
+  const [first = '', ...flags] = argv;
+  if (!first.startsWith(optionsFlag)) return { argv };
+  try {
+    const options: unknown = JSON.parse(first.slice(optionsFlag.length));
+    if (!isRecord(options)) throw new Error('not an object');
+    return { options, argv: flags };
+  } catch (cause) {
+    throw new OperatingError('INVALID_OPTIONS', `${optionsFlag}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+/** Reports when the daemon is ready. Resolves like `stopped`: when it has stopped, with the reason if it failed. */
+async function serve(
+  { tuneProcess }: Daemon,
+  { ready }: Started,
+  stopped: Promise<string | undefined>,
+): Promise<string | undefined> {
+  const failedEarly = Promise.resolve(ready).then(() => undefined, messageOf);
+  const isReady = failedEarly.then((failure) => failure === undefined);
+  if (await Promise.race([isReady, stopped.then(() => false)])) {
+    await tellSupervisor({ type: 'ready' });
+    saveCodeCache();
+    tuneProcess?.();
+    return await stopped;
+  }
+  // A daemon that never became ready gives a better reason when it stops.
+  return await Promise.race([stopped, sleep(systemClock, closeDeadlineMs).then(() => failedEarly)]);
+}
+
+function untilStopRequested(): Promise<undefined> {
+  return new Promise((resolve) => {
+    const stop = (): void => resolve(undefined);
+    process.on('SIGTERM', stop);
+    process.on('SIGINT', stop);
+    // Only a supervised process has an IPC channel; losing it means that the supervisor is gone.
+    process.once('disconnect', stop);
+    // The supervisor may have gone before the listener was added, and Node does not repeat the event.
+    if (process.send && !process.connected) stop();
+  });
+}

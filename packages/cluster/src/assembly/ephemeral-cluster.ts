@@ -1,0 +1,70 @@
+/**
+ * A control plane for tests, in this process, with nodes that run nothing. Its components talk over their sockets, as
+ * everywhere. Other users of the machine can't use it: its credentials are generated at each start.
+ */
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Logger, endAfter, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { type AdminClients, provided } from '../components/component.ts';
+import { type ClusterSpec, type StoreSpec, kubernetesTimings, loopback } from '../spec.ts';
+import { makeStateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
+import { type Assembly, assembleCluster } from './assemble.ts';
+
+export interface EphemeralClusterOptions extends Pick<ClusterSpec, 'controllers'> {
+  readonly store: Exclude<StoreSpec, { type: 'replicated' }>;
+  /** Number of simulated nodes. With 0 there is no scheduler either. */
+  readonly nodes: number;
+  readonly apiServer?: ClusterSpec['apiServer']['options'];
+  /** Default: silent. */
+  readonly logger?: Logger;
+}
+
+export interface EphemeralCluster extends Pick<Assembly, 'failed' | 'close'> {
+  readonly admin: AdminClients;
+  /** The content of the administrator's kubeconfig. */
+  readonly kubeconfig: string;
+}
+
+export function ephemeralSpec(options: EphemeralClusterOptions, stateDirectory: string): ClusterSpec {
+  const { store, controllers, nodes, apiServer } = options;
+  const server = {
+    apiServer: { name: 'apiserver', port: 0 },
+    controllers: { name: 'controllers' },
+    scheduler: nodes > 0 ? { name: 'scheduler' } : undefined,
+  };
+  return {
+    name: 'flotilla',
+    stateDirectory,
+    machines: [{ name: 'localhost', address: loopback, server, simulatedNodes: nodes }],
+    store,
+    authentication: 'tokens',
+    apiServer: { certSans: [loopback], options: apiServer },
+    controllers,
+    grpcEngine: 'builtin',
+    network: { serviceCidr: '10.96.0.0/12' },
+    timings: kubernetesTimings,
+    supervision: { processes: 'one', restart: false, logFiles: false },
+  };
+}
+
+/** Resolves when all components serve and all nodes are registered. @throws the error of the component that did not start */
+export async function startEphemeralCluster(options: EphemeralClusterOptions): Promise<EphemeralCluster> {
+  const { logger = silentLogger } = options;
+  const state = stateDirectoryAt(await mkdtemp(join(tmpdir(), 'flotilla-')));
+  try {
+    makeStateDirectory(state);
+    const system = { clock: systemClock, randomness: systemRandomness, env: {}, logger };
+    const assembly = assembleCluster(ephemeralSpec(options, state.root), system);
+    await assembly.ready().catch((error: unknown) => endAfter(error, [() => assembly.close()]));
+    return {
+      admin: provided(assembly.shared.admin, "the administrator's client"),
+      kubeconfig: await readFile(state.kubeconfig, 'utf8'),
+      failed: assembly.failed,
+      close: () => assembly.close(),
+    };
+  } finally {
+    // The components have read their files, so even a killed test leaves none behind.
+    await rm(state.root, { recursive: true, force: true });
+  }
+}

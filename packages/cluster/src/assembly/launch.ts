@@ -1,0 +1,127 @@
+/** Runs one planned component where its plan puts it: in a supervised process, or in this one. */
+import { closeSync, openSync } from 'node:fs';
+import { devNull } from 'node:os';
+import {
+  type Clock,
+  type LogLevel,
+  type Logger,
+  OperatingError,
+  type Randomness,
+  createLogger,
+  messageOf,
+} from '@flotilla/base';
+import { type ComponentContext, type Shared, type Started, startComponent } from '../components/component.ts';
+import type { ComponentInstance } from '../manager/component-manager.ts';
+import { type ProcessEvent, type ProcessState, startSupervisedProcess } from '../manager/supervised-process.ts';
+import { packageFiles } from '../package-files.ts';
+import { type ComponentPlan, loadComponent } from '../plan/catalog.ts';
+import { optionsFlag } from './daemon.ts';
+
+export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared'> {
+  readonly pid: number | undefined;
+  readonly state: ProcessState;
+  readonly restarts: number;
+}
+
+export interface LaunchContext {
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly env: ComponentContext['env'];
+  /** For components without a log file. */
+  readonly logger: Logger;
+  readonly shared: Shared;
+  /** Whether a process that exits is restarted. */
+  readonly restart: boolean;
+  /** Called for daemons only. */
+  readonly onEvent: (event: ProcessEvent) => void;
+  /** Called when a component in this process fails after its start. It is never restarted. */
+  readonly onFailure: (error: OperatingError) => void;
+}
+
+export function launch(plan: ComponentPlan, context: LaunchContext): Instance {
+  return plan.placement === 'process' ? launchProcess(plan, context) : launchInProcess(plan, context);
+}
+
+function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
+  const { name, kind, options, argv, enter, logFile = devNull } = plan;
+  const daemon = [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options), ...argv];
+  const [command = '', ...args] = enter ? ['nsenter', ...enter, ...daemon] : daemon;
+  const spec = { name, command, args, env: environmentOf(kind, context.env), logFile };
+  return startSupervisedProcess({ ...context, spec });
+}
+
+/** These daemons call registries, webhooks and token issuers. The others trust only the cluster's CAs. */
+const needsRootCertificates: ReadonlySet<string> = new Set(['apiserver', 'kubelet']);
+
+/**
+ * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` at startup, and its own 150
+ * at the first use of TLS. Both take longer than the rest of its startup. A daemon that needs none is told to use
+ * OpenSSL's root certificates instead, from an empty file.
+ */
+export function environmentOf(kind: string, env: LaunchContext['env']): LaunchContext['env'] {
+  if (needsRootCertificates.has(kind)) return env;
+  const given = env['NODE_OPTIONS'] ?? '';
+  // Node rejects two choices of root certificates.
+  const options = /--use[-_]\w+[-_]ca\b/.test(given) ? given : `${given} --use-openssl-ca`.trim();
+  return { ...env, NODE_EXTRA_CA_CERTS: undefined, NODE_OPTIONS: options, SSL_CERT_FILE: devNull };
+}
+
+function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance {
+  const { name, kind, isDaemon, logFile } = plan;
+  const { env, clock, shared } = context;
+  const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
+  const logger = (level: LogLevel = 'info'): Logger =>
+    fd === undefined ? context.logger : createLogger({ component: name, level, fd });
+  const starting = loadComponent(kind).then((one) => startComponent(one, plan, { env, clock, logger, shared }));
+  let started: Started | undefined;
+  let state: ProcessState = 'starting';
+
+  async function untilReady(): Promise<void> {
+    try {
+      started = await starting;
+      started.stopped?.catch((cause: unknown) => {
+        context.onFailure(new OperatingError('COMPONENT_FAILED', `${name} stopped: ${messageOf(cause)}`, { cause }));
+      });
+      await started.ready;
+    } catch (cause) {
+      if (!isDaemon || !(cause instanceof OperatingError)) throw cause;
+      throw new OperatingError('COMPONENT_FAILED', `${name}: ${cause.message}`, { cause });
+    }
+    if (state !== 'starting') return;
+    state = 'ready';
+    if (isDaemon) context.onEvent({ type: 'ready', name, restarts: 0 });
+  }
+
+  async function closeOnceStarted(): Promise<void> {
+    // `ready` reports a failed start.
+    await Promise.allSettled([starting]);
+    await started?.close?.();
+    if (fd !== undefined) closeSync(fd);
+  }
+
+  return {
+    ready: untilReady(),
+    pid: process.pid,
+    restarts: 0,
+    get state() {
+      return state;
+    },
+    get outputs() {
+      return started?.outputs;
+    },
+    get shared() {
+      return started?.shared;
+    },
+    close(graceMs) {
+      state = 'stopped';
+      if (started) return closeOnceStarted();
+      // A start can't be interrupted. One that outlasts the grace period is closed whenever it ends.
+      return new Promise((resolve, reject) => {
+        const timer = clock.after(graceMs, resolve);
+        void closeOnceStarted()
+          .then(resolve, reject)
+          .finally(() => timer.cancel());
+      });
+    },
+  };
+}

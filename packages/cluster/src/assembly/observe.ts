@@ -1,0 +1,114 @@
+/** Reads the state of a running cluster over the etcd API and the Kubernetes API, like any other client. */
+import { type Lease, type Node, type Pod, leases, nodes, podSummary, pods } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { timeoutSignal } from '@flotilla/base';
+import type { EtcdClient } from '@flotilla/etcd-client';
+import type { AdminClients } from '../components/component.ts';
+
+export { openAdminClients, openStoreClient } from '../components/admin.ts';
+
+export interface MemberView {
+  readonly endpoint: string;
+  readonly status: 'leader' | 'follower' | 'no leader' | 'down';
+  readonly term: number;
+  readonly revision: number;
+}
+
+export interface ClusterView {
+  readonly members: readonly MemberView[];
+  /** Election → who leads, or the empty string. */
+  readonly leaders: ReadonlyMap<string, string>;
+  readonly nodes: readonly { readonly name: string; readonly ready: boolean }[];
+  readonly pods: readonly PodView[];
+  /** Whether the API server answered. */
+  readonly apiAnswers: boolean;
+}
+
+export interface PodView {
+  readonly name: string;
+  readonly namespace: string;
+  readonly status: string;
+  readonly ready: boolean;
+  readonly node: string;
+  readonly address: string;
+}
+
+/** The timeout is long, so that a busy machine does not look dead. */
+const limits = { timeoutMs: 3000 };
+
+export type ReadObjects = (signal: AbortSignal) => Promise<Pick<ClusterView, 'nodes' | 'pods'>>;
+
+function listObjects(api: ApiClient): ReadObjects {
+  return async (signal) => {
+    const [nodeList, podList] = await Promise.all([
+      api.resource(nodes).list({ signal }),
+      api.resource(pods).list({ signal }),
+    ]);
+    return { nodes: nodeList.items.map(nodeView), pods: podList.items.map(podView) };
+  };
+}
+
+export async function observeCluster(
+  { etcd, endpoints, api }: AdminClients,
+  signal: AbortSignal,
+  read = listObjects(api),
+): Promise<ClusterView> {
+  const members = Promise.all(endpoints.map((endpoint) => observeMember(etcd, endpoint, signal)));
+  const objects = observeObjects(api, read, AbortSignal.any([signal, timeoutSignal(limits.timeoutMs)]));
+  return { members: await members, ...(await objects) };
+}
+
+async function observeMember(etcd: EtcdClient, endpoint: string, signal: AbortSignal): Promise<MemberView> {
+  try {
+    const { header, leader } = await etcd.maintenance.status(endpoint, { ...limits, signal });
+    const status = leader === 0n ? 'no leader' : leader === header.memberId ? 'leader' : 'follower';
+    return { endpoint, status, term: header.raftTerm, revision: header.revision };
+  } catch (error) {
+    // The member's log has the reason. The view only shows the member as down.
+    if (!(error instanceof Error)) throw error;
+    return { endpoint, status: 'down', term: 0, revision: 0 };
+  }
+}
+
+type ObjectsView = Pick<ClusterView, 'leaders' | 'nodes' | 'pods' | 'apiAnswers'>;
+
+async function observeObjects(api: ApiClient, read: ReadObjects, signal: AbortSignal): Promise<ObjectsView> {
+  try {
+    const [leaseList, objects] = await Promise.all([
+      api.resource(leases).list({ namespace: 'kube-system', signal }),
+      read(signal),
+    ]);
+    return {
+      leaders: new Map(leaseList.items.map((lease) => [lease.metadata.name ?? '', holderOf(lease)])),
+      ...objects,
+      apiAnswers: true,
+    };
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    return { leaders: new Map(), nodes: [], pods: [], apiAnswers: false };
+  }
+}
+
+function holderOf({ spec }: Lease): string {
+  return spec?.holderIdentity ?? '';
+}
+
+function isReady({ status }: Node | Pod): boolean {
+  return status?.conditions?.some((condition) => condition.type === 'Ready' && condition.status === 'True') === true;
+}
+
+export function nodeView(node: Node): ClusterView['nodes'][number] {
+  return { name: node.metadata.name, ready: isReady(node) };
+}
+
+export function podView(pod: Pod): PodView {
+  const { metadata, spec, status } = pod;
+  return {
+    name: metadata.name ?? '',
+    namespace: metadata.namespace ?? '',
+    status: podSummary(pod).status,
+    ready: isReady(pod),
+    node: spec.nodeName ?? '',
+    address: status?.podIP ?? '',
+  };
+}

@@ -1,0 +1,84 @@
+/** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
+import { type ConfigMap, configMaps, leases } from '@flotilla/api';
+import { isNotFound } from '@flotilla/api-client';
+import { type Clock, messageOf, sleep } from '@flotilla/base';
+import type { AdminClients } from '../components/component.ts';
+import type { ClusterConfig } from '../config/cluster-config.ts';
+import { notReady, startTimeoutMs } from './assemble.ts';
+import { observeCluster } from './observe.ts';
+
+export interface ReadinessOptions {
+  readonly admin: AdminClients;
+  readonly config: ClusterConfig;
+  /** A Lease that was renewed before this is from an earlier run. Milliseconds since the epoch. */
+  readonly startedAtMs: number;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** The path of the logs, for the message. */
+  readonly logs: string;
+}
+
+const pollMs = 50;
+
+/** The ConfigMap of the first write. */
+const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
+
+/** @throws OperatingError `NOT_READY`, saying what is missing */
+export async function untilReady(options: ReadinessOptions): Promise<void> {
+  const { clock, signal, logs } = options;
+  const deadlineMs = clock.monotonicMs() + startTimeoutMs;
+  while (!signal.aborted) {
+    const missing = await whatIsMissing(options);
+    if (missing === undefined) return;
+    if (clock.monotonicMs() > deadlineMs) throw notReady(missing, logs);
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+async function whatIsMissing(options: ReadinessOptions): Promise<string | undefined> {
+  const { admin, config, signal } = options;
+  const view = await observeCluster(admin, signal);
+  if (!view.members.some(({ status }) => status === 'leader')) return 'the members have elected no leader';
+  if (!view.apiAnswers) return 'no API server answers';
+  const elections = [
+    ...(config.schedulers > 0 ? ['kube-scheduler'] : []),
+    ...(config.controllers > 0 ? ['kube-controller-manager'] : []),
+  ];
+  for (const election of elections) {
+    const why = await whyNotLed(options, election);
+    if (why !== undefined) return `${election} has no leader${why}`;
+  }
+  const waiting = config.kubelets.find(({ name }) => !view.nodes.some((node) => node.name === name && node.ready));
+  if (waiting) return `node ${waiting.name} is not ready`;
+  return firstWrite(options);
+}
+
+/** @returns undefined when the election has a leader of this run; else a reason to append */
+async function whyNotLed(options: ReadinessOptions, name: string): Promise<string | undefined> {
+  const { admin, startedAtMs, signal } = options;
+  try {
+    const { spec } = await admin.api.resource(leases).get({ namespace: 'kube-system', name }, { signal });
+    const held = spec?.holderIdentity !== undefined && spec.holderIdentity !== '';
+    return held && Date.parse(spec.renewTime ?? '') >= startedAtMs ? undefined : '';
+  } catch (error) {
+    return isNotFound(error) ? '' : ` (${messageOf(error)})`;
+  }
+}
+
+/** Records the start as a ConfigMap. @returns why the write failed */
+async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Promise<string | undefined> {
+  const client = admin.api.resource(configMaps);
+  const data = { startedAt: new Date(startedAtMs).toISOString() };
+  try {
+    const present = await client.get(recordName, { signal }).catch((error: unknown) => {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    });
+    const record: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { ...recordName }, data };
+    if (present) await client.update(record, { signal });
+    else await client.create(record, { signal });
+    return undefined;
+  } catch (error) {
+    return `the first write failed (${messageOf(error)})`;
+  }
+}

@@ -1,0 +1,50 @@
+/** Clients of the store and the API server with the administrator's credentials. */
+import { readFileSync } from 'node:fs';
+import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import type { StoreTlsFiles } from '../spec.ts';
+import type { AdminClients, Component } from './component.ts';
+
+export interface StoreAccess {
+  readonly endpoints: readonly string[];
+  /** Undefined if the store speaks plain HTTP. */
+  readonly tls: StoreTlsFiles | undefined;
+}
+
+export interface AdminOptions {
+  readonly kubeconfig: string;
+  readonly store: StoreAccess;
+}
+
+export const adminClients: Component<AdminOptions> = {
+  async start(options) {
+    const admin = await openAdminClients(options);
+    return { close: () => Promise.resolve(admin.close()), shared: { admin } };
+  },
+};
+
+export async function openAdminClients({ kubeconfig, store }: AdminOptions): Promise<AdminClients & { close(): void }> {
+  const access = await loadKubeconfig(kubeconfig);
+  const etcd = openStoreClient(store);
+  const api = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin', fieldManager: 'flotilla' });
+  return {
+    access,
+    api,
+    etcd,
+    endpoints: store.endpoints,
+    close() {
+      api.close();
+      etcd.close();
+    },
+  };
+}
+
+export function openStoreClient({ endpoints, tls: files }: StoreAccess): EtcdClient {
+  if (!files) return createEtcdClient({ endpoints });
+  const tls = {
+    ca: readFileSync(files.authority),
+    ...(files.certificate !== undefined && { cert: readFileSync(files.certificate) }),
+    ...(files.key !== undefined && { key: readFileSync(files.key) }),
+  };
+  return createEtcdClient({ endpoints, tls });
+}

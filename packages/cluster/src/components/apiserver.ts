@@ -1,0 +1,20 @@
+import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
+import type { OptionTable } from '@flotilla/base';
+import { packageFiles } from '../package-files.ts';
+import { type Daemon, logLevelOf, logLevelOption } from './component.ts';
+import { tuneForServer } from './v8-flags.ts';
+
+const table = { ...apiServerOptionTable, 'log-level': logLevelOption } as const satisfies OptionTable;
+
+export const apiServer: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, { logger }) {
+    const server = await startApiServer({
+      ...(await apiServerOptions(flags)),
+      dashboardDirectory: packageFiles.dashboard,
+      logger: logger(logLevelOf(flags['log-level'])),
+    });
+    return { stopped: server.stopped, close: () => server.close(), outputs: { apiServerAddress: server.address } };
+  },
+  tuneProcess: tuneForServer,
+};

@@ -1,0 +1,103 @@
+/**
+ * `--config-file`: the configuration of a member in one YAML file, in etcd's form. Its keys are the names of the flags;
+ * those about TLS are in sections. As in etcd, the file replaces all other flags and the environment.
+ */
+import { readFileSync } from 'node:fs';
+import { OperatingError, type OptionTable, isRecord, messageOf } from '@flotilla/base';
+import { parseDocument } from 'yaml';
+
+type Section = Readonly<Record<string, string>>;
+
+const sharedSecurity = ['cert-file', 'key-file', 'client-cert-auth', 'trusted-ca-file', 'auto-tls'] as const;
+
+/** Section → its keys → the flags that they stand for. */
+const sections: Readonly<Record<string, Section>> = {
+  'client-transport-security': {
+    ...Object.fromEntries(sharedSecurity.map((key) => [key, key])),
+    'allowed-hostname': 'client-cert-allowed-hostname',
+  },
+  'peer-transport-security': {
+    ...Object.fromEntries(
+      [...sharedSecurity, 'client-cert-file', 'client-key-file'].map((key) => [key, `peer-${key}`]),
+    ),
+    'allowed-cn': 'peer-cert-allowed-cn',
+    'allowed-hostname': 'peer-cert-allowed-hostname',
+    'skip-client-san-verification': 'peer-skip-client-san-verification',
+  },
+  'discovery-config': { token: 'discovery-token' },
+  'discovery-config.client': {
+    endpoints: 'discovery-endpoints',
+    'dial-timeout': 'discovery-dial-timeout',
+    'request-timeout': 'discovery-request-timeout',
+    'keepalive-time': 'discovery-keepalive-time',
+    'keepalive-timeout': 'discovery-keepalive-timeout',
+  },
+  'discovery-config.client.secure': {
+    cert: 'discovery-cert',
+    key: 'discovery-key',
+    cacert: 'discovery-cacert',
+    'insecure-transport': 'discovery-insecure-transport',
+    'insecure-skip-tls-verify': 'discovery-insecure-skip-tls-verify',
+  },
+  'discovery-config.client.auth': { username: 'discovery-user', password: 'discovery-password' },
+};
+
+/** Keys of older releases, which etcd's sample file still has and etcd 3.7 ignores. */
+const retired = new Set([
+  'discovery',
+  'discovery-fallback',
+  'discovery-proxy',
+  'enable-v2',
+  'proxy',
+  'proxy-dial-timeout',
+  'proxy-failure-wait',
+  'proxy-read-timeout',
+  'proxy-refresh-interval',
+  'proxy-write-timeout',
+]);
+
+/** The flags that a file stands for. @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID`, listing every problem. */
+export function flagsOfConfigFile(file: string, table: OptionTable): readonly string[] {
+  const document = parseDocument(contentOf(file));
+  const problems = document.errors.map(({ message }) => message.split('\n')[0] ?? message);
+  const config: unknown = problems.length > 0 ? {} : document.toJS();
+  const flags: string[] = [];
+  const read = (section: string, values: unknown): void => {
+    if (!isRecord(values)) return void problems.push(`${section || 'the file'} is not a mapping of keys to values`);
+    for (const [key, value] of Object.entries(values)) {
+      const path = section === '' ? key : `${section}.${key}`;
+      if (value === null || (section === '' && retired.has(key))) continue;
+      if (path in sections) {
+        read(path, value);
+        continue;
+      }
+      const flag = section === '' ? key : sections[section]?.[key];
+      const option = flag === undefined ? undefined : table[flag];
+      const text = textOf(value, { isDuration: option?.placeholder === 'DURATION' });
+      if (!option) problems.push(`unknown key ${path}`);
+      else if (text === undefined) problems.push(`${path} is not a single value`);
+      else flags.push(`--${flag}=${text}`);
+    }
+  };
+  read('', config ?? {});
+  if (problems.length === 0) return flags;
+  throw new OperatingError('CONFIG_INVALID', problems.map((problem) => `${file}: ${problem}`).join('\n'));
+}
+
+function contentOf(file: string): string {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch (error) {
+    const text = `can't read the configuration ${file}: ${messageOf(error)}`;
+    throw new OperatingError('CONFIG_UNREADABLE', text, { cause: error });
+  }
+}
+
+/** Returns a value in the form that its flag takes. A duration without a unit is in nanoseconds, as in Go. */
+function textOf(value: unknown, { isDuration }: { readonly isDuration: boolean }): string | undefined {
+  if (Array.isArray(value)) return value.every((item) => !isRecord(item)) ? value.map(String).join(',') : undefined;
+  if (typeof value === 'number' && isDuration) return `${value}ns`;
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+    ? String(value)
+    : undefined;
+}

@@ -1,0 +1,94 @@
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { OperatingError, durationMs, messageOf } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
+import {
+  type ControllersOptions,
+  clusterCidrsOf,
+  controllersOptions,
+  localCloud,
+  serveControllersHealth,
+  startControllers,
+} from '@flotilla/controllers';
+import { defaultIdentity, grpcEngineFlag, startWithClient, withHealth } from './api-client.ts';
+import { type Daemon, logLevelOf } from './component.ts';
+
+const table = { ...controllersOptions, ...grpcEngineFlag } as const;
+
+export const controllers: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, { logger }) {
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      transport: flags.transport,
+      grpcEngine: flags['grpc-engine'],
+      fieldManager: 'kube-controller-manager',
+    };
+    const rootCa = await readFlag(flags, 'root-ca-file');
+    const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
+    const certificateAuthority = await readAuthority(flags);
+    const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
+    const loadBalancerRange = flags['load-balancer-range'];
+    const log = logger(logLevelOf(flags['log-level']));
+    return startWithClient(clientOptions, async (client) => {
+      const manager = await startControllers({
+        client,
+        identity: flags.identity ?? defaultIdentity(),
+        controllers: flags.controllers,
+        leaderElection: { ttlSeconds: flags['leader-elect-ttl-seconds'] },
+        nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
+        podEvictionSeconds: flags['pod-eviction-seconds'],
+        terminatedPodThreshold: flags['terminated-pod-gc-threshold'],
+        cloud: loadBalancerRange === undefined ? undefined : localCloud(loadBalancerRange),
+        clusterCidrs: clusterCidrsOf(flags['cluster-cidr'], {
+          ipv4: flags['node-cidr-mask-size-ipv4'],
+          ipv6: flags['node-cidr-mask-size-ipv6'],
+        }),
+        localVolumes: localVolumesIn(flags['local-volume-directory']),
+        rootCa,
+        serviceAccountKey,
+        certificateAuthority,
+        ...(certificateLifeMs !== undefined && { certificateLifeMs }),
+        logger: log,
+      });
+      const address = flags['health-address'];
+      if (address === undefined) return manager;
+      return withHealth(manager, () => serveControllersHealth({ address, controllers: manager }), log);
+    });
+  },
+};
+
+function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
+  if (directory === undefined) return undefined;
+  return { directory: resolve(directory), remove: removeTree };
+}
+
+/** Reads the file that a flag names. @throws OperatingError `INVALID_OPTIONS` */
+async function readFlag<T extends string>(
+  flags: Readonly<Partial<Record<T, string | undefined>>>,
+  name: T,
+): Promise<string | undefined> {
+  const file = flags[name];
+  if (file === undefined) return undefined;
+  try {
+    return await readFile(file, 'utf8');
+  } catch (error) {
+    throw new OperatingError('INVALID_OPTIONS', `--${name}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+type SigningFlag = 'cluster-signing-cert-file' | 'cluster-signing-key-file';
+
+/** @throws OperatingError `INVALID_OPTIONS` unless certificate and key are set together */
+async function readAuthority(
+  flags: Readonly<Partial<Record<SigningFlag, string | undefined>>>,
+): Promise<ControllersOptions['certificateAuthority']> {
+  const certificate = await readFlag(flags, 'cluster-signing-cert-file');
+  const key = await readFlag(flags, 'cluster-signing-key-file');
+  if (certificate !== undefined && key !== undefined) return { certificate, key };
+  if (certificate === undefined && key === undefined) return undefined;
+  throw new OperatingError(
+    'INVALID_OPTIONS',
+    '--cluster-signing-cert-file and --cluster-signing-key-file must be set together',
+  );
+}

@@ -1,0 +1,55 @@
+/** Jobs that put a cluster's certificates, keys, tokens and kubeconfigs into its state directory. */
+import { ensureCertificatesOnThread } from '../pki/certificate-maker.ts';
+import { type ClusterCertificatesOptions, ensureClusterCertificates } from '../pki/cluster-certificates.ts';
+import {
+  type KubeconfigOptions,
+  type TokenUser,
+  ensureServiceAccountKeys,
+  writeKubeconfig,
+  writeTokenFile,
+} from '../pki/credentials.ts';
+import type { KeyPairFiles } from '../state/state-directory.ts';
+import type { Component } from './component.ts';
+
+/** One CA and the certificates that it signs. */
+type Authority = Omit<ClusterCertificatesOptions, 'nowMs'>;
+
+export interface CertificatesOptions {
+  readonly authorities: readonly Authority[];
+  readonly serviceAccountKeys?: KeyPairFiles;
+}
+
+export const certificates: Component<CertificatesOptions> = {
+  async start({ authorities, serviceAccountKeys }, { clock }) {
+    await ensureCertificatesOnThread(authorities.map((authority) => ({ ...authority, nowMs: clock.wallMs() })));
+    if (serviceAccountKeys) ensureServiceAccountKeys(serviceAccountKeys, { flush: true });
+    return {};
+  },
+};
+
+export interface TokensOptions {
+  readonly authority: Authority;
+  readonly serviceAccountKeys: KeyPairFiles;
+  readonly tokenFile: string;
+  readonly users: readonly TokenUser[];
+}
+
+export const tokens: Component<TokensOptions> = {
+  async start({ authority, serviceAccountKeys, tokenFile, users }, { clock }) {
+    await ensureClusterCertificates({ ...authority, nowMs: clock.wallMs() });
+    ensureServiceAccountKeys(serviceAccountKeys, { flush: false });
+    writeTokenFile(tokenFile, users);
+    return {};
+  },
+};
+
+export interface KubeconfigsOptions {
+  readonly kubeconfigs: readonly KubeconfigOptions[];
+}
+
+export const kubeconfigs: Component<KubeconfigsOptions> = {
+  start(options) {
+    for (const kubeconfig of options.kubeconfigs) writeKubeconfig(kubeconfig);
+    return Promise.resolve({});
+  },
+};

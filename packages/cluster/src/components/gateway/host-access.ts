@@ -1,0 +1,80 @@
+/**
+ * Makes a local cluster reachable from the user's machine: the API at one address, LoadBalancer Services at addresses of
+ * their own, node ports at 127.0.0.1, and Ingresses at the last address of the load balancers' range.
+ */
+import type { Server } from 'node:net';
+import { hostname } from 'node:os';
+import { ingressClasses, serviceCidrs } from '@flotilla/api';
+import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
+import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
+import { type Backend, type ListenAddress, startForwarder } from '@flotilla/network';
+import { type Component, type ComponentContext, type Shared, adminApi, provided } from '../component.ts';
+import { forceApply } from './default-objects.ts';
+
+export interface ApiLoadBalancerOptions {
+  readonly listen: ListenAddress;
+  readonly backends: readonly Backend[];
+}
+
+/** It also listens inside the cluster namespaces, if there are any. */
+export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
+  async start({ listen, backends }, { clock, logger, shared }) {
+    const forward = (at: ListenAddress | Server) => startForwarder({ listen: at, backends, clock, logger: logger() });
+    const outside = await forward(listen);
+    if (!shared.clusterNetwork) return outside;
+    const inside = await forward(shared.clusterNetwork.apiListener).catch((error: unknown) =>
+      endAfter(error, [() => outside.close()]),
+    );
+    return { close: () => endAll([() => inside.close(), () => outside.close()]) };
+  },
+};
+
+/** Serves load balancers and node ports on this machine. With the process runtime the nodes' own proxies do that. */
+export const hostProxy: Component<object> = {
+  async start(_, context) {
+    const { startProxy } = await import('@flotilla/proxy');
+    const options = { nodeName: hostname(), client: adminApi(context), logger: context.logger() };
+    const proxy = await startProxy({ ...options, clusterNetwork: clusterNetworkOf(context).access });
+    return { close: () => proxy.close() };
+  },
+};
+
+export interface HostIngressOptions {
+  readonly address: string;
+}
+
+export const hostIngress: Component<HostIngressOptions> = {
+  async start({ address }, context) {
+    const { controllerName, startIngress } = await import('@flotilla/ingress');
+    const client = adminApi(context);
+    await forceApply(client, ingressClasses, {
+      metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
+      spec: { controller: controllerName },
+    });
+    const network = context.shared.clusterNetwork?.access ?? ownNetwork;
+    const logger = context.logger();
+    const ingress = await startIngress({ client, address, httpPort: 80, httpsPort: 443, network, logger });
+    return { close: () => ingress.close() };
+  },
+};
+
+/** Keeps a route on each node for every ServiceCIDR. */
+export const serviceRoutes: Component<object> = {
+  start(_, context) {
+    const { clock } = context;
+    const [logger, network] = [context.logger(), clusterNetworkOf(context)];
+    const group = createTaskGroup();
+    const queue = createWorkQueue({ clock });
+    const informer = createInformer(adminApi(context), serviceCidrs, { clock, logger });
+    const enqueue = (): void => queue.add('all');
+    informer.onChange({ added: enqueue, updated: enqueue, deleted: enqueue });
+    informer.start(group);
+    const reconcile = () => network.routeServiceCidrs(informer.list().flatMap(({ spec }) => spec?.cidrs ?? []));
+    group.run('Service routes', (signal) => runWorkers(queue, { workers: 1, reconcile, signal, logger }));
+    return Promise.resolve({ close: () => endAll([() => queue.close(), () => group.close()]) });
+  },
+};
+
+function clusterNetworkOf({ shared }: ComponentContext): NonNullable<Shared['clusterNetwork']> {
+  return provided(shared.clusterNetwork, 'the cluster network');
+}

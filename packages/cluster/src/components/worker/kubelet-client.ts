@@ -1,0 +1,65 @@
+/** A kubelet's API client, with the certificates that the kubelet requests and rotates itself. */
+import { join } from 'node:path';
+import { type ApiClient, createRenewableClient } from '@flotilla/api-client';
+import type { Logger } from '@flotilla/base';
+import {
+  type KubeletOptions,
+  type KubeletTls,
+  clientCertificate,
+  joinCluster,
+  keptCertificate,
+  servingCertificate,
+} from '@flotilla/kubelet';
+import type { KubeletFlags } from './kubelet.ts';
+import { requiredKubeconfig, transportNamed } from '../api-client.ts';
+
+interface NodeInput {
+  readonly nodeName: string;
+  /** PEM: the authorities that sign the cluster's certificates. */
+  readonly authorities: string;
+  readonly logger: Logger;
+}
+
+interface NodeClient {
+  readonly client: ApiClient;
+  /** The certificate that the kubelet's server starts with. Undefined: the one that the flags name. */
+  readonly keptServing: Pick<KubeletTls, 'cert' | 'key'> | undefined;
+  readonly ownCertificates: NonNullable<KubeletOptions['ownCertificates']>;
+}
+
+/**
+ * On a node that is new to the cluster, waits until its certificate is issued.
+ * @throws OperatingError `INVALID_OPTIONS`, `INVALID_KUBECONFIG`
+ */
+export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Promise<NodeClient> {
+  const kubeconfig = requiredKubeconfig(flags.kubeconfig);
+  const bootstrapKubeconfig = flags['bootstrap-kubeconfig'];
+  const { nodeName, authorities, logger } = input;
+  const transport = transportNamed(flags['api-transport']);
+  const place = { nodeName, directory: flags['cert-dir'] ?? join(flags['root-dir'], 'pki') };
+  const certificate = clientCertificate(place);
+  const credential = await joinCluster({ kubeconfig, bootstrapKubeconfig, transport, certificate, logger });
+  const good = { authorities, nowMs: Date.now() };
+  const renewsClient = flags['rotate-certificates'] || bootstrapKubeconfig !== undefined;
+  const kept = renewsClient ? keptCertificate(certificate, good) : undefined;
+  const { client, renew } = createRenewableClient({
+    ...credential,
+    ...(kept && credential.tls && { tls: { ...credential.tls, cert: kept.certificate, key: kept.key } }),
+    transport,
+    grpcEngine: 'builtin',
+    fieldManager: 'kubelet',
+  });
+  const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
+  const servesOwn = flags['rotate-server-certificates'];
+  const keptServing = servesOwn ? keptCertificate(serving, good) : undefined;
+  return {
+    client,
+    keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },
+    ownCertificates: {
+      client: renewsClient
+        ? { certificate, kept, onRenewed: (pair) => renew({ cert: pair.certificate, key: pair.key }) }
+        : undefined,
+      serving: servesOwn ? { certificate: serving, kept: keptServing } : undefined,
+    },
+  };
+}

@@ -1,0 +1,97 @@
+/** Creates the runtime that `--runtime` names. */
+import { join } from 'node:path';
+import { OperatingError, type Logger, endAfter, endAll, systemClock } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import type { NetworkChoice, NodeIpv6 } from '@flotilla/network';
+import type { RegistrySettings } from '@flotilla/oci';
+import {
+  joinClusterNamespaces,
+  openClusterNamespaces,
+  openContainerdRuntime,
+  openProcessRuntime,
+  openSandboxRuntime,
+  tryClusterNamespaces,
+} from '@flotilla/runtime';
+
+export interface RuntimeChoice {
+  /** `process`, `sandbox` or `containerd`. */
+  readonly name: string;
+  /** The address of containerd's socket. */
+  readonly endpoint: string;
+  /** The kubelet's own directory. */
+  readonly rootDirectory: string;
+  readonly clusterId: string;
+  readonly nodeName: string;
+  readonly nodeAddress: string;
+  readonly podCidr: string | undefined;
+  /** Present in a dual-stack cluster. */
+  readonly ipv6: NodeIpv6 | undefined;
+  readonly network: NetworkChoice;
+  /**
+   * Only the process runtime uses this option. Sandbox pods end with their namespaces, and containerd manages its own pods.
+   */
+  readonly endsWhenKilled: boolean;
+  /** Init process of the cluster namespaces in which this kubelet runs. Default: the sandbox runtime creates its own. */
+  readonly namespacesPid: number | undefined;
+  /** Only the sandbox runtime uses `privatePaths`, `imageDirectory`, `registries` and `registryProxy`. */
+  readonly privatePaths: readonly string[];
+  readonly imageDirectory: string | undefined;
+  readonly registries: RegistrySettings | undefined;
+  readonly registryProxy: string | undefined;
+  readonly logger: Logger;
+}
+
+/** The pod range of a kubelet without `--pod-cidr`: kubeadm's for the first node. */
+export const defaultSandboxCidr = '10.244.0.0/24';
+
+/** @throws OperatingError `SANDBOX_UNAVAILABLE` with what would help, and what the runtimes throw */
+export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
+  const { name, rootDirectory, clusterId, nodeName, nodeAddress, logger } = choice;
+  const { podCidr = defaultSandboxCidr, namespacesPid, ipv6, imageDirectory, registries, registryProxy } = choice;
+  const directory = join(rootDirectory, 'runtime');
+  const common = { directory, owner: { clusterId, nodeName }, clock: systemClock, logger };
+  if (name === 'process' && ipv6) {
+    throw new OperatingError('INVALID_OPTIONS', '--pod-cidr: pods of the process runtime have only IPv4 addresses');
+  }
+  if (name === 'process') {
+    const { podCidr: given, endsWhenKilled } = choice;
+    return openProcessRuntime({ ...common, podCidr: given, hostAddress: nodeAddress, endsWhenKilled });
+  }
+  if (name === 'containerd') {
+    const ranges = [choice.podCidr, ipv6?.podCidr].filter((cidr) => cidr !== undefined).join(',');
+    const place = {
+      endpoint: choice.endpoint,
+      seccompDirectory: join(rootDirectory, 'seccomp'),
+      subPathDirectory: join(rootDirectory, 'sub-paths'),
+    };
+    return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress });
+  }
+  const more = { ipv6, imageDirectory, registries, registryProxy, privatePaths: choice.privatePaths };
+  if (namespacesPid !== undefined) {
+    return openSandboxRuntime({
+      ...common,
+      ...more,
+      namespaces: joinClusterNamespaces(namespacesPid, nodeName),
+      podCidr,
+      nodeAddress,
+    });
+  }
+  const trial = await tryClusterNamespaces();
+  if (!trial.works) {
+    const message = `--runtime=sandbox: a trial pod did not start: ${trial.reason}; ${trial.remedy}`;
+    throw new OperatingError('SANDBOX_UNAVAILABLE', message);
+  }
+  const { usesMachine, cni } = choice.network;
+  // The trial pod stays out of the machine's network.
+  if (usesMachine) await trial.namespaces.close();
+  else
+    logger.warn(
+      'pods reach only each other; for more, run the kubelet as root with the address of the machine as --node-ip',
+    );
+  const namespaces = usesMachine ? await openClusterNamespaces({ hasMachineNetwork: true }) : trial.namespaces;
+  const network = { namespaces, podCidr, ...(usesMachine && { nodeAddress, cni }) };
+  const runtime = await openSandboxRuntime({ ...common, ...more, ...network }).catch((error: unknown) =>
+    endAfter(error, [() => namespaces.close()]),
+  );
+  return { ...runtime, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
+}

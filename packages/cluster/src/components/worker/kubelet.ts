@@ -1,0 +1,190 @@
+import { readFile } from 'node:fs/promises';
+import { isIPv6 } from 'node:net';
+import { hostname } from 'node:os';
+import { dirname } from 'node:path';
+import {
+  OperatingError,
+  type OptionTable,
+  type OptionValues,
+  codeOf,
+  endAfter,
+  endAll,
+  messageOf,
+  parseIpRange,
+  parseResolverFile,
+} from '@flotilla/base';
+import {
+  evictionSettings,
+  imageGcLimits,
+  type KubeletOptions,
+  kubeletOptions,
+  type KubeletTls,
+  parseReserved,
+  shutdownPeriods,
+  startKubelet,
+} from '@flotilla/kubelet';
+import { chooseNetwork } from '@flotilla/network';
+import { readRegistrySettings } from '@flotilla/oci';
+import { clientFlags, startOwning } from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../component.ts';
+import { tuneForKubelet } from '../v8-flags.ts';
+import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';
+import { openNodeClient } from './kubelet-client.ts';
+
+const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
+
+export const kubelet: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, { logger }) {
+    const labels = parseLabels(flags['node-labels']);
+    const imageGc = imageGcLimits(flags);
+    const eviction = evictionSettings(flags);
+    const periods = shutdownPeriods(flags);
+    const shutdownMs = periods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
+    const reserved = (['kube-reserved', 'system-reserved'] as const).map((flag) => parseReserved(flag, flags[flag]));
+    const network = chooseNetwork(flags);
+    const tls = await readTls(flags);
+    const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
+    const log = logger(logLevelOf(flags['log-level']));
+    const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, logger: log });
+    const clusterId = flags['cluster-id'] ?? 'default';
+    const sandbox = flags.runtime === 'sandbox';
+    // On systems other than Linux, pods share the node's address.
+    const givenCidr = process.platform === 'linux' ? flags['pod-cidr'] : undefined;
+    const {
+      nodeAddress,
+      podCidr = sandbox && !network.cni ? defaultSandboxCidr : undefined,
+      ipv6,
+    } = familiesOf(flags['node-ip'], givenCidr);
+    return startOwning(node.client, async (client) => {
+      const runtime = await openRuntime({
+        name: flags.runtime,
+        endpoint: flags['container-runtime-endpoint'],
+        rootDirectory: flags['root-dir'],
+        clusterId,
+        nodeName,
+        nodeAddress,
+        podCidr,
+        ipv6,
+        network,
+        endsWhenKilled: flags['end-pods-when-killed'],
+        namespacesPid: flags['sandbox-world'],
+        privatePaths: privatePathsOf(flags),
+        imageDirectory: flags['image-dir'],
+        registries: flags.registries === undefined ? undefined : readRegistrySettings(flags.registries),
+        registryProxy: flags['registry-proxy'],
+        logger: log,
+      });
+      const running = await startKubelet({
+        nodeName,
+        clusterId,
+        dataDirectory: flags['root-dir'],
+        runtime,
+        runtimeAdvice: flags['runtime-advice'],
+        client,
+        nodeAddress,
+        podCidr,
+        ipv6,
+        podRoutes: network.routes,
+        dns: {
+          clusterDns: flags['cluster-dns'],
+          clusterDomain: flags['cluster-domain'],
+          node: parseResolverFile(await readResolver(flags['resolv-conf'])),
+        },
+        server: {
+          host: flags.address,
+          port: flags.port,
+          tls: { ...tls, ...node.keptServing },
+          authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
+          anonymousAuth: flags['anonymous-auth'],
+        },
+        ownCertificates: node.ownCertificates,
+        labels,
+        maxPods: flags['max-pods'],
+        staticPodPath: flags['pod-manifest-path'],
+        imageGc,
+        eviction,
+        reserved,
+        shutdownPeriods: periods,
+        nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
+        // If this process owns the namespaces, its pods die with it anyway, so they are stopped gracefully first.
+        stopPodsOnClose: (sandbox && flags['sandbox-world'] === undefined) || flags['stop-pods-on-exit'],
+        logger: log,
+      }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
+      const close = (): Promise<void> => endAll([() => running.close(), () => runtime.close()]);
+      return { stopped: running.stopped, ready: running.registered, close, shutdownMs };
+    });
+  },
+  tuneProcess: tuneForKubelet,
+};
+
+/** Reads `10.0.0.5,fd00::5` and `10.244.1.0/24,fd00:10:244:1::/64`. @throws OperatingError `INVALID_OPTIONS` */
+function familiesOf(
+  nodeAddresses: string,
+  podCidrs: string | undefined,
+): Pick<KubeletOptions, 'nodeAddress' | 'podCidr' | 'ipv6'> {
+  const [nodeAddress = '', secondAddress] = nodeAddresses.split(',');
+  const [podCidr, secondCidr] = podCidrs?.split(',') ?? [];
+  if (secondAddress === undefined && secondCidr === undefined) return { nodeAddress, podCidr };
+  const isRange = parseIpRange(secondCidr ?? '')?.family === 'IPv6';
+  if (isRange && secondCidr !== undefined && secondAddress !== undefined && isIPv6(secondAddress)) {
+    return { nodeAddress, podCidr, ipv6: { nodeAddress: secondAddress, podCidr: secondCidr } };
+  }
+  const message =
+    'a dual-stack node needs --node-ip and --pod-cidr each of IPv4 and then of IPv6, with a comma between them';
+  throw new OperatingError('INVALID_OPTIONS', message);
+}
+
+export type KubeletFlags = OptionValues<typeof table>;
+
+/** Returns the files and directories that hold keys or state. */
+function privatePathsOf(flags: KubeletFlags): readonly string[] {
+  const state = flags['cluster-state-dir'];
+  const own = (
+    ['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const
+  ).flatMap((flag) => flags[flag] ?? []);
+  return state === undefined ? own : [...own, state, dirname(state)];
+}
+
+/** @throws OperatingError `INVALID_OPTIONS`, naming every file that is missing or cannot be read */
+async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly clientCa: string }> {
+  const problems: string[] = [];
+  const read = async (flag: 'tls-cert-file' | 'tls-private-key-file' | 'client-ca-file'): Promise<string> => {
+    const file = flags[flag];
+    try {
+      if (file !== undefined) return await readFile(file, 'utf8');
+      problems.push(`--${flag} is required: the kubelet serves HTTPS, to known clients only`);
+    } catch (error) {
+      problems.push(`--${flag}: ${messageOf(error)}`);
+    }
+    return '';
+  };
+  const asks = flags['rotate-server-certificates'] && flags['tls-cert-file'] === undefined;
+  const tls = {
+    cert: asks ? undefined : await read('tls-cert-file'),
+    key: asks ? undefined : await read('tls-private-key-file'),
+    clientCa: await read('client-ca-file'),
+  };
+  if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
+  return tls;
+}
+
+/** The default file may be missing. A file that the user named must exist. */
+async function readResolver(file: string): Promise<string> {
+  if (file === '') return '';
+  try {
+    return await readFile(file, 'utf8');
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT' && file === kubeletOptions['resolv-conf'].default) return '';
+    throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${messageOf(error)}`);
+  }
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+function parseLabels(pairs: readonly string[]): Readonly<Record<string, string>> {
+  const broken = pairs.filter((pair) => !pair.includes('='));
+  if (broken.length > 0) {
+    throw new OperatingError('INVALID_OPTIONS', `--node-labels: ${broken.join(', ')} is not of the form key=value`);
+  }
+  return Object.fromEntries(pairs.map((pair) => [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)]));
+}

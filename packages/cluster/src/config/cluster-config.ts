@@ -1,0 +1,129 @@
+/**
+ * The schema of a file under cluster-configs/: the components of a local cluster, their ports, and the few timings that
+ * people want to choose. README.md documents each field. `validation.ts` has the rules that span several fields.
+ */
+import { isRecord } from '@flotilla/base';
+import type { Path } from '@flotilla/base/schema';
+import * as v from 'valibot';
+
+const mustBe =
+  (expected: string) =>
+  ({ input }: v.BaseIssue<unknown>): string =>
+    `must be ${expected}, not ${JSON.stringify(input)}`;
+
+function integer(min: number, max: number) {
+  const message = mustBe(`a whole number from ${min} to ${max}`);
+  return v.pipe(v.number(message), v.integer(message), v.minValue(min, message), v.maxValue(max, message));
+}
+
+function text(pattern: RegExp, expected: string) {
+  return v.pipe(v.string(mustBe(expected)), v.regex(pattern, mustBe(expected)));
+}
+
+function oneOf<const Choices extends readonly string[]>(choices: Choices) {
+  return v.picklist(choices, mustBe(`one of ${choices.join(', ')}`));
+}
+
+function list<Item extends v.GenericSchema>(item: Item, min: number, max: number) {
+  const message = `must be a list of ${min} to ${max} entries`;
+  return v.pipe(v.array(item, message), v.minLength(min, message), v.maxLength(max, message));
+}
+
+/** Rejects unknown fields, so that a typo is not ignored. Unlike `strictObject`, it reports all of them. */
+function mapping<Fields extends v.ObjectEntries>(fields: Fields) {
+  const names = Object.keys(fields).join(', ');
+  const exact = v.objectWithRest(fields, v.never(`is not known here; known are ${names}`), 'is missing');
+  const checked = v.pipe(v.custom<v.InferInput<typeof exact>>(isRecord, `must be a mapping with ${names}`), exact);
+  return checked as v.GenericSchema<unknown, v.InferOutput<v.ObjectSchema<Fields, undefined>>>;
+}
+
+const boolean = v.boolean(mustBe('true or false'));
+/** 0 stands for a port that is drawn at the first start. */
+const port = v.nullish(integer(0, 65_535), 0);
+const name = text(/^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/, 'a name of lower case letters, digits and dashes');
+const range = text(/^127(\.\d{1,3}){3}\/\d{1,2}$/, 'a range of loopback addresses such as 127.10.0.0/16');
+const flag = text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7');
+
+export const clusterConfigSchema = mapping({
+  /** State is kept under `.flotilla/<name>/`. Default: the file's name. */
+  name: v.nullish(name),
+  /** `separate`: a process for each component. `one`: all in one process, still over their sockets. */
+  processes: v.nullish(oneOf(['separate', 'one']), 'separate'),
+  /** With `never` you can watch how a cluster handles a lost machine. */
+  restart: v.nullish(oneOf(['always', 'never']), 'always'),
+  /** `auto`: every port that is left out or 0 is drawn at the first start, and kept. */
+  ports: v.nullish(oneOf(['fixed', 'auto']), 'fixed'),
+  /** The address in the kubeconfig. */
+  apiLoadBalancer: v.nullish(mapping({ port }), {}),
+  brain: mapping({
+    heartbeatIntervalMs: v.nullish(integer(10, 10_000), 200),
+    electionTimeoutMs: v.nullish(integer(50, 50_000), 1000),
+    /** Mutual TLS for peers and clients. Without it every user of this machine can read and change everything. */
+    tls: v.nullish(boolean, true),
+    members: list(mapping({ name, clientPort: port, peerPort: port }), 1, 7),
+  }),
+  apiServers: list(mapping({ name, port }), 1, 16),
+  /** Extra flags for each API server. `{name}` stands for the server's name. */
+  apiServerFlags: v.nullish(list(flag, 0, 100), []),
+  schedulers: v.nullish(integer(0, 16), 1),
+  controllers: v.nullish(integer(0, 16), 1),
+  /** Number of DNS servers. Only the sandbox runtime uses them. */
+  dns: v.nullish(integer(0, 4), 2),
+  /** A kubelet with its proxy is a node. */
+  kubelets: list(mapping({ name, port }), 0, 200),
+  /** `auto`: `sandbox` if a trial pod starts, else `process`. */
+  runtime: v.nullish(oneOf(['auto', 'sandbox', 'process']), 'auto'),
+  dualStack: v.nullish(boolean, false),
+  /** This and the timings of `nodes` are explained in `Timings`. */
+  electionTtlSeconds: v.nullish(integer(1, 3600), 5),
+  nodes: v.nullish(
+    mapping({
+      monitorGraceSeconds: v.nullish(integer(1, 3600), 10),
+      podEvictionSeconds: v.nullish(integer(0, 86_400), 0),
+      shutdownGraceSeconds: v.nullish(integer(0, 3600), 0),
+      /** Pods outlive `flotilla up`, and the next one adopts them. */
+      keepPods: v.nullish(boolean, false),
+    }),
+    {},
+  ),
+  network: mapping({
+    /** For the process runtime, as is `serviceRange`. Each node gets a /24 of it. */
+    podRange: range,
+    serviceRange: range,
+    /** Addresses on this machine for Services of type LoadBalancer. */
+    loadBalancerRange: v.nullish(range, '127.12.0.0/16'),
+  }),
+});
+
+export type ClusterConfig = Readonly<v.InferOutput<typeof clusterConfigSchema> & { name: string }>;
+
+export interface PortUse {
+  readonly path: Path;
+  /** For messages. */
+  readonly owner: string;
+  readonly port: number;
+}
+
+/** Every port of a cluster, with its path in the config. */
+export function portUses(config: ClusterConfig): readonly PortUse[] {
+  return [...controlPlanePorts(config), ...kubeletPorts(config)];
+}
+
+/** A kubelet listens in its node's network, which is this machine's only with the process runtime. */
+export function kubeletPorts({ kubelets }: ClusterConfig): readonly PortUse[] {
+  return kubelets.map(({ name, port }, i) => ({ path: ['kubelets', i, 'port'], owner: name, port }));
+}
+
+export function controlPlanePorts(config: ClusterConfig): readonly PortUse[] {
+  return [
+    { path: ['apiLoadBalancer', 'port'], owner: 'the API load balancer', port: config.apiLoadBalancer.port },
+    ...config.brain.members.flatMap(({ name, clientPort, peerPort }, i) => [
+      { path: ['brain', 'members', i, 'clientPort'], owner: `${name}'s clients`, port: clientPort },
+      { path: ['brain', 'members', i, 'peerPort'], owner: `${name}'s peers`, port: peerPort },
+    ]),
+    ...config.apiServers.map(({ name, port }, i) => ({ path: ['apiServers', i, 'port'], owner: name, port })),
+  ];
+}
+
+/** `apiLoadBalancer` was called this. Configs and state directories from before the rename still work. */
+export const formerLoadBalancerField = 'frontDoor';

@@ -1,0 +1,34 @@
+/** Cluster configs, specs and state directories, and a cluster on this machine. README.md lists the package's other entry points. */
+export { type Assembly, assembleCluster, untilStarted } from './assembly/assemble.ts';
+export { environmentOf } from './assembly/launch.ts';
+export { AlreadyUpError, type LocalCluster, type Progress, withLocalCluster } from './assembly/local-cluster.ts';
+export { flagsOfConfigFile } from './components/brain-config-file.ts';
+export { type AdminClients, daemonOptions, startComponent } from './components/component.ts';
+export { forwardEgress } from './components/gateway/egress.ts';
+export type { ClusterConfig } from './config/cluster-config.ts';
+export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
+export { localSpec } from './config/local-spec.ts';
+export { drawPorts } from './config/ports.ts';
+export { type ManagedComponent, createComponentManager } from './manager/component-manager.ts';
+export { type ProcessEvent, type SupervisedProcess, startSupervisedProcess } from './manager/supervised-process.ts';
+export { configFileOf, defaultConfigName, packageFiles, shippedConfig } from './package-files.ts';
+export { type CertificateSpec, certificateFiles, ensureClusterCertificates } from './pki/cluster-certificates.ts';
+export { writeKubeconfig } from './pki/credentials.ts';
+export {
+  type MemberHosts,
+  type StoreCertificates,
+  hasAuthority,
+  makeStoreCertificates,
+  peerName,
+} from './pki/store-certificates.ts';
+export { type CatalogEntry, type ComponentPlan, catalog, loadComponent, planComponents } from './plan/catalog.ts';
+export type { ClusterSpec } from './spec.ts';
+export { processIdentity } from './state/process-identity.ts';
+export {
+  type RunningCluster,
+  type RunningProcess,
+  etcdctlEnvironment,
+  readRunning,
+  shellQuote,
+} from './state/running-file.ts';
+export { defaultStateBase, prepareStateDirectory, stateDirectory } from './state/state-directory.ts';

@@ -1,0 +1,175 @@
+/**
+ * A process that is kept running. Its states:
+ *
+ *   starting → ready → (exits) → waiting → starting → …       until closed
+ *   starting → (exits by itself before it was ever ready)     → failed, for good
+ *
+ * A process that was killed by a signal is always restarted, unless `restart` is false. One that exits by itself before
+ * it was ever ready has a problem that a restart won't fix (a port in use, a broken directory), so it fails the start.
+ *
+ * The child holds one end of an IPC channel. However this process dies, the channel closes and the child exits.
+ */
+import { closeSync, openSync } from 'node:fs';
+import {
+  type Clock,
+  OperatingError,
+  type Randomness,
+  type Timer,
+  createBackoff,
+  isRecord,
+  markHandled,
+} from '@flotilla/base';
+import { type ChildProcess, spawn } from '@flotilla/base/child-process';
+
+export interface ProcessSpec {
+  readonly name: string;
+  readonly command: string;
+  readonly args: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Its stdout and stderr are appended to this file. */
+  readonly logFile: string;
+}
+
+export type ProcessState = 'starting' | 'ready' | 'waiting' | 'ended' | 'failed' | 'stopped';
+
+export type ProcessEvent =
+  | { readonly type: 'ready'; readonly name: string; readonly restarts: number }
+  | { readonly type: 'ended'; readonly name: string; readonly how: string; readonly againInMs: number | undefined };
+
+export interface SupervisedProcess {
+  readonly spec: ProcessSpec;
+  readonly state: ProcessState;
+  /** Undefined while the process does not run. */
+  readonly pid: number | undefined;
+  readonly restarts: number;
+  /** Resolves when it was ready for the first time; rejects with `COMPONENT_FAILED` when it never will be. */
+  readonly ready: Promise<void>;
+  /** Sends SIGTERM, and kills it if it still runs after `graceMs`. Idempotent. */
+  close(graceMs: number): Promise<void>;
+}
+
+export interface SupervisedProcessOptions {
+  readonly spec: ProcessSpec;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly onEvent: (event: ProcessEvent) => void;
+  /** Whether it is restarted when it exits. Default: true. */
+  readonly restart?: boolean;
+}
+
+/** A process that ran this long has its backoff reset. */
+const steadyMs = 10_000;
+
+export function startSupervisedProcess(options: SupervisedProcessOptions): SupervisedProcess {
+  const { spec, clock, onEvent } = options;
+  const backoff = createBackoff({ initialMs: 100, maxMs: 10_000 }, options.randomness);
+  let state: ProcessState = 'starting';
+  let child: ChildProcess | undefined;
+  let restarts = 0;
+  let wasReady = false;
+  let reason: string | undefined;
+  let again: Timer | undefined;
+  let settle: { resolve(): void; reject(error: Error): void };
+  const ready = new Promise<void>((resolve, reject) => {
+    settle = { resolve, reject };
+  });
+  // A caller that only closes the process needs no second report of the failure.
+  markHandled(ready);
+
+  const run = (): void => {
+    state = 'starting';
+    reason = undefined;
+    const startedMs = clock.monotonicMs();
+    const running = spawnLogged(spec);
+    child = running;
+    running.on('message', (value) => {
+      const { type, message } = isRecord(value) ? value : {};
+      if (type === 'failed') reason = String(message);
+      if (type !== 'ready' || state !== 'starting') return;
+      state = 'ready';
+      wasReady = true;
+      onEvent({ type: 'ready', name: spec.name, restarts });
+      settle.resolve();
+    });
+    // A child that could not be spawned has no exit event.
+    running.on('error', (error) => ended(`could not be run: ${error.message}`, { bySignal: false, startedMs }));
+    running.on('exit', (code, signal) => {
+      const how = signal === null ? `ended with code ${code}` : `was killed (${signal})`;
+      ended(wasReady && reason !== undefined ? `${how}: ${reason}` : how, { bySignal: signal !== null, startedMs });
+    });
+  };
+
+  const ended = (how: string, { bySignal, startedMs }: { bySignal: boolean; startedMs: number }): void => {
+    child = undefined;
+    if (state === 'stopped' || state === 'failed') return;
+    if (!wasReady && !bySignal) {
+      state = 'failed';
+      const sentence = reason ?? `${how}; see ${spec.logFile}`;
+      settle.reject(new OperatingError('COMPONENT_FAILED', `${spec.name}: ${sentence}`));
+      return;
+    }
+    if (options.restart === false) {
+      state = 'ended';
+      onEvent({ type: 'ended', name: spec.name, how, againInMs: undefined });
+      return;
+    }
+    if (clock.monotonicMs() - startedMs >= steadyMs) backoff.reset();
+    const againInMs = backoff.nextMs();
+    state = 'waiting';
+    onEvent({ type: 'ended', name: spec.name, how, againInMs });
+    restarts++;
+    again = clock.after(againInMs, run);
+  };
+
+  run();
+  return {
+    spec,
+    get state() {
+      return state;
+    },
+    get pid() {
+      return child?.pid;
+    },
+    get restarts() {
+      return restarts;
+    },
+    ready,
+    async close(graceMs) {
+      again?.cancel();
+      if (state !== 'failed') state = 'stopped';
+      settle.reject(new OperatingError('COMPONENT_STOPPED', `${spec.name} was stopped before it was ready`));
+      if (child) await endChild(child, { clock, graceMs });
+    },
+  };
+}
+
+function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess {
+  const log = openSync(logFile, 'a', 0o600);
+  try {
+    // A process group of its own: Ctrl-C in the terminal reaches only the supervisor, which stops all in order.
+    return spawn(command, args, { env, stdio: ['ignore', log, log, 'ipc'], detached: true });
+  } finally {
+    closeSync(log);
+  }
+}
+
+async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock; graceMs: number }): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
+  const gone = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+  child.kill('SIGTERM');
+  const late = clock.after(graceMs, () => child.kill('SIGKILL'));
+  await gone;
+  late.cancel();
+}
+
+/** `failed`: the child could not start and is about to exit; `message` is for the user. */
+type ChildMessage = { readonly type: 'ready' } | { readonly type: 'failed'; readonly message: string };
+
+/** The child's side: sends to the supervisor, if this process has one. Resolves when the message is sent. */
+export function tellSupervisor(message: ChildMessage): Promise<void> {
+  return new Promise((resolve) => {
+    if (!process.send || !process.connected) return resolve();
+    // Errors are ignored: the `disconnect` event reports a supervisor that is gone.
+    process.send(message, undefined, {}, () => resolve());
+  });
+}

@@ -1,0 +1,30 @@
+/** Paths of the files that ship in the npm package. */
+import { existsSync, statSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+/** This module runs from `packages/cluster/dist/`, or bundled from `packages/cli/dist/bundle/`. */
+const root = new URL(import.meta.url.replace(/packages\/[\w-]+\/dist\/(bundle\/)?[^/]+$/, ''));
+const packageFile = (path: string): string => fileURLToPath(new URL(path, root));
+
+export const packageFiles = {
+  manifest: packageFile('package.json'),
+  command: packageFile('packages/cli/bin/flotilla.js'),
+  dashboard: packageFile('packages/cli/dist/bundle/dashboard'),
+  /** The `kube-apiserver`, `etcd` and `kubectl` that envtest runs. */
+  envtest: packageFile('packages/cli/envtest/'),
+  example: packageFile('examples/web.yaml'),
+} as const;
+
+/** The config of a plain `flotilla up`. docs/decisions/the-default-cluster-is-small.md says why. */
+export const defaultConfigName = 'single';
+
+export function shippedConfig(name: string): string {
+  return packageFile(`cluster-configs/${name}.yaml`);
+}
+
+/** Resolves `--config`: a path, or the name of a shipped config such as `local`. A file of that name takes precedence. */
+export function configFileOf(given: string): string {
+  if (!/^[a-z]+$/.test(given) || statSync(given, { throwIfNoEntry: false })?.isFile() === true) return given;
+  const shipped = shippedConfig(given);
+  return existsSync(shipped) ? shipped : given;
+}

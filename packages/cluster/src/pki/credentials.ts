@@ -1,0 +1,59 @@
+/** Credentials other than certificates: kubeconfigs, static tokens, and the keys of ServiceAccount tokens. Only their owner may read the files. */
+import { createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { type KubeconfigContent, kubeconfigOf } from '@flotilla/base/kubeconfig';
+import { type KeyPairFiles, replaceFile } from '../state/state-directory.ts';
+import type { CertificateFiles } from './cluster-certificates.ts';
+
+export interface KubeconfigOptions extends Omit<KubeconfigContent, 'credential'> {
+  readonly file: string;
+  /** Path of the CA certificate. */
+  readonly authority: string;
+  /** A client certificate, or the user with this uid in a token file. */
+  readonly credential: CertificateFiles | { readonly tokenFile: string; readonly uid: string };
+}
+
+/** Writes a kubeconfig with one cluster and one user. It embeds all that it needs. */
+export function writeKubeconfig({ file, authority, credential, ...content }: KubeconfigOptions): void {
+  const base64 = (path: string): string => readFileSync(path).toString('base64');
+  const kubeconfig = kubeconfigOf({
+    ...content,
+    authority: readFileSync(authority, 'utf8'),
+    credential:
+      'tokenFile' in credential
+        ? { token: readToken(credential.tokenFile, credential.uid) }
+        : { 'client-certificate-data': base64(credential.certificate), 'client-key-data': base64(credential.key) },
+  });
+  replaceFile(file, `${JSON.stringify(kubeconfig, undefined, 2)}\n`);
+}
+
+export interface TokenUser {
+  /** Becomes its uid. */
+  readonly id: string;
+  readonly user: string;
+  readonly group?: string;
+}
+
+/** Writes a new random token for each user, in the format of `--token-auth-file`. */
+export function writeTokenFile(file: string, users: readonly TokenUser[]): void {
+  const rows = users.map(({ id, user, group }) => [randomBytes(24).toString('hex'), user, id, group ?? []].flat());
+  replaceFile(file, rows.map((row) => `${row.join(',')}\n`).join(''));
+}
+
+function readToken(file: string, uid: string): string {
+  const rows = readFileSync(file, 'utf8').split('\n');
+  const [token] = rows.map((row) => row.split(',')).find((row) => row[2] === uid) ?? [];
+  if (token === undefined) throw new Error(`${file} has no token for ${uid}`);
+  return token;
+}
+
+/** Generates the keys unless they exist. `flush` makes them survive a power loss. */
+export function ensureServiceAccountKeys(files: KeyPairFiles, { flush }: { readonly flush: boolean }): void {
+  if (existsSync(files.privateKey) && existsSync(files.publicKey)) return;
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  replaceFile(files.publicKey, createPublicKey(privateKey).export({ type: 'spki', format: 'pem' }).toString(), {
+    flush,
+  });
+  // The private key is written last: after a crash in between, both are generated again.
+  replaceFile(files.privateKey, privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(), { flush });
+}

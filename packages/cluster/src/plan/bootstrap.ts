@@ -1,0 +1,108 @@
+/** Plans what the first machine does for the whole cluster: it issues the credentials and holds the administrator's clients. */
+import type { AdminOptions } from '../components/admin.ts';
+import type { CertificatesOptions, KubeconfigsOptions, TokensOptions } from '../components/credentials.ts';
+import type { CertificateSpec } from '../pki/cluster-certificates.ts';
+import { peerName } from '../pki/store-certificates.ts';
+import { loopback } from '../spec.ts';
+import {
+  type Identity,
+  type PlanInput,
+  type Planned,
+  type StoreCertificateId,
+  admin,
+  apiUrl,
+  certificate,
+  finishesItsStart,
+  gatewayOf,
+  kubeconfigOf,
+  sharedCertificate,
+  clientEndpoints,
+  storeTls,
+  tokenFile,
+} from './planning.ts';
+
+const isFirst = ({ spec, machine }: PlanInput): boolean => machine === spec.machines[0];
+
+/** The work for the store's CA; none if the store has no CA of its own. */
+function storeAuthority(
+  { spec, state }: PlanInput,
+  specs: readonly (CertificateSpec & { readonly id: StoreCertificateId })[],
+): CertificatesOptions['authorities'] {
+  if (spec.store.type !== 'replicated' || !spec.store.tls) return [];
+  return [{ directory: state.storePki, clusterName: `${spec.name} store`, specs }];
+}
+
+/** These come first and apart, because the members' election is the longest step of a start. All members share them. */
+export function planMemberCertificates(input: PlanInput): readonly Planned<CertificatesOptions>[] {
+  const addresses = input.spec.machines.flatMap(({ address, server }) => (server?.member ? address : []));
+  const hosts = [...new Set(['localhost', loopback, ...addresses])];
+  const authorities = storeAuthority(input, [
+    { id: 'member-server', subject: { commonName: 'flotilla-store' }, purpose: { type: 'server', hosts } },
+    { id: 'member-peer', subject: { commonName: peerName }, purpose: { type: 'peer', hosts } },
+  ]);
+  return isFirst(input) && authorities.length > 0 ? [{ ...finishesItsStart, options: { authorities } }] : [];
+}
+
+export function planCertificates(input: PlanInput): readonly Planned<CertificatesOptions>[] {
+  const { spec, state, identities, certificates } = input;
+  if (!isFirst(input) || spec.authentication !== 'certificates') return [];
+  const authorities = [
+    ...storeAuthority(input, [
+      { id: 'apiserver', subject: { commonName: 'kube-apiserver-etcd-client' }, purpose: { type: 'client' } },
+      { id: 'admin', subject: { commonName: 'root' }, purpose: { type: 'client' } },
+    ]),
+    { directory: state.pki, clusterName: spec.name, specs: [...certificates, ...identities.map(clientCertificate)] },
+  ];
+  return [{ ...finishesItsStart, options: { authorities, serviceAccountKeys: state.serviceAccountKeys } }];
+}
+
+function clientCertificate({ id, user, group }: Identity): CertificateSpec {
+  return {
+    id,
+    subject: { commonName: user, ...(group !== undefined && { organization: group }) },
+    purpose: { type: 'client' },
+  };
+}
+
+export function planTokens(input: PlanInput): readonly Planned<TokensOptions>[] {
+  const { spec, state, identities } = input;
+  if (!isFirst(input) || spec.authentication !== 'tokens') return [];
+  const hosts = ['localhost', ...spec.apiServer.certSans];
+  const shared = {
+    id: sharedCertificate,
+    subject: { commonName: 'flotilla' },
+    purpose: { type: 'peer', hosts },
+  } as const;
+  const options = {
+    authority: { directory: state.pki, clusterName: spec.name, specs: [shared] },
+    serviceAccountKeys: state.serviceAccountKeys,
+    tokenFile: tokenFile(input),
+    users: identities,
+  };
+  return [{ ...finishesItsStart, options }];
+}
+
+export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsOptions>[] {
+  const { spec, identities } = input;
+  if (!isFirst(input)) return [];
+  const hasCertificates = spec.authentication === 'certificates';
+  const kubeconfigs = identities.map((identity) => ({
+    file: kubeconfigOf(input, identity),
+    clusterName: spec.name,
+    server: apiUrl(input, identity),
+    authority: certificate(input, 'ca').certificate,
+    // A TLS server name can't be an IP address, so components use the name that they would use in a pod.
+    tlsServerName: hasCertificates && identity !== admin ? 'kubernetes.default.svc' : undefined,
+    user: identity === admin ? admin.user : identity.id,
+    credential: hasCertificates ? certificate(input, identity.id) : { tokenFile: tokenFile(input), uid: identity.id },
+  }));
+  // The URLs depend on the runtime or, without a load balancer, on the API server's port.
+  const waitsFor = ['certificates', 'tokens', gatewayOf(spec) ? 'namespaces' : 'apiserver'];
+  return [{ waitsFor, options: { kubeconfigs } }];
+}
+
+export function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {
+  if (!isFirst(input)) return [];
+  const store = { endpoints: clientEndpoints(input), tls: storeTls(input, 'admin') };
+  return [{ waitsFor: ['kubeconfigs'], uses: ['apiserver'], options: { kubeconfig: input.state.kubeconfig, store } }];
+}

@@ -1,0 +1,203 @@
+/**
+ * The list of all components, and the pure function from a cluster spec to those of some machines. To add a component
+ * to every kind of cluster, add an entry here: its credentials, its place in the order of start and stop, and a
+ * daemon's command all follow from it.
+ *
+ * A component's code is loaded only where it runs. `packages/cli/scripts/bundle.js` finds a daemon's by its name: `KIND.ts`.
+ */
+import type { AnyComponent, OptionsOf, Outputs } from '../components/component.ts';
+import type { ManagedComponent } from '../manager/component-manager.ts';
+import type { CertificateSpec } from '../pki/cluster-certificates.ts';
+import type { ClusterSpec } from '../spec.ts';
+import { stateDirectoryAt } from '../state/state-directory.ts';
+import * as bootstrap from './bootstrap.ts';
+import * as gateway from './gateway.ts';
+import { type Identity, type PlanInput, type Planned, admin } from './planning.ts';
+import * as server from './server.ts';
+import * as worker from './worker.ts';
+
+export interface CatalogEntry<C = AnyComponent, Options = object> {
+  readonly kind: string;
+  /** Its line in `flotilla --help`. Exactly the daemons have one. */
+  readonly summary?: string;
+  readonly load: () => Promise<C>;
+  /** The users that it needs in the API server. */
+  readonly identities?: (spec: ClusterSpec) => readonly Identity[];
+  /** Other certificates that it needs from the cluster's CA. */
+  readonly certificates?: (spec: ClusterSpec) => readonly CertificateSpec[];
+  /** Its instances on one machine. Default: none; it is only run by hand. */
+  readonly plan?: (input: PlanInput) => readonly Planned<Options>[];
+}
+
+/** Checks that an entry plans the options that its component takes. */
+function entry<C extends AnyComponent>(checked: CatalogEntry<C, NoInfer<OptionsOf<C>>>): CatalogEntry {
+  return checked as CatalogEntry;
+}
+
+const credentials = () => import('../components/credentials.ts');
+const hostAccess = () => import('../components/gateway/host-access.ts');
+
+/** Components that are free to start are launched in this order. */
+export const catalog: readonly CatalogEntry[] = [
+  entry({
+    kind: 'member-certificates',
+    load: async () => (await credentials()).certificates,
+    plan: bootstrap.planMemberCertificates,
+  }),
+  entry({
+    kind: 'certificates',
+    load: async () => (await credentials()).certificates,
+    plan: bootstrap.planCertificates,
+  }),
+  entry({ kind: 'tokens', load: async () => (await credentials()).tokens, plan: bootstrap.planTokens }),
+  entry({ kind: 'kubeconfigs', load: async () => (await credentials()).kubeconfigs, plan: bootstrap.planKubeconfigs }),
+  entry({
+    kind: 'namespaces',
+    load: async () => (await import('../components/gateway/namespaces.ts')).clusterNamespaces,
+    plan: gateway.planNamespaces,
+  }),
+  entry({
+    kind: 'api-load-balancer',
+    load: async () => (await hostAccess()).apiLoadBalancer,
+    plan: gateway.planApiLoadBalancer,
+  }),
+  entry({
+    kind: 'brain',
+    summary: "run one member of the replicated store; takes etcd's flags",
+    load: async () => (await import('../components/brain.ts')).brain,
+    plan: server.planMember,
+  }),
+  entry({
+    kind: 'memory-brain',
+    load: async () => (await import('../components/memory-brain.ts')).memoryBrain,
+    plan: server.planMemoryMember,
+  }),
+  entry({
+    kind: 'apiserver',
+    summary: 'run one API server',
+    load: async () => (await import('../components/apiserver.ts')).apiServer,
+    certificates: server.apiServerCertificates,
+    plan: server.planApiServer,
+  }),
+  entry({
+    kind: 'scheduler',
+    summary: 'run one scheduler; several elect a leader',
+    load: async () => (await import('../components/scheduler.ts')).scheduler,
+    identities: () => [server.schedulerIdentity],
+    plan: server.planScheduler,
+  }),
+  entry({
+    kind: 'controllers',
+    summary: 'run one controller manager; several elect a leader',
+    load: async () => (await import('../components/controllers.ts')).controllers,
+    identities: () => [server.controllersIdentity],
+    plan: server.planControllers,
+  }),
+  entry({
+    kind: 'dns',
+    summary: 'run one cluster DNS server',
+    load: async () => (await import('../components/worker/dns.ts')).dns,
+    identities: () => [gateway.dnsIdentity],
+    plan: gateway.planDns,
+  }),
+  entry({
+    kind: 'kubelet',
+    summary: 'run the kubelet of one node',
+    load: async () => (await import('../components/worker/kubelet.ts')).kubelet,
+    identities: worker.kubeletIdentities,
+    certificates: worker.kubeletCertificates,
+    plan: worker.planKubelet,
+  }),
+  entry({
+    kind: 'proxy',
+    summary: 'run the Service proxy of one node',
+    load: async () => (await import('../components/worker/proxy.ts')).proxy,
+    identities: () => [worker.proxyIdentity],
+    plan: worker.planProxy,
+  }),
+  entry({
+    kind: 'ingress',
+    summary: 'run an ingress controller',
+    load: async () => (await import('../components/worker/ingress.ts')).ingress,
+  }),
+  entry({
+    kind: 'nodes',
+    summary: 'simulate many nodes that run nothing, for tests at scale',
+    load: async () => (await import('../components/nodes.ts')).simulatedNodes,
+    identities: worker.simulatedNodesIdentities,
+    plan: worker.planSimulatedNodes,
+  }),
+  entry({
+    kind: 'admin',
+    load: async () => (await import('../components/admin.ts')).adminClients,
+    identities: () => [admin],
+    plan: bootstrap.planAdmin,
+  }),
+  entry({
+    kind: 'default-objects',
+    load: async () => (await import('../components/gateway/default-objects.ts')).defaultObjects,
+    plan: gateway.planDefaultObjects,
+  }),
+  entry({
+    kind: 'csr-approver',
+    load: async () => (await import('../components/gateway/csr-approver.ts')).csrApprover,
+    plan: gateway.planCsrApprover,
+  }),
+  entry({ kind: 'service-routes', load: async () => (await hostAccess()).serviceRoutes, plan: gateway.planForSandbox }),
+  entry({ kind: 'host-proxy', load: async () => (await hostAccess()).hostProxy, plan: gateway.planForSandbox }),
+  entry({ kind: 'host-ingress', load: async () => (await hostAccess()).hostIngress, plan: gateway.planHostIngress }),
+];
+
+/** Everything that is needed to run one instance of a component. It is plain data. */
+export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, 'options' | 'enter' | 'serves'> {
+  readonly argv: readonly string[];
+  readonly isDaemon: boolean;
+  readonly placement: 'in-process' | 'process';
+  readonly logFile: string | undefined;
+}
+
+export interface PlanOptions {
+  /** Names of the machines to plan for. Default: all, as on a laptop. */
+  readonly machines?: readonly string[] | undefined;
+  /** Default: none yet. */
+  readonly outputs?: Outputs;
+  /** Default: `catalog`. */
+  readonly entries?: readonly CatalogEntry[];
+}
+
+/** Returns the components of some machines of a cluster, in the order of the catalog. Pure. */
+export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): readonly ComponentPlan[] {
+  const { machines: names, outputs = {}, entries = catalog } = options;
+  const state = stateDirectoryAt(spec.stateDirectory);
+  const identities = entries.flatMap((one) => one.identities?.(spec) ?? []);
+  const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
+  const machines = spec.machines.filter(({ name }) => names?.includes(name) ?? true);
+  const { processes, logFiles } = spec.supervision;
+  return entries.flatMap(({ kind, summary, plan }) =>
+    machines
+      .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
+      .map(({ name = kind, ...planned }): ComponentPlan => {
+        const isDaemon = summary !== undefined;
+        const hasProcess = isDaemon && (processes === 'separate' || planned.enter !== undefined);
+        return {
+          waitsFor: [],
+          uses: [],
+          stopGraceMs: 0,
+          argv: [],
+          ...planned,
+          name,
+          kind,
+          isDaemon,
+          placement: hasProcess ? 'process' : 'in-process',
+          logFile: isDaemon && logFiles ? state.log(name) : undefined,
+        };
+      }),
+  );
+}
+
+/** @throws Error for a kind that is not in the catalog */
+export function loadComponent(kind: string): Promise<AnyComponent> {
+  const found = catalog.find((one) => one.kind === kind);
+  if (!found) throw new Error(`there is no component "${kind}"`);
+  return found.load();
+}

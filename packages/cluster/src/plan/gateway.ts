@@ -1,0 +1,70 @@
+/** Plans the components of a local cluster's gateway: the cluster namespaces, DNS, and access from the user's machine. */
+import type { OptionsOf } from '../components/component.ts';
+import type { CsrApproverOptions } from '../components/gateway/csr-approver.ts';
+import type { DefaultObjectsOptions } from '../components/gateway/default-objects.ts';
+import type { ApiLoadBalancerOptions, HostIngressOptions } from '../components/gateway/host-access.ts';
+import type { NamespacesOptions } from '../components/gateway/namespaces.ts';
+import type { dns } from '../components/worker/dns.ts';
+import {
+  type Identity,
+  type PlanInput,
+  type Planned,
+  apiClient,
+  apiServersOf,
+  finishesItsStart,
+  kubeconfigOf,
+} from './planning.ts';
+
+/** Dependencies of a component that uses the administrator's client from its start. */
+const needsApi = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
+
+export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<NamespacesOptions>[] {
+  if (!machine.gateway || spec.runtime?.type !== 'sandbox') return [];
+  const { serviceCidr, ipv6, dns } = spec.network;
+  const nodes = spec.machines.flatMap(({ name, address, worker }) =>
+    worker ? { name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) } : [],
+  );
+  const network = { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) };
+  const options = { network, stateDirectory: spec.stateDirectory, keepPods: spec.runtime.keepPods };
+  return [{ ...finishesItsStart, options }];
+}
+
+export function planApiLoadBalancer({ spec, machine }: PlanInput): readonly Planned<ApiLoadBalancerOptions>[] {
+  if (!machine.gateway) return [];
+  const listen = { host: machine.address, port: machine.gateway.apiPort };
+  return [{ waitsFor: ['namespaces'], options: { listen, backends: apiServersOf(spec) } }];
+}
+
+export const dnsIdentity: Identity = { id: 'dns', user: 'system:kube-dns', onNode: true };
+
+export function planDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {
+  const { spec, state, machine, outputs } = input;
+  if (!machine.gateway || !spec.network.dns) return [];
+  return spec.network.dns.servers.map((address, i) => ({
+    ...apiClient,
+    name: `dns-${i + 1}`,
+    options: { kubeconfig: kubeconfigOf(input, dnsIdentity), address, 'resolv-conf': state.resolver },
+    enter: outputs.namespaces?.enterGateway,
+    serves: `${address}:53`,
+  }));
+}
+
+export function planDefaultObjects({ spec, machine }: PlanInput): readonly Planned<DefaultObjectsOptions>[] {
+  return machine.gateway ? [{ ...needsApi, options: { dns: spec.network.dns } }] : [];
+}
+
+export function planCsrApprover({ spec, machine }: PlanInput): readonly Planned<CsrApproverOptions>[] {
+  const nodes = spec.machines.flatMap(({ name, address, worker }) =>
+    worker ? { name, addresses: worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address] } : [],
+  );
+  return machine.gateway ? [{ ...needsApi, options: { nodes } }] : [];
+}
+
+export function planHostIngress({ machine }: PlanInput): readonly Planned<HostIngressOptions>[] {
+  return machine.gateway ? [{ ...needsApi, options: { address: machine.gateway.ingressAddress } }] : [];
+}
+
+/** Plans a component without options that is needed only if the nodes have a network of their own. */
+export function planForSandbox({ spec, machine }: PlanInput): readonly Planned<object>[] {
+  return machine.gateway && spec.runtime?.type === 'sandbox' ? [{ ...needsApi, options: {} }] : [];
+}

@@ -1,0 +1,127 @@
+/** The vocabulary of plans: what a catalog entry is given and returns, and the addresses and files that several of them need. */
+import { join } from 'node:path';
+import type { Outputs } from '../components/component.ts';
+import { type CertificateFiles, type CertificateSpec, certificateFiles } from '../pki/cluster-certificates.ts';
+import { type ClusterSpec, type Machine, type StoreTlsFiles, gateway } from '../spec.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
+
+export interface ClusterInput {
+  readonly spec: ClusterSpec;
+  readonly state: StateDirectory;
+  /** Of the components that are ready. An option that needs a missing output stays unset: its component is still waiting. */
+  readonly outputs: Outputs;
+}
+
+export interface PlanInput extends ClusterInput {
+  readonly machine: Machine;
+  /** What all catalog entries ask for. */
+  readonly identities: readonly Identity[];
+  readonly certificates: readonly CertificateSpec[];
+}
+
+/** A user of the API server. It gets a credential and a kubeconfig. */
+export interface Identity {
+  /** Names its files. */
+  readonly id: string;
+  readonly user: string;
+  readonly group?: string;
+  /** Whether it connects from the nodes' network. */
+  readonly onNode?: boolean;
+}
+
+/** One instance of a component on one machine. `ManagedComponent` explains the dependencies. */
+export interface Planned<Options> {
+  /** Default: its kind. */
+  readonly name?: string;
+  readonly options: Options;
+  readonly waitsFor?: readonly string[];
+  readonly uses?: readonly string[];
+  /** Default: 0. */
+  readonly stopGraceMs?: number;
+  /** The user's extra flags for a daemon. */
+  readonly argv?: readonly string[];
+  /** Arguments of `nsenter`, if a daemon runs in other namespaces. It then has a process of its own. */
+  readonly enter?: readonly string[] | undefined;
+  /** `host:port`, for progress messages. */
+  readonly serves?: string;
+}
+
+/**
+ * Dependencies of a daemon that is a client of the API server. The load balancer holds its connections until an API
+ * server answers, so its code loads while the members elect a leader. Stopping takes under 3 s in all: a kubelet gives
+ * its pods 1.5 s, and API servers and members get 400 ms each.
+ */
+export const apiClient = { waitsFor: ['kubeconfigs', 'api-load-balancer'], uses: ['apiserver'], stopGraceMs: 1_900 };
+
+/** For a component whose start must be awaited at shutdown, because it would leave files or processes behind. */
+export const finishesItsStart = { stopGraceMs: 10_000 };
+
+export const admin: Identity = { id: 'admin', user: 'flotilla-admin', group: 'system:masters' };
+
+export function kubeconfigOf({ state }: ClusterInput, { id }: Identity): string {
+  return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);
+}
+
+/** The files of a certificate of the cluster's CA; `ca` is that CA itself. */
+export function certificate({ state }: ClusterInput, id: string): CertificateFiles {
+  return certificateFiles(state.pki, id);
+}
+
+/** With `authentication: 'tokens'`: the one certificate of all servers, and the file of all tokens. */
+export const sharedCertificate = 'shared';
+export const tokenFile = ({ state }: ClusterInput): string => join(state.pki, 'tokens.csv');
+
+export function gatewayOf({ machines }: ClusterSpec): Machine | undefined {
+  return machines.find((machine) => machine.gateway);
+}
+
+/** The URL in kubeconfigs: the API load balancer's, or else that of the first API server. */
+export function apiUrl({ spec, outputs }: ClusterInput, { onNode = false }: Pick<Identity, 'onNode'> = {}): string {
+  if (onNode && spec.runtime?.type === 'sandbox') return `https://${gateway.host}:${gateway.port}`;
+  const host = gatewayOf(spec);
+  if (host?.gateway) return `https://${host.address}:${host.gateway.apiPort}`;
+  const [first] = apiServersOf(spec);
+  return `https://${first?.port === 0 ? outputs.apiServerAddress : `${first?.host}:${first?.port}`}`;
+}
+
+export function apiServersOf({ machines }: ClusterSpec): readonly { name: string; host: string; port: number }[] {
+  return machines.flatMap(({ address, server }) => (server?.apiServer ? { ...server.apiServer, host: address } : []));
+}
+
+export function memberUrl({ store }: ClusterSpec, { address }: Machine, port: number): string {
+  return `${store.type === 'replicated' && !store.tls ? 'http' : 'https'}://${address}:${port}`;
+}
+
+/** The client URLs of the store. */
+export function storeEndpoints({ spec, outputs }: ClusterInput): readonly string[] {
+  if (spec.store.type === 'external') return spec.store.endpoints;
+  if (spec.store.type === 'memory') return outputs.storeEndpoints ?? [];
+  return spec.machines.flatMap((machine) => {
+    const member = machine.server?.member;
+    return member ? memberUrl(spec, machine, member.clientPort) : [];
+  });
+}
+
+/** As `etcdctl` takes them: a URL if the member speaks TLS, else `host:port`. */
+export function clientEndpoints(input: ClusterInput): readonly string[] {
+  return storeEndpoints(input).map((url) => url.replace('http://', ''));
+}
+
+/**
+ * TLS files for the store; undefined if it speaks plain HTTP. A replicated store has a CA of its own, so that no
+ * kubelet's or user's certificate can bypass the API server.
+ */
+export function storeTls(input: ClusterInput, id: StoreCertificateId): StoreTlsFiles | undefined {
+  const { store } = input.spec;
+  if (store.type === 'external') return store.tls;
+  if (store.type === 'replicated' && !store.tls) return undefined;
+  const [directory, name] = store.type === 'memory' ? [input.state.pki, sharedCertificate] : [input.state.storePki, id];
+  return { authority: certificateFiles(directory, 'ca').certificate, ...certificateFiles(directory, name) };
+}
+
+export type StoreCertificateId = 'member-server' | 'member-peer' | 'apiserver' | 'admin';
+
+/** Joins an address or range of each IP family, as Kubernetes' flags take them. */
+export function dualStack(ipv4: string, ipv6: string | undefined): string {
+  return ipv6 === undefined ? ipv4 : `${ipv4},${ipv6}`;
+}

@@ -1,0 +1,212 @@
+/** Plans the components of a server: member, API server, scheduler and controller manager. */
+import type { apiServer } from '../components/apiserver.ts';
+import type { brain } from '../components/brain.ts';
+import type { OptionsOf } from '../components/component.ts';
+import type { controllers } from '../components/controllers.ts';
+import type { scheduler } from '../components/scheduler.ts';
+import type { CertificateSpec } from '../pki/cluster-certificates.ts';
+import { peerName } from '../pki/store-certificates.ts';
+import { type ClusterSpec, type StoreTlsFiles, gateway } from '../spec.ts';
+import {
+  type Identity,
+  type PlanInput,
+  type Planned,
+  apiClient,
+  certificate,
+  dualStack,
+  kubeconfigOf,
+  memberUrl,
+  sharedCertificate,
+  storeEndpoints,
+  storeTls,
+  tokenFile,
+} from './planning.ts';
+
+type MemberOptions = OptionsOf<typeof brain>;
+type ApiServerOptions = OptionsOf<typeof apiServer>;
+
+const serverGraceMs = 400;
+
+export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] {
+  const { spec, state, machine } = input;
+  const member = machine.server?.member;
+  if (!member || spec.store.type !== 'replicated') return [];
+  const { name, clientPort, peerPort } = member;
+  const peers = spec.machines.flatMap((peer) => {
+    const other = peer.server?.member;
+    return other ? `${other.name}=${memberUrl(spec, peer, other.peerPort)}` : [];
+  });
+  const options: MemberOptions = {
+    name,
+    'data-dir': state.brain(name),
+    'listen-client-urls': [memberUrl(spec, machine, clientPort)],
+    'advertise-client-urls': [memberUrl(spec, machine, clientPort)],
+    'listen-peer-urls': [memberUrl(spec, machine, peerPort)],
+    'initial-advertise-peer-urls': [memberUrl(spec, machine, peerPort)],
+    'initial-cluster': peers.join(','),
+    'initial-cluster-token': `flotilla-${spec.name}`,
+    'heartbeat-interval': spec.store.heartbeatIntervalMs,
+    'election-timeout': spec.store.electionTimeoutMs,
+    ...memberTls(input),
+  };
+  const serves = `${machine.address}:${clientPort}`;
+  return [{ name, options, serves, waitsFor: ['member-certificates'], stopGraceMs: serverGraceMs }];
+}
+
+function memberTls(input: PlanInput): MemberOptions {
+  const [server, peer] = [storeTls(input, 'member-server'), storeTls(input, 'member-peer')];
+  if (!server || !peer) return {};
+  return {
+    'cert-file': server.certificate,
+    'key-file': server.key,
+    'trusted-ca-file': server.authority,
+    'client-cert-auth': true,
+    'peer-cert-file': peer.certificate,
+    'peer-key-file': peer.key,
+    'peer-trusted-ca-file': peer.authority,
+    'peer-client-cert-auth': true,
+    'peer-cert-allowed-cn': [peerName],
+  };
+}
+
+export function planMemoryMember(input: PlanInput): readonly Planned<StoreTlsFiles>[] {
+  const { spec, machine } = input;
+  const options = storeTls(input, 'member-server');
+  if (spec.store.type !== 'memory' || machine !== spec.machines[0] || !options) return [];
+  return [{ options, waitsFor: ['tokens'], stopGraceMs: serverGraceMs }];
+}
+
+const frontProxy = { id: 'front-proxy-client', issuer: 'front-proxy-ca' } as const;
+const kubeletClient = 'apiserver-kubelet-client';
+
+export function apiServerCertificates({ apiServer: { certSans } }: ClusterSpec): readonly CertificateSpec[] {
+  const names = ['kubernetes', 'kubernetes.default', 'kubernetes.default.svc', 'kubernetes.default.svc.cluster.local'];
+  const purpose = { type: 'client' } as const;
+  return [
+    {
+      id: 'apiserver',
+      subject: { commonName: 'kube-apiserver' },
+      purpose: { type: 'server', hosts: ['localhost', ...certSans, ...names] },
+    },
+    {
+      id: kubeletClient,
+      subject: { commonName: 'kube-apiserver-kubelet-client', organization: 'system:kubelet-api-admins' },
+      purpose,
+    },
+    // A front proxy may claim to be any user, so its CA signs nothing else.
+    { ...frontProxy, subject: { commonName: frontProxy.id }, purpose },
+  ];
+}
+
+export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptions>[] {
+  const { spec, state, machine } = input;
+  if (!machine.server?.apiServer) return [];
+  const { name, port } = machine.server.apiServer;
+  const store = storeTls(input, 'apiserver');
+  const options: ApiServerOptions = {
+    'etcd-servers': storeEndpoints(input),
+    'etcd-cafile': store?.authority,
+    'etcd-certfile': store?.certificate,
+    'etcd-keyfile': store?.key,
+    'bind-address': machine.address,
+    'secure-port': port,
+    ...(spec.authentication === 'tokens' ? tokenOptions(input) : certificateOptions(input)),
+    'service-cluster-ip-range': dualStack(spec.network.serviceCidr, spec.network.ipv6?.serviceCidr),
+    'default-not-ready-toleration-seconds': spec.timings.podEvictionSeconds,
+    'default-unreachable-toleration-seconds': spec.timings.podEvictionSeconds,
+    'service-account-issuer': ['https://kubernetes.default.svc.cluster.local'],
+    'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
+    'service-account-key-file': [state.serviceAccountKeys.publicKey],
+    ...(spec.runtime?.type === 'sandbox' && {
+      'egress-selector-config-file': state.egress,
+      'advertise-address': gateway.host,
+      'advertise-port': gateway.port,
+    }),
+    ...spec.apiServer.options,
+  };
+  return [
+    {
+      name,
+      options,
+      argv: (spec.apiServer.flags ?? []).map((flag) => flag.replaceAll('{name}', name)),
+      serves: `${machine.address}:${port}`,
+      waitsFor: ['certificates', 'tokens', 'namespaces', 'memory-brain'],
+      uses: ['brain', 'api-load-balancer'],
+      stopGraceMs: serverGraceMs,
+    },
+  ];
+}
+
+function tokenOptions(input: PlanInput): ApiServerOptions {
+  const serving = certificate(input, sharedCertificate);
+  return {
+    'tls-cert-file': serving.certificate,
+    'tls-private-key-file': serving.key,
+    'token-auth-file': tokenFile(input),
+  };
+}
+
+function certificateOptions(input: PlanInput): ApiServerOptions {
+  const authority = certificate(input, 'ca').certificate;
+  const serving = certificate(input, 'apiserver');
+  const toKubelets = certificate(input, kubeletClient);
+  const toAggregated = certificate(input, frontProxy.id);
+  return {
+    'tls-cert-file': serving.certificate,
+    'tls-private-key-file': serving.key,
+    'client-ca-file': authority,
+    'requestheader-client-ca-file': certificate(input, frontProxy.issuer).certificate,
+    'requestheader-allowed-names': [frontProxy.id],
+    'requestheader-username-headers': ['X-Remote-User'],
+    'requestheader-uid-headers': ['X-Remote-Uid'],
+    'requestheader-group-headers': ['X-Remote-Group'],
+    'requestheader-extra-headers-prefix': ['X-Remote-Extra-'],
+    'proxy-client-cert-file': toAggregated.certificate,
+    'proxy-client-key-file': toAggregated.key,
+    'kubelet-client-certificate': toKubelets.certificate,
+    'kubelet-client-key': toKubelets.key,
+    'kubelet-certificate-authority': authority,
+  };
+}
+
+export const schedulerIdentity: Identity = { id: 'scheduler', user: 'system:kube-scheduler' };
+
+export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<typeof scheduler>>[] {
+  const { spec, machine } = input;
+  if (!machine.server?.scheduler) return [];
+  const { name } = machine.server.scheduler;
+  const options: OptionsOf<typeof scheduler> = {
+    kubeconfig: kubeconfigOf(input, schedulerIdentity),
+    identity: name,
+    ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
+    'leader-elect-lease-duration': spec.timings.electionTtlSeconds,
+  };
+  return [{ ...apiClient, name, options }];
+}
+
+export const controllersIdentity: Identity = { id: 'controllers', user: 'system:kube-controller-manager' };
+
+export function planControllers(input: PlanInput): readonly Planned<OptionsOf<typeof controllers>>[] {
+  const { spec, state, machine } = input;
+  if (!machine.server?.controllers) return [];
+  const { name } = machine.server.controllers;
+  const authority = certificate(input, 'ca');
+  const options: OptionsOf<typeof controllers> = {
+    kubeconfig: kubeconfigOf(input, controllersIdentity),
+    identity: name,
+    ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
+    controllers: spec.controllers,
+    'leader-elect-ttl-seconds': spec.timings.electionTtlSeconds,
+    'node-monitor-grace-seconds': spec.timings.monitorGraceSeconds,
+    'pod-eviction-seconds': spec.timings.podEvictionSeconds,
+    'load-balancer-range': spec.network.loadBalancerCidr,
+    'local-volume-directory': spec.runtime && state.volumes,
+    'root-ca-file': authority.certificate,
+    ...(spec.authentication === 'certificates' && {
+      'service-account-private-key-file': state.serviceAccountKeys.privateKey,
+      'cluster-signing-cert-file': authority.certificate,
+      'cluster-signing-key-file': authority.key,
+    }),
+  };
+  return [{ ...apiClient, name, options }];
+}

@@ -1,0 +1,153 @@
+/**
+ * The cluster spec: the machines of a cluster, their roles, and the settings that they share. It is plain data.
+ * `flotilla up`, `startCluster` and `flotilla envtest` each write one; `planComponents` derives all the rest.
+ */
+import type { ApiServerFlags } from '@flotilla/apiserver';
+import type { NodeIpv6 } from '@flotilla/network';
+
+export interface ClusterSpec {
+  readonly name: string;
+  /** Absolute path of the cluster's state directory. */
+  readonly stateDirectory: string;
+  /** The first machine issues the credentials. */
+  readonly machines: readonly Machine[];
+  readonly store: StoreSpec;
+  /**
+   * How components authenticate. `certificates`: each has its own, as with kubeadm. `tokens`: bearer tokens and one
+   * shared serving certificate, which are much quicker to generate; it does not support workers.
+   */
+  readonly authentication: 'certificates' | 'tokens';
+  readonly apiServer: ApiServerSpec;
+  /** Enabled controllers, as `--controllers` takes them. */
+  readonly controllers: readonly string[];
+  /** The gRPC client of the scheduler and the controller manager. Default: theirs, `grpc-js`. */
+  readonly grpcEngine?: 'builtin' | 'grpc-js' | undefined;
+  /** Absent if the cluster has no workers. With `keepPods`, pods outlive the supervisor. */
+  readonly runtime?: RuntimeSpec & { readonly keepPods: boolean };
+  readonly network: NetworkSpec;
+  readonly timings: Timings;
+  readonly supervision: Supervision;
+}
+
+export interface Machine {
+  /** Unique in the cluster. A worker's node has this name. */
+  readonly name: string;
+  /** IPv4 address at which the other machines reach it. */
+  readonly address: string;
+  readonly server?: ServerRole;
+  readonly worker?: WorkerRole;
+  readonly gateway?: GatewayRole;
+  /** Number of simulated nodes that it registers. */
+  readonly simulatedNodes?: number;
+}
+
+/** The control plane of one machine. A server may lack any part: a local cluster can have three members and one API server. */
+export interface ServerRole {
+  readonly member?: { readonly name: string; readonly clientPort: number; readonly peerPort: number } | undefined;
+  /** With port 0 the system picks one, and only this machine's components learn it. */
+  readonly apiServer?: { readonly name: string; readonly port: number } | undefined;
+  readonly scheduler?: { readonly name: string } | undefined;
+  readonly controllers?: { readonly name: string } | undefined;
+}
+
+/** A node: kubelet and proxy. */
+export interface WorkerRole {
+  readonly kubeletPort: number;
+  readonly podCidr: string;
+  /** Present in a dual-stack cluster. */
+  readonly ipv6?: NodeIpv6;
+  /** Addresses in the kubelet's serving certificate, besides the node's name and `localhost`. */
+  readonly certSans: readonly string[];
+}
+
+/** The user's machine in a local cluster. It hosts the cluster namespaces, and makes the API and Services reachable. */
+export interface GatewayRole {
+  /** Port of the API load balancer. */
+  readonly apiPort: number;
+  readonly ingressAddress: string;
+}
+
+export type StoreSpec =
+  /** The servers' members, on disk. */
+  | {
+      readonly type: 'replicated';
+      readonly tls: boolean;
+      readonly heartbeatIntervalMs: number;
+      readonly electionTimeoutMs: number;
+    }
+  /** One member in memory, on the first machine. */
+  | { readonly type: 'memory' }
+  /** Any etcd that is already running. */
+  | { readonly type: 'external'; readonly endpoints: readonly string[]; readonly tls: StoreTlsFiles | undefined };
+
+/** Paths of the PEM files with which a client connects to the store. */
+export interface StoreTlsFiles {
+  readonly authority: string;
+  readonly certificate: string | undefined;
+  readonly key: string | undefined;
+}
+
+export interface ApiServerSpec {
+  /** Addresses in the serving certificate, besides `localhost` and the names of the Service `kubernetes`. */
+  readonly certSans: readonly string[];
+  /** Overrides the planned options. */
+  readonly options?: Partial<ApiServerFlags> | undefined;
+  /** Extra flags from the user, which override all options. `{name}` stands for the server's name. */
+  readonly flags?: readonly string[];
+}
+
+export type RuntimeSpec =
+  /** The workers are network namespaces inside the gateway's cluster namespaces. */
+  | { readonly type: 'sandbox' }
+  /** `advice` tells users how to get the sandbox, if it was tried and failed. */
+  | { readonly type: 'process'; readonly advice?: string };
+
+export interface NetworkSpec {
+  readonly serviceCidr: string;
+  /** Present in a dual-stack cluster. `gateway` is in CIDR notation. */
+  readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string };
+  /** Absent if pods have no `resolv.conf` of their own. */
+  readonly dns?: ClusterDns;
+  /** Absent if Services of type LoadBalancer get no address. */
+  readonly loadBalancerCidr?: string;
+}
+
+export interface ClusterDns {
+  /** ClusterIP of the Service `kube-dns`. */
+  readonly address: string;
+  /** Addresses of the DNS servers behind it. */
+  readonly servers: readonly string[];
+}
+
+export interface Timings {
+  /** Longest time that a dead scheduler or controller manager stays the leader. */
+  readonly electionTtlSeconds: number;
+  /** A node whose last heartbeat is older is NotReady. */
+  readonly monitorGraceSeconds: number;
+  /** How long pods then tolerate that node. */
+  readonly podEvictionSeconds: number;
+  /** Grace period of pods when their kubelet shuts down. */
+  readonly shutdownGraceSeconds: number;
+}
+
+export const kubernetesTimings: Timings = {
+  electionTtlSeconds: 15,
+  monitorGraceSeconds: 50,
+  podEvictionSeconds: 300,
+  shutdownGraceSeconds: 0,
+};
+
+export interface Supervision {
+  /** `one`: components run in the supervisor's process, except those that need other namespaces. */
+  readonly processes: 'separate' | 'one';
+  /** Whether a process that exits is restarted. */
+  readonly restart: boolean;
+  /** Whether each daemon has a log file in the state directory. Required for separate processes. */
+  readonly logFiles: boolean;
+}
+
+export const loopback = '127.0.0.1';
+
+/** The gateway's address inside the cluster namespaces, and the port at which nodes and pods reach the API there. */
+export const gateway = { host: '10.243.0.1', port: 6443 } as const;
+export const gatewayCidr = `${gateway.host}/24`;

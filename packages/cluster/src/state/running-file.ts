@@ -1,0 +1,95 @@
+/** The files through which others find a running cluster: `running.json` for `down`, `status` and a second `up`, and `etcdctl.env`. */
+import { existsSync, lstatSync, readFileSync, rmSync } from 'node:fs';
+import { OperatingError } from '@flotilla/base';
+import type { StoreTlsFiles } from '../spec.ts';
+import { processIdentity, processOwner } from './process-identity.ts';
+import { replaceFile } from './state-directory.ts';
+
+export interface RunningProcess {
+  readonly name: string;
+  readonly component: string;
+  readonly pid: number | undefined;
+  readonly state: string;
+  readonly restarts: number;
+}
+
+export interface RunningCluster {
+  readonly cluster: string;
+  readonly configFile: string;
+  /** The supervisor. */
+  readonly pid: number;
+  readonly identity: string;
+  /** URL of the API load balancer. */
+  readonly server: string;
+  readonly kubeconfig: string;
+  /** `host:port` of each member, for etcd clients; a URL where it speaks TLS. */
+  readonly brainEndpoints: readonly string[];
+  /** The files that clients need for members that speak TLS. */
+  readonly storeCredential?: StoreTlsFiles | undefined;
+  readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];
+  /** Whether the cluster was ready once. */
+  readonly ready: boolean;
+  /** A sentence that says what pods have here; empty until it is known. */
+  readonly pods: string;
+  readonly processes: readonly RunningProcess[];
+}
+
+export function writeRunning(file: string, running: RunningCluster): void {
+  replaceFile(file, `${JSON.stringify(running, undefined, 2)}\n`);
+}
+
+/**
+ * The cluster that runs; undefined when none does, whatever the file says.
+ * @throws OperatingError `STATE_BROKEN`, `STATE_NOT_OURS`
+ */
+export function readRunning(file: string): RunningCluster | undefined {
+  if (!existsSync(file)) return undefined;
+  let running: RunningCluster;
+  try {
+    running = JSON.parse(readFileSync(file, 'utf8')) as RunningCluster;
+  } catch (error) {
+    // The file is replaced in one step. Only a crash of the machine leaves a part of it, and that crash has ended the cluster.
+    if (error instanceof SyntaxError) return undefined;
+    throw new OperatingError('STATE_BROKEN', `${file} can't be read: remove it if no such cluster runs`, {
+      cause: error,
+    });
+  }
+  if (processIdentity(running.pid) !== running.identity) return undefined;
+  checkWriter(file, running.pid);
+  return running;
+}
+
+/**
+ * Checks the owner of the file: `down` ends the process that it names, and another user could have named any.
+ * Root may act on the clusters of others, but not on a process that is not theirs.
+ */
+function checkWriter(file: string, pid: number): void {
+  const uid = process.getuid?.();
+  const writer = lstatSync(file).uid;
+  if (uid === undefined || writer === uid || (uid === 0 && writer === processOwner(pid))) return;
+  throw new OperatingError(
+    'STATE_NOT_OURS',
+    `${file} was written by user ${writer}: choose a --state-dir of your own, or be that user`,
+  );
+}
+
+export function removeRunning(file: string): void {
+  rmSync(file, { force: true });
+}
+
+/** The content of `etcdctl.env`, for a shell to source. @param tls undefined if the store speaks plain HTTP */
+export function etcdctlEnvironment(endpoints: readonly string[], tls: StoreTlsFiles | undefined): string {
+  const variables = {
+    ETCDCTL_ENDPOINTS: endpoints.join(','),
+    ETCDCTL_CACERT: tls?.authority,
+    ETCDCTL_CERT: tls?.certificate,
+    ETCDCTL_KEY: tls?.key,
+  };
+  const line = ([name, value]: [string, string | undefined]): string =>
+    value === undefined ? `unset ${name}\n` : `export ${name}=${shellQuote(value)}\n`;
+  return Object.entries(variables).map(line).join('');
+}
+
+export function shellQuote(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`;
+}

@@ -1,0 +1,133 @@
+/**
+ * The directory with the files that a cluster must find again: `.flotilla/<name>/`.
+ *
+ *   kubeconfig           the admin's credential, mode 0600
+ *   etcdctl.env          variables with which `etcdctl` reaches the store
+ *   pki/                 the CA, a certificate and key for each component, and the keys of ServiceAccount tokens
+ *   pki/store/           the CA of the store, and the certificates of its members and clients, if they use TLS
+ *   kubeconfigs/<id>     the components' credentials
+ *   brain/<member>/      the data of a member
+ *   nodes/<node>/        a kubelet's root directory
+ *   volumes/<volume>/    the data of a local PersistentVolume
+ *   logs/<process>.log   the output of a daemon
+ *   drawn.json           ports that were drawn for `ports: auto`
+ *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
+ *   egress.sock          the socket that they use for this
+ *   resolv.conf          the name servers of pods
+ *   registries.sock      the socket through which kubelets reach image registries
+ *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
+ *   running.json         the supervisor and its processes, while they run
+ */
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { checkOwnDirectory } from './ownership.ts';
+
+export interface StateDirectory {
+  readonly root: string;
+  readonly kubeconfig: string;
+  readonly etcdctl: string;
+  readonly pki: string;
+  readonly storePki: string;
+  readonly serviceAccountKeys: KeyPairFiles;
+  readonly drawn: string;
+  readonly egress: string;
+  readonly egressSocket: string;
+  readonly resolver: string;
+  readonly registriesSocket: string;
+  readonly keptNamespaces: string;
+  readonly running: string;
+  readonly volumes: string;
+  brain(member: string): string;
+  node(name: string): string;
+  log(process: string): string;
+  /** The kubeconfig of a component's credential. */
+  kubeconfigOf(credential: string): string;
+}
+
+export interface KeyPairFiles {
+  readonly privateKey: string;
+  readonly publicKey: string;
+}
+
+export const defaultStateBase = '.flotilla';
+
+/** @param base the directory of all clusters' states */
+export function stateDirectory(cluster: string, base = defaultStateBase): StateDirectory {
+  return stateDirectoryAt(resolve(base, cluster));
+}
+
+/** @param root an absolute path */
+export function stateDirectoryAt(root: string): StateDirectory {
+  return {
+    root,
+    kubeconfig: join(root, 'kubeconfig'),
+    etcdctl: join(root, 'etcdctl.env'),
+    pki: join(root, 'pki'),
+    storePki: join(root, 'pki', 'store'),
+    serviceAccountKeys: { privateKey: join(root, 'pki', 'sa.key'), publicKey: join(root, 'pki', 'sa.pub') },
+    drawn: join(root, 'drawn.json'),
+    egress: join(root, 'egress.json'),
+    egressSocket: join(root, 'egress.sock'),
+    resolver: join(root, 'resolv.conf'),
+    registriesSocket: join(root, 'registries.sock'),
+    keptNamespaces: join(root, 'kept-world.json'),
+    running: join(root, 'running.json'),
+    volumes: join(root, 'volumes'),
+    brain: (member) => join(root, 'brain', member),
+    node: (name) => join(root, 'nodes', name),
+    log: (process) => join(root, 'logs', `${process}.log`),
+    kubeconfigOf: (credential) => join(root, 'kubeconfigs', credential),
+  };
+}
+
+const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki, storePki, join(root, 'kubeconfigs')];
+
+/** Creates the directories that must exist before anything starts. Only the owner may enter them. */
+export function makeStateDirectory(state: StateDirectory): void {
+  for (const directory of [state.root, ...credentialDirectories(state), join(state.root, 'logs')])
+    makeDirectory(directory);
+}
+
+/**
+ * Creates a state directory that outlives the cluster, or checks that the existing one can be trusted.
+ * @throws OperatingError `STATE_UNUSABLE`, `STATE_NOT_OURS`
+ */
+export function prepareStateDirectory(state: StateDirectory): void {
+  const { root } = state;
+  try {
+    makeStateDirectory(state);
+    // The directory is often inside a project, and holds keys.
+    const ignored = join(root, '.gitignore');
+    if (!existsSync(ignored)) writeFileSync(ignored, '*\n', { flag: 'wx' });
+  } catch (error) {
+    const text = `the state can't be kept in ${root} (${messageOf(error)}): choose another --state-dir`;
+    throw new OperatingError('STATE_UNUSABLE', text, { cause: error });
+  }
+  checkOwnDirectory(root, credentialDirectories(state));
+}
+
+/** Node's own `recursive` loops forever where a file system refuses a new directory with ENOENT, as /proc does. */
+function makeDirectory(path: string): void {
+  const parent = dirname(path);
+  if (parent !== path && !existsSync(parent)) makeDirectory(parent);
+  try {
+    mkdirSync(path, { mode: 0o700 });
+  } catch (error) {
+    if (codeOf(error) !== 'EEXIST') throw error;
+  }
+}
+
+interface ReplaceOptions {
+  /** Default: 0o600. */
+  readonly mode?: number;
+  /** For a file that the next start can't recreate: a power loss does not leave it empty. Default: false. */
+  readonly flush?: boolean;
+}
+
+/** Replaces a file atomically: a reader sees the old or the new content. */
+export function replaceFile(file: string, content: string, { mode = 0o600, flush = false }: ReplaceOptions = {}): void {
+  const temporary = `${file}.${process.pid}.new`;
+  writeFileSync(temporary, content, { mode, flush });
+  renameSync(temporary, file);
+}

@@ -1,0 +1,130 @@
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TLSSocket, connect, createServer } from 'node:tls';
+import { type CertificateSpec, certificateFiles, ensureClusterCertificates, writeKubeconfig } from '@flotilla/cluster';
+import t from 'tap';
+import { parse } from 'yaml';
+
+const specs: readonly CertificateSpec[] = [
+  {
+    id: 'server',
+    subject: { commonName: 'kube-apiserver' },
+    purpose: { type: 'server', hosts: ['127.0.0.1', 'localhost', 'kubernetes.default'] },
+  },
+  {
+    id: 'admin',
+    subject: { commonName: 'flotilla-admin', organization: 'system:masters' },
+    purpose: { type: 'client' },
+  },
+];
+
+const dayMs = 24 * 60 * 60 * 1000;
+
+function freshDirectory(t: { teardown(end: () => void): void }): string {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-pki-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+function ensure(
+  directory: string,
+  options: { specs?: readonly CertificateSpec[]; nowMs?: number } = {},
+): Promise<readonly string[]> {
+  return ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now(), ...options });
+}
+
+void t.test('they make a TLS connection on which each side knows the other', async (t) => {
+  const directory = freshDirectory(t);
+  await ensure(directory);
+  t.match(
+    readFileSync(certificateFiles(directory, 'admin').key, 'utf8'),
+    /^-----BEGIN EC PRIVATE KEY-----/,
+    'as Java reads it',
+  );
+  const read = (id: string) => ({
+    ca: readFileSync(certificateFiles(directory, 'ca').certificate),
+    cert: readFileSync(certificateFiles(directory, id).certificate),
+    key: readFileSync(certificateFiles(directory, id).key),
+  });
+  const server = createServer({ ...read('server'), requestCert: true, rejectUnauthorized: true }, (socket) => {
+    const { subject } = socket.getPeerCertificate();
+    socket.end(`${String(subject.CN)} of ${String(subject.O)}`);
+  });
+  t.teardown(() => server.close());
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const client: TLSSocket = connect({ port, host: '127.0.0.1', ...read('admin') });
+  const [answer] = (await once(client, 'data')) as [Buffer];
+  t.equal(answer.toString(), 'flotilla-admin of system:masters');
+  t.equal(client.authorized, true);
+  t.equal(statSync(certificateFiles(directory, 'admin').key).mode & 0o777, 0o600);
+});
+
+void t.test('they are used again, and made anew only for a reason', async (t) => {
+  const directory = freshDirectory(t);
+  t.same(await ensure(directory), ['ca', 'server', 'admin']);
+  t.same(await ensure(directory), []);
+
+  const moreHosts = specs.map((spec) =>
+    spec.purpose.type === 'server'
+      ? { ...spec, purpose: { ...spec.purpose, hosts: ['10.0.0.1', ...spec.purpose.hosts] } }
+      : spec,
+  );
+  t.same(await ensure(directory, { specs: moreHosts }), ['server'], 'another host');
+  t.same(await ensure(directory), [], 'a host less is no reason');
+
+  const otherName = specs.map((spec) => (spec.id === 'admin' ? { ...spec, subject: { commonName: 'other' } } : spec));
+  t.same(await ensure(directory, { specs: otherName }), ['admin'], 'another name');
+
+  t.same(await ensure(directory, { specs: otherName, nowMs: Date.now() + 300 * dayMs }), []);
+  t.same(
+    await ensure(directory, { specs: otherName, nowMs: Date.now() + 340 * dayMs }),
+    ['server', 'admin'],
+    'near their end',
+  );
+});
+
+void t.test('a damaged file, a key that does not fit and a lost CA are repaired', async (t) => {
+  const directory = freshDirectory(t);
+  await ensure(directory);
+  writeFileSync(certificateFiles(directory, 'server').certificate, 'garbage');
+  t.same(await ensure(directory), ['server']);
+  writeFileSync(certificateFiles(directory, 'admin').key, readFileSync(certificateFiles(directory, 'server').key));
+  t.same(await ensure(directory), ['admin']);
+  rmSync(certificateFiles(directory, 'ca').certificate);
+  t.same(await ensure(directory), ['ca', 'server', 'admin']);
+  const authority = new X509Certificate(readFileSync(certificateFiles(directory, 'ca').certificate));
+  t.equal(authority.ca, true);
+  t.ok(new X509Certificate(readFileSync(certificateFiles(directory, 'admin').certificate)).verify(authority.publicKey));
+});
+
+void t.test('the kubeconfig has one address and the admin, and only its owner may read it', async (t) => {
+  const directory = freshDirectory(t);
+  await ensure(directory);
+  const file = join(directory, 'kubeconfig');
+  writeKubeconfig({
+    file,
+    clusterName: 'test',
+    server: 'https://127.0.0.1:6443',
+    authority: certificateFiles(directory, 'ca').certificate,
+    user: 'admin',
+    credential: certificateFiles(directory, 'admin'),
+  });
+  t.equal(statSync(file).mode & 0o777, 0o600);
+  t.match(parse(readFileSync(file, 'utf8')), {
+    'current-context': 'test',
+    clusters: [{ cluster: { server: 'https://127.0.0.1:6443' } }],
+    users: [
+      {
+        user: {
+          'client-certificate-data': readFileSync(certificateFiles(directory, 'admin').certificate).toString('base64'),
+        },
+      },
+    ],
+  });
+});

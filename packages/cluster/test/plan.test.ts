@@ -1,0 +1,145 @@
+import {
+  type CatalogEntry,
+  type ComponentPlan,
+  catalog,
+  daemonOptions,
+  loadComponent,
+  localSpec,
+  parseClusterConfig,
+  planComponents,
+} from '@flotilla/cluster';
+import { ephemeralSpec } from '@flotilla/cluster/ephemeral';
+import t from 'tap';
+
+const source = `
+name: planned
+brain: { members: [{ name: b1, clientPort: 1, peerPort: 2 }] }
+apiLoadBalancer: { port: 3 }
+apiServers: [{ name: a1, port: 4 }, { name: a2, port: 5 }]
+schedulers: 2
+controllers: 1
+kubelets: [{ name: n1, port: 6 }, { name: n2, port: 7 }]
+network: { podRange: 127.40.0.0/16, serviceRange: 127.41.0.0/16 }
+`;
+
+const stateDirectory = '/state/a,b c';
+const specOf = (text: string, type: 'process' | 'sandbox' = 'process') =>
+  localSpec(parseClusterConfig(text, 'planned.yaml'), { stateDirectory, runtime: { type } });
+const external = { type: 'external', endpoints: ['http://127.0.0.1:1'], tls: undefined } as const;
+const specs = {
+  'up with processes': specOf(source),
+  'up with a sandbox': specOf(source, 'sandbox'),
+  startCluster: ephemeralSpec({ store: { type: 'memory' }, controllers: ['*'], nodes: 1 }, stateDirectory),
+  envtest: ephemeralSpec({ store: external, controllers: ['namespace'], nodes: 0 }, stateDirectory),
+};
+const planned = planComponents(specs['up with processes']);
+
+const daemonsOf = (plans: readonly ComponentPlan[]): readonly string[] =>
+  plans.filter(({ isDaemon }) => isDaemon).map(({ kind, name }) => `${kind} ${name}`);
+
+/** The options that a daemon sees in a process of its own. */
+async function optionsOf(plans: readonly ComponentPlan[], name: string): Promise<Readonly<Record<string, unknown>>> {
+  const plan = plans.find((one) => one.name === name);
+  const component = plan && (await loadComponent(plan.kind));
+  if (!plan || !component || !('flags' in component)) throw new Error(`there is no daemon ${name}`);
+  return daemonOptions(component, { ...plan, options: JSON.parse(JSON.stringify(plan.options)) as object }, {});
+}
+
+void t.test('a config becomes a process for each daemon, and a proxy for each kubelet', (t) => {
+  t.same(daemonsOf(planned), [
+    'brain b1',
+    'apiserver a1',
+    'apiserver a2',
+    'scheduler scheduler-1',
+    'scheduler scheduler-2',
+    'controllers controllers-1',
+    'kubelet n1',
+    'kubelet n2',
+    'proxy n1-proxy',
+    'proxy n2-proxy',
+  ]);
+  t.same(
+    planned.map(({ placement }) => placement === 'process'),
+    planned.map(({ isDaemon }) => isDaemon),
+  );
+  t.end();
+});
+
+void t.test('a machine gets only its own components', (t) => {
+  const of = (machine: string) => daemonsOf(planComponents(specs['up with processes'], { machines: [machine] }));
+  t.same(of('n2'), ['kubelet n2', 'proxy n2-proxy']);
+  t.same(of('server-2.localhost'), ['apiserver a2', 'scheduler scheduler-2']);
+  t.end();
+});
+
+for (const [title, spec] of Object.entries(specs)) {
+  void t.test(`${title}: names are unique, dependencies exist, and each daemon takes its options`, async (t) => {
+    const plans = planComponents(spec);
+    t.equal(new Set(plans.map(({ name }) => name)).size, plans.length);
+    const kinds = new Set(catalog.map(({ kind }) => kind));
+    t.same(
+      plans.flatMap(({ waitsFor, uses }) => [...waitsFor, ...uses]).filter((kind) => !kinds.has(kind)),
+      [],
+    );
+    for (const { name } of plans.filter(({ isDaemon }) => isDaemon)) await t.resolves(optionsOf(plans, name), name);
+  });
+
+  void t.test(`${title}: one more entry in the catalog adds a component and its credentials`, (t) => {
+    const identity = { id: 'auditor', user: 'system:auditor' };
+    const auditor: CatalogEntry = {
+      kind: 'auditor',
+      load: () => Promise.resolve({ start: () => Promise.resolve({}) }),
+      identities: () => [identity],
+      plan: ({ machine }) => (machine.server?.controllers ? [{ options: {}, waitsFor: ['kubeconfigs'] }] : []),
+    };
+    const plans = planComponents(spec, { entries: [...catalog, auditor] });
+    const optionsText = (...kinds: string[]) => JSON.stringify(plans.filter(({ kind }) => kinds.includes(kind)));
+    t.equal(plans.filter(({ kind }) => kind === 'auditor').length, 1);
+    t.match(optionsText('certificates', 'tokens'), identity.user);
+    t.match(optionsText('kubeconfigs'), `${stateDirectory}/kubeconfigs/auditor`);
+    t.end();
+  });
+}
+
+void t.test('each node has a range of its own', async (t) => {
+  t.equal((await optionsOf(planned, 'n1'))['pod-cidr'], '127.40.0.0/24');
+  t.equal((await optionsOf(planned, 'n2'))['pod-cidr'], '127.40.1.0/24');
+});
+
+void t.test('a comma in a path is not a list separator', async (t) => {
+  t.strictSame((await optionsOf(planned, 'a1'))['service-account-key-file'], [`${stateDirectory}/pki/sa.pub`]);
+});
+
+void t.test(
+  'members require client certificates and API servers have one, unless the config says otherwise',
+  async (t) => {
+    const pki = `${stateDirectory}/pki/store`;
+    t.hasStrict(await optionsOf(planned, 'b1'), {
+      'listen-client-urls': ['https://127.0.0.1:1'],
+      'initial-cluster': 'b1=https://127.0.0.1:2',
+      'cert-file': `${pki}/member-server.crt`,
+      'client-cert-auth': true,
+      'peer-key-file': `${pki}/member-peer.key`,
+      'peer-cert-allowed-cn': ['flotilla-member'],
+    });
+    t.hasStrict(await optionsOf(planned, 'a2'), {
+      'etcd-servers': ['https://127.0.0.1:1'],
+      'etcd-cafile': `${pki}/ca.crt`,
+    });
+    const open = planComponents(specOf(source.replace('brain: {', 'brain: { tls: false,')));
+    t.notMatch(JSON.stringify(open.filter(({ isDaemon }) => isDaemon)), /https:\/\/127|etcd-cafile|peer-cert/);
+  },
+);
+
+void t.test("the config's flags reach each API server, with its name in them, and override the plan", async (t) => {
+  const flags =
+    "['--audit-log-path=/logs/{name}.log', --default-not-ready-toleration-seconds=7, --service-account-issuer=x]";
+  const plans = planComponents(specOf(`${source}apiServerFlags: ${flags}`));
+  t.hasStrict(await optionsOf(plans, 'a1'), { 'audit-log-path': '/logs/a1.log', 'secure-port': 4 });
+  t.hasStrict(await optionsOf(plans, 'a2'), {
+    'audit-log-path': '/logs/a2.log',
+    'default-not-ready-toleration-seconds': 7,
+    'service-account-issuer': ['https://kubernetes.default.svc.cluster.local', 'x'],
+  });
+  t.throws(() => specOf(`${source}apiServerFlags: [audit]`), /apiServerFlags\[0\] must be a flag/);
+});

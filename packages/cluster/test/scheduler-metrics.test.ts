@@ -1,0 +1,39 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type LogFields, type Logger, silentLogger, systemClock } from '@flotilla/base';
+import { loadComponent, startComponent } from '@flotilla/cluster';
+import t from 'tap';
+
+t.test('a scheduler answers for its health and metrics where it is told to, also without an API server', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'flotilla-metrics-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const kubeconfig = join(directory, 'kubeconfig');
+  const named = {
+    name: 'x',
+    context: { cluster: 'x', user: 'x' },
+    cluster: { server: 'http://127.0.0.1:1' },
+    user: {},
+  };
+  const config = { 'current-context': 'x', contexts: [named], clusters: [named], users: [named] };
+  await writeFile(kubeconfig, JSON.stringify(config));
+  let port: unknown;
+  const logger: Logger = {
+    ...silentLogger,
+    info: (message: string, fields?: LogFields) => {
+      if (message === 'health and metrics are served') port = fields?.['port'];
+    },
+  };
+  const component = await loadComponent('scheduler');
+  const argv = ['--kubeconfig', kubeconfig, '--health-address', '127.0.0.1:0'];
+  const scheduler = await startComponent(
+    component,
+    { argv },
+    { env: {}, clock: systemClock, logger: () => logger, shared: {} },
+  );
+  t.teardown(() => scheduler.close?.());
+  const ask = async (path: string): Promise<string> => (await fetch(`http://127.0.0.1:${String(port)}${path}`)).text();
+  t.equal(await ask('/readyz'), 'ok');
+  t.match(await ask('/metrics'), /^scheduler_pending_pods\{queue="active"\} 0$/m);
+  t.match(await ask('/metrics/resources'), /^# TYPE kube_pod_resource_request gauge$/m);
+});

@@ -1,0 +1,70 @@
+/** The settings that the process of a member or a kubelet gives V8 and its threads, on the Node whose threads have names: `make test` brings one. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { getPriority } from 'node:os';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import t from 'tap';
+
+const run = promisify(execFile);
+const engine = fileURLToPath(new URL('../dist/components/v8-flags.js', import.meta.url));
+
+/** Prints name and niceness of each thread of a process that runs a store. */
+const program = `
+  import { readFileSync, readdirSync } from 'node:fs';
+  import { tuneForStore } from ${JSON.stringify(engine)};
+  tuneForStore();
+  for (const id of readdirSync('/proc/self/task')) {
+    const [, name, rest] = /^\\d+ \\((.*)\\) (.*)/.exec(readFileSync('/proc/self/task/' + id + '/stat', 'latin1'));
+    console.log(name, rest.split(' ')[16]);
+  }`;
+
+/** A Node whose threads have names, or why there is none. */
+function findNode(): { readonly node: string } | { readonly skip: string } {
+  if (process.platform !== 'linux') return { skip: 'only Linux shows threads' };
+  if (Number.parseInt(process.versions.node, 10) >= 24) return { node: process.execPath };
+  const node = fileURLToPath(new URL('../../../.node/24/bin/node', import.meta.url));
+  return existsSync(node) || process.env['CI'] === 'true' ? { node } : { skip: 'make test has not brought Node 24' };
+}
+
+const found = findNode();
+const node = 'node' in found ? found.node : '';
+
+/** Niceness of the threads of a name, each once. */
+async function nicenessOf(name: string, launcher: readonly string[] = []): Promise<readonly (string | undefined)[]> {
+  const [file, ...args] = [...launcher, node, '--input-type=module', '-e', program];
+  const { stdout } = await run(file, args);
+  const threads = stdout
+    .trim()
+    .split('\n')
+    .map((line) => line.split(' '));
+  return [...new Set(threads.filter(([of]) => of === name).map(([, nice]) => nice))];
+}
+
+/** The priority of this process, which its children inherit. */
+const own = getPriority();
+const skip = 'skip' in found && found.skip;
+
+t.test("V8's own threads get what the others leave", { skip }, async (t) => {
+  t.strictSame(await nicenessOf('V8Worker'), [String(Math.max(own, 10))]);
+  t.strictSame(await nicenessOf('MainThread'), [String(own)]);
+});
+
+t.test('threads of a process that was begun with less keep that', { skip }, async (t) => {
+  t.strictSame(await nicenessOf('V8Worker', ['nice', '-n', '15']), [String(Math.max(10, Math.min(own + 15, 19)))]);
+});
+
+t.test("a burst of work does not make a kubelet's young generation grow", async (t) => {
+  const component = new URL('../dist/components/worker/kubelet.js', import.meta.url).href;
+  const burst = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { kubelet } from '${component}';
+    const young = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
+    kubelet.tuneProcess();
+    const before = young();
+    const kept = Array.from({ length: 500_000 }, (_, index) => ({ index, list: [index] }));
+    console.log(young() <= before, kept.length);`;
+  const { stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', burst]);
+  t.equal(stdout, 'true 500000\n');
+  t.equal(stderr, '', 'V8 knows each flag');
+});

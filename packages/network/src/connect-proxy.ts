@@ -1,0 +1,78 @@
+/** An HTTP CONNECT proxy on a Unix socket. The socket file's permissions are its only access control. */
+import { once } from 'node:events';
+import { rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { relative } from 'node:path';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { type Dial, type DialTarget, type Logger, OperatingError, joinSockets, messageOf } from '@flotilla/base';
+
+export interface ConnectProxyOptions {
+  /** An old file at this path is replaced. */
+  readonly socketPath: string;
+  readonly dial: Dial;
+  readonly logger: Logger;
+}
+
+export interface ConnectProxy {
+  /** The shorter of the socket's two paths: relative to this process's working directory, or absolute. */
+  readonly socketPath: string;
+  close(): Promise<void>;
+}
+
+/** The longest socket path that Linux accepts. */
+const pathMaxBytes = 107;
+
+/** @throws OperatingError `PATH_TOO_LONG` */
+export async function startConnectProxy({ dial, logger, ...options }: ConnectProxyOptions): Promise<ConnectProxy> {
+  const fromHere = relative(process.cwd(), options.socketPath);
+  const socketPath = fromHere.length < options.socketPath.length ? fromHere : options.socketPath;
+  if (Buffer.byteLength(socketPath) > pathMaxBytes) {
+    const message = `${socketPath} is too long for a socket's name: choose a --state-dir with a shorter path`;
+    throw new OperatingError('PATH_TOO_LONG', message);
+  }
+  const connections = new Set<Duplex>();
+  const track = (socket: Duplex): void => {
+    connections.add(socket);
+    socket.once('close', () => connections.delete(socket));
+    socket.on('error', (error) => logger.debug('a connection through a proxy broke', { reason: messageOf(error) }));
+  };
+  const server = createServer((_, response) => {
+    response.writeHead(405, { allow: 'CONNECT' }).end('This is a proxy for CONNECT\n');
+  });
+  server.on('connect', ({ url = '' }, client, head) => {
+    track(client);
+    const target = parseAuthority(url);
+    if (!target) return void client.end('HTTP/1.1 400 Bad Request\r\n\r\n');
+    dial(target).then(
+      (upstream) => {
+        track(upstream);
+        if (client.destroyed) return void upstream.destroy();
+        client.write('HTTP/1.1 200 OK\r\n\r\n');
+        if (head.length > 0) upstream.write(head);
+        // Node's type leaves open what a server's connections are.
+        joinSockets(client as Socket, upstream);
+      },
+      (error: unknown) => client.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${messageOf(error)}`),
+    );
+  });
+  rmSync(options.socketPath, { force: true });
+  server.listen(socketPath);
+  await once(server, 'listening');
+  return {
+    socketPath,
+    async close() {
+      const closed = once(server, 'close');
+      server.close();
+      for (const socket of connections) socket.destroy();
+      await closed;
+    },
+  };
+}
+
+/** `host:port`, an IPv6 address in brackets. */
+function parseAuthority(text: string): DialTarget | undefined {
+  const [, address, name, port] = /^(?:\[([\da-fA-F:.]+)\]|([^:[\]/]+)):(\d{1,5})$/.exec(text) ?? [];
+  const host = address ?? name;
+  return host === undefined || Number(port) > 65_535 ? undefined : { host, port: Number(port) };
+}

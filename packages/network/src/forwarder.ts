@@ -1,0 +1,165 @@
+/**
+ * A TCP load balancer: it forwards TCP connections to live backends. It relies on one fact about
+ * TLS: a client's first flight (its ClientHello) has no side effect. So until a backend has answered with a first byte,
+ * the flight can be sent to another backend. The client does not notice a backend that refuses, resets or stays silent.
+ * A backend that dies later costs the client a retry. While no backend is alive, clients are held for a while, because
+ * at the start of a cluster they are up before the API servers.
+ *
+ * New connections are assigned round-robin. Backends that failed recently are tried last.
+ */
+import { once } from 'node:events';
+import { type AddressInfo, Server, type Socket, createConnection, createServer } from 'node:net';
+import { type Clock, type Logger, OperatingError, type Running, codeOf, messageOf } from '@flotilla/base';
+
+export interface Backend {
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface ListenAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface ForwarderOptions {
+  /** Where to listen: an address, port 0 for any free one, or a listener that was made elsewhere. */
+  readonly listen: ListenAddress | Server;
+  readonly backends: readonly Backend[];
+  /** How long a backend may stay silent before the next one is tried, milliseconds. Default: 2,000. */
+  readonly firstByteTimeoutMs?: number;
+  /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
+  readonly holdTimeoutMs?: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface Forwarder extends Running {
+  readonly host: string;
+  readonly port: number;
+}
+
+/**
+ * Maximum size of a first flight; a ClientHello has a few hundred. Beyond this limit, nothing more is read from the
+ * client until an answer comes.
+ */
+const firstFlightMaxBytes = 64 * 1024;
+
+/** The pause after all backends have failed for a waiting client, milliseconds. */
+const roundPauseMs = 25;
+
+/** @throws OperatingError `PORT_IN_USE` */
+export async function startForwarder(options: ForwarderOptions): Promise<Forwarder> {
+  const { clock, logger, firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = options;
+  const order = [...options.backends];
+  const sockets = new Set<Socket>();
+
+  const track = (socket: Socket): Socket => {
+    sockets.add(socket);
+    socket.once('close', () => sockets.delete(socket));
+    // An error on one side closes the other side, through the close event.
+    socket.on('error', (error) => logger.debug('forwarded connection broke', { reason: messageOf(error) }));
+    return socket;
+  };
+
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
+    track(client);
+    const candidates = rotate(order);
+    forwardToFirstLive(client, candidates);
+  });
+
+  function forwardToFirstLive(client: Socket, candidates: readonly Backend[]): void {
+    const flight: Buffer[] = [];
+    let flightBytes = 0;
+    let backend: Socket | undefined;
+    const collect = (bytes: Buffer): void => {
+      flight.push(bytes);
+      flightBytes += bytes.length;
+      if (flightBytes >= firstFlightMaxBytes) client.pause();
+      backend?.write(bytes);
+    };
+    client.on('data', collect);
+    client.once('close', () => backend?.destroy());
+    // A client that leaves during the handshake gets no answer.
+    const leave = (): void => void client.destroy();
+    client.once('end', leave);
+
+    const givenUpMs = clock.monotonicMs() + holdTimeoutMs;
+    const tryNext = (index: number): void => {
+      if (client.destroyed) return;
+      const candidate = candidates[index];
+      if (!candidate) {
+        if (clock.monotonicMs() >= givenUpMs) client.destroy();
+        else clock.after(roundPauseMs, () => tryNext(0), { unref: true });
+        return;
+      }
+      const attempt = track(
+        createConnection({ host: candidate.host, port: candidate.port, noDelay: true, allowHalfOpen: true }),
+      );
+      backend = attempt;
+      const timer = clock.after(firstByteTimeoutMs, () => attempt.destroy());
+      let answered = false;
+      for (const bytes of flight) attempt.write(bytes);
+      attempt.once('data', (first) => {
+        answered = true;
+        timer.cancel();
+        client.off('data', collect);
+        client.off('end', leave);
+        client.write(first);
+        client.pipe(attempt);
+        attempt.pipe(client);
+      });
+      attempt.once('close', () => {
+        timer.cancel();
+        if (answered) {
+          client.destroy();
+          return;
+        }
+        moveToEnd(order, candidate);
+        logger.debug('backend failed; trying the next', { backend: candidate.name });
+        tryNext(index + 1);
+      });
+    };
+    tryNext(0);
+  }
+
+  await listen(server, options.listen);
+  const { address: host, port } = server.address() as AddressInfo;
+  const stopped = once(server, 'close').then(() => undefined);
+  return {
+    host,
+    port,
+    stopped,
+    async close() {
+      if (server.listening) server.close();
+      for (const socket of sockets) socket.destroy();
+      await stopped;
+    },
+  };
+}
+
+/** The backends in the order to try them now; the first one goes to the end for the next connection. */
+function rotate(order: Backend[]): readonly Backend[] {
+  const current = [...order];
+  const first = order.shift();
+  if (first) order.push(first);
+  return current;
+}
+
+function moveToEnd(order: Backend[], backend: Backend): void {
+  const index = order.indexOf(backend);
+  if (index < 0) return;
+  order.splice(index, 1);
+  order.push(backend);
+}
+
+async function listen(server: Server, where: ListenAddress | Server): Promise<void> {
+  server.listen(where);
+  try {
+    await once(server, 'listening');
+  } catch (error) {
+    if (codeOf(error) !== 'EADDRINUSE' || where instanceof Server) throw error;
+    const message = `port ${where.port} on ${where.host} is in use by another program`;
+    throw new OperatingError('PORT_IN_USE', message, { cause: error });
+  }
+}

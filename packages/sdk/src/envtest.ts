@@ -1,0 +1,148 @@
+/**
+ * `flotilla envtest`: the kube-apiserver that controller-runtime's envtest starts, with the flags that it passes.
+ *
+ * An API server alone never finishes deleting a namespace, so this one runs the namespace controller, and
+ * `FLOTILLA_CONTROLLERS` adds more. They form an ephemeral cluster with a second API server on the same store, because
+ * only the test knows the CA of the first one. Many suites delete no namespace, so if the namespace controller is the
+ * only one, it starts when it is first needed.
+ */
+import { join } from 'node:path';
+import { namespaces } from '@flotilla/api';
+import {
+  type Logger,
+  OperatingError,
+  type OptionTable,
+  type OptionValues,
+  endAll,
+  markHandled,
+  messageOf,
+} from '@flotilla/base';
+import { apiServer } from '@flotilla/cluster/apiserver';
+import type { Daemon } from '@flotilla/cluster/daemon';
+import {
+  type EphemeralCluster,
+  type EphemeralClusterOptions,
+  startEphemeralCluster,
+} from '@flotilla/cluster/ephemeral';
+import { openStoreClient } from '@flotilla/cluster/observe';
+import { unknownControllers } from '@flotilla/controllers';
+import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+
+const table = {
+  ...apiServer.flags,
+  'cert-dir': {
+    kind: 'string',
+    placeholder: 'DIR',
+    help: 'Directory of apiserver.crt and apiserver.key, unless --tls-cert-file and --tls-private-key-file are set',
+  },
+  'allow-privileged': { kind: 'boolean', default: true, help: 'Privileged containers are always allowed' },
+} as const satisfies OptionTable;
+
+export const envtest: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, context) {
+    if (!flags['allow-privileged']) {
+      throw new OperatingError('INVALID_OPTIONS', '--allow-privileged=false is not supported: leave it out');
+    }
+    const enabled = enabledComponents(context.env['FLOTILLA_CONTROLLERS'] ?? '');
+    const inCertDir = (name: string): string | undefined => flags['cert-dir'] && join(flags['cert-dir'], name);
+    const serving = {
+      'tls-cert-file': flags['tls-cert-file'] ?? inCertDir('apiserver.crt'),
+      'tls-private-key-file': flags['tls-private-key-file'] ?? inCertDir('apiserver.key'),
+    };
+    const server = await apiServer.start({ ...flags, ...serving }, context);
+    const closing = new AbortController();
+    // The tests do not wait for these components.
+    const starting = startWhenNeeded(flags, { ...enabled, logger: context.logger('warn'), signal: closing.signal });
+    const stopped = Promise.race([server.stopped, starting.then((cluster) => cluster?.failed ?? server.stopped)]);
+    markHandled(stopped);
+    return {
+      stopped,
+      async close() {
+        closing.abort();
+        // `stopped` reports a failed start.
+        const [result] = await Promise.allSettled([starting]);
+        await endAll([() => (result.status === 'fulfilled' ? result.value?.close() : undefined), () => server.close()]);
+      },
+    };
+  },
+};
+
+type Enabled = Pick<EphemeralClusterOptions, 'controllers' | 'nodes'>;
+
+/** Short names for the controllers that users ask for most. */
+const aliases: Readonly<Record<string, readonly string[]>> = {
+  all: ['*'],
+  gc: ['garbagecollector'],
+  deployment: ['deployment', 'replicaset'],
+  // This controller removes the taint that each new node has.
+  nodes: ['nodelifecycle'],
+};
+
+const simulatedNodes = 3;
+
+/** @param words of `FLOTILLA_CONTROLLERS`: names of controllers, `gc`, `nodes`, `all` */
+function enabledComponents(words: string): Enabled {
+  const given = words.split(',').flatMap((word) => word.trim() || []);
+  const controllers = ['namespace', ...given.flatMap((word) => aliases[word] ?? [word])];
+  const unknown = unknownControllers(controllers);
+  if (unknown.length > 0) {
+    const known = `it takes all, ${Object.keys(aliases).slice(1).join(', ')} and the names that --controllers takes`;
+    throw new OperatingError('INVALID_OPTIONS', `FLOTILLA_CONTROLLERS: there is no ${unknown.join(', no ')}; ${known}`);
+  }
+  return {
+    controllers,
+    nodes: given.some((word) => word === 'all' || word === 'nodes') ? simulatedNodes : 0,
+  };
+}
+
+/** Resolves to undefined if the signal is aborted first. @throws OperatingError `COMPONENT_FAILED` */
+async function startWhenNeeded(
+  flags: OptionValues<typeof table>,
+  { signal, ...options }: Enabled & { readonly logger: Logger; readonly signal: AbortSignal },
+): Promise<EphemeralCluster | undefined> {
+  const {
+    'etcd-servers': endpoints,
+    'etcd-cafile': authority,
+    'etcd-certfile': certificate,
+    'etcd-keyfile': key,
+  } = flags;
+  const tls = authority === undefined ? undefined : { authority, certificate, key };
+  try {
+    if (options.controllers.length === 1) {
+      const store = openStoreClient({ endpoints, tls });
+      await untilNamespaceChanges(store, signal).finally(() => store.close());
+    }
+    return await startEphemeralCluster({
+      ...options,
+      store: { type: 'external', endpoints, tls },
+      apiServer: {
+        'encryption-provider-config': flags['encryption-provider-config'],
+        'service-cluster-ip-range': flags['service-cluster-ip-range'],
+        'disable-admission-plugins': ['ServiceAccount'],
+      },
+    });
+  } catch (cause) {
+    if (signal.aborted) return undefined;
+    throw new OperatingError('COMPONENT_FAILED', `the controllers did not start: ${messageOf(cause)}`, { cause });
+  }
+}
+
+/**
+ * Resolves when a namespace may have been written more than once, as every terminating one has. It reads no values,
+ * because they may be encrypted. Rejects when the signal is aborted.
+ */
+export async function untilNamespaceChanges(store: EtcdClient, signal: AbortSignal): Promise<void> {
+  const range = prefixRange(namespaces.resource.storagePrefix);
+  const { header, kvs } = await store.kv.range({ ...range, keysOnly: true }, { signal });
+  if (kvs.some(({ version }) => version > 1)) return;
+  try {
+    for await (const batch of store.watch({ ...range, startRevision: header.revision + 1, signal })) {
+      if (batch.type === 'events' && batch.events.some(({ kv }) => kv.version > 1)) return;
+    }
+  } catch (error) {
+    // The controller lists all namespaces, so it finds any change that the watch missed.
+    if (!(error instanceof CompactedError)) throw error;
+  }
+  signal.throwIfAborted();
+}

@@ -1,0 +1,78 @@
+/**
+ * Reads the objects of manifest files: YAML or JSON, with several documents in a file. Lists are split into their
+ * items.
+ */
+import { readFileSync } from 'node:fs';
+import { OperatingError, messageOf, isRecord } from '@flotilla/base';
+import { type Document, parseAllDocuments } from 'yaml';
+import { type Fields, listOf, textOf } from './fields.ts';
+import { manifestFiles } from './manifest-files.ts';
+
+export interface Manifest {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly name: string;
+  readonly namespace: string | undefined;
+  readonly object: Fields;
+}
+
+/**
+ * @param path a file, a directory or a pattern; `-` is the standard input
+ * @throws OperatingError `MANIFEST_INVALID`, naming every problem of a file
+ */
+export function readManifests(path: string): readonly Manifest[] {
+  return manifestFiles(path).flatMap(readFile);
+}
+
+function readFile(file: string): readonly Manifest[] {
+  let source: string;
+  try {
+    source = readFileSync(file === '-' ? 0 : file, 'utf8');
+  } catch (error) {
+    throw new OperatingError('MANIFEST_INVALID', `cannot read ${file}: ${messageOf(error)}`, { cause: error });
+  }
+  return parseManifests(source, file);
+}
+
+export function parseManifests(source: string, file: string): readonly Manifest[] {
+  const documents = parseAllDocuments(source);
+  const problems: string[] = [];
+  const manifests: Manifest[] = [];
+  for (const document of Array.isArray(documents) ? documents : []) {
+    const broken = document.errors.map(({ message }) => `${file}: ${message.split('\n')[0] ?? message}`);
+    problems.push(...broken);
+    if (broken.length > 0) continue;
+    const value = valueOf(document, file);
+    if (value === null || value === undefined) continue;
+    const objects = isRecord(value) && value['kind'] === 'List' ? listOf(value['items']) : [value];
+    for (const object of objects) {
+      const manifest = manifestOf(object);
+      if (typeof manifest === 'string') problems.push(`${file}: ${manifest}`);
+      else manifests.push(manifest);
+    }
+  }
+  if (problems.length > 0) throw new OperatingError('MANIFEST_INVALID', problems.join('\n'));
+  if (manifests.length === 0) throw new OperatingError('MANIFEST_INVALID', `${file} holds no objects`);
+  return manifests;
+}
+
+/** The parser finds some mistakes only at this step, such as an alias without an anchor. */
+function valueOf(document: Document, file: string): unknown {
+  try {
+    return document.toJS();
+  } catch (cause) {
+    throw new OperatingError('MANIFEST_INVALID', `${file}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+function manifestOf(object: unknown): Manifest | string {
+  if (!isRecord(object)) return 'a document is not an object';
+  const apiVersion = textOf(object['apiVersion']);
+  const kind = textOf(object['kind']);
+  const metadata = isRecord(object['metadata']) ? object['metadata'] : {};
+  const name = textOf(metadata['name']);
+  if (apiVersion === '' || kind === '') return 'an object has no apiVersion or no kind';
+  if (name === '') return `a ${kind} has no metadata.name`;
+  const namespace = textOf(metadata['namespace']);
+  return { apiVersion, kind, name, namespace: namespace === '' ? undefined : namespace, object };
+}

@@ -1,0 +1,123 @@
+/** Whether an object is ready, as `kubectl rollout status` and `kubectl wait` see it, and if not, why. Pure. */
+import { isRecord } from '@flotilla/base';
+import { type Fields, listOf, textOf } from './fields.ts';
+
+export type Readiness =
+  | { readonly state: 'ready' }
+  | { readonly state: 'waiting'; readonly why: string }
+  /** The object will never be ready. */
+  | { readonly state: 'failed'; readonly why: string };
+
+const ready: Readiness = { state: 'ready' };
+const waiting = (why: string): Readiness => ({ state: 'waiting', why });
+
+/** The rule of each kind, by the kind's name. Any other kind is ready when its condition `Ready` or `Available` says so, or when it has neither. */
+const rules: Readonly<Record<string, (object: Fields) => Readiness>> = {
+  Deployment: (object) => replicas(object, { updated: 'updatedReplicas', available: 'availableReplicas' }),
+  StatefulSet: (object) => replicas(object, { updated: 'updatedReplicas', available: 'readyReplicas' }),
+  ReplicaSet: (object) => replicas(object, { available: 'availableReplicas' }),
+  ReplicationController: (object) => replicas(object, { available: 'availableReplicas' }),
+  DaemonSet: daemonSet,
+  Job: job,
+  Pod: pod,
+  Namespace: (object) => phase(object, 'Active'),
+  PersistentVolumeClaim: (object) => phase(object, 'Bound'),
+  CustomResourceDefinition: (object) => condition(object, 'Established'),
+};
+
+export function readinessOf(object: Fields): Readiness {
+  const generation = numberOf(part(object, 'metadata')['generation']);
+  const observed = part(object, 'status')['observedGeneration'];
+  if (typeof observed === 'number' && observed < generation)
+    return waiting('its controller has not seen the last change');
+  const rule = rules[textOf(object['kind'])];
+  if (rule) return rule(object);
+  const known = ['Ready', 'Available'].find((type) => conditionOf(object, type));
+  return known === undefined ? ready : condition(object, known);
+}
+
+interface ReplicaFields {
+  /** Pods of the newest template. */
+  readonly updated?: string;
+  readonly available: string;
+}
+
+function replicas(object: Fields, fields: ReplicaFields): Readiness {
+  const status = part(object, 'status');
+  const wanted = numberOf(part(object, 'spec')['replicas'] ?? 1);
+  // Without `observedGeneration`, no controller has seen the object yet.
+  if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
+  const stalled = conditionOf(object, 'Progressing');
+  if (stalled?.['status'] === 'False') return { state: 'failed', why: textOf(stalled['message']) };
+  if (fields.updated !== undefined && numberOf(status[fields.updated]) < wanted) {
+    return waiting(`${numberOf(status[fields.updated])} of ${wanted} replicas are updated`);
+  }
+  const available = numberOf(status[fields.available]);
+  if (available < wanted) return waiting(`${available} of ${wanted} replicas are available`);
+  const surplus = numberOf(status['replicas']) - wanted;
+  return surplus > 0 ? waiting(`${surplus} old replicas have not ended`) : ready;
+}
+
+function daemonSet(object: Fields): Readiness {
+  const status = part(object, 'status');
+  if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
+  const wanted = numberOf(status['desiredNumberScheduled']);
+  const available = Math.min(numberOf(status['numberAvailable']), numberOf(status['updatedNumberScheduled']));
+  return available < wanted ? waiting(`it is available on ${available} of ${wanted} nodes`) : ready;
+}
+
+function job(object: Fields): Readiness {
+  const failed = conditionOf(object, 'Failed');
+  if (failed?.['status'] === 'True') return { state: 'failed', why: textOf(failed['message']) };
+  if (conditionOf(object, 'Complete')?.['status'] === 'True') return ready;
+  const succeeded = numberOf(part(object, 'status')['succeeded']);
+  return waiting(`${succeeded} of ${numberOf(part(object, 'spec')['completions'] ?? 1)} completions`);
+}
+
+function pod(object: Fields): Readiness {
+  const status = part(object, 'status');
+  if (status['phase'] === 'Succeeded' || conditionOf(object, 'Ready')?.['status'] === 'True') return ready;
+  const why = podTrouble(object) ?? `it is ${textOf(status['phase'])}`;
+  return status['phase'] === 'Failed' ? { state: 'failed', why } : waiting(why);
+}
+
+/** Returns the reason why a pod does not run: the scheduler's sentence, or the one of a waiting container. */
+function podTrouble(object: Fields): string | undefined {
+  const scheduled = conditionOf(object, 'PodScheduled');
+  if (scheduled?.['status'] === 'False') return `no node takes it: ${textOf(scheduled['message'])}`;
+  const status = part(object, 'status');
+  for (const container of [...listOf(status['initContainerStatuses']), ...listOf(status['containerStatuses'])]) {
+    const state = part(container, 'state');
+    const stopped = [state['waiting'], state['terminated']].find(isRecord);
+    if (!stopped || stopped['reason'] === 'Completed') continue;
+    const details = [textOf(stopped['reason']), textOf(stopped['message'])].filter((text) => text !== '');
+    return `its container ${textOf(container['name'])} does not run: ${details.join(': ')}`;
+  }
+  const message = textOf(conditionOf(object, 'Ready')?.['message']);
+  return message === '' ? undefined : message;
+}
+
+function phase(object: Fields, wanted: string): Readiness {
+  const found = textOf(part(object, 'status')['phase']);
+  return found === wanted ? ready : waiting(`it is ${found === '' ? 'new' : found}`);
+}
+
+function condition(object: Fields, type: string): Readiness {
+  const found = conditionOf(object, type);
+  if (found?.['status'] === 'True') return ready;
+  const details = [textOf(found?.['reason']), textOf(found?.['message'])].filter((text) => text !== '');
+  return waiting([`it is not ${type}`, ...details].join(': '));
+}
+
+function conditionOf(object: Fields, type: string): Fields | undefined {
+  return listOf(part(object, 'status')['conditions']).find((one) => one['type'] === type);
+}
+
+function part(object: Fields, name: string): Fields {
+  const value = object[name];
+  return isRecord(value) ? value : {};
+}
+
+function numberOf(value: unknown): number {
+  return typeof value === 'number' ? value : 0;
+}

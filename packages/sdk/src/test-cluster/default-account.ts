@@ -1,0 +1,16 @@
+/** Waits for the ServiceAccount of the namespace `default`. */
+import { serviceAccounts } from '@flotilla/api';
+import { type ApiClient, createInformer } from '@flotilla/api-client';
+import { createTaskGroup } from '@flotilla/base';
+
+/** A pod that names no ServiceAccount is rejected until the namespace has its default one. */
+export async function untilAccountExists(client: ApiClient): Promise<void> {
+  const tasks = createTaskGroup();
+  const accounts = createInformer(client, serviceAccounts, { namespace: 'default' });
+  const found = new Promise<void>((resolve) => {
+    accounts.onChange({ added: ({ metadata }) => void (metadata.name === 'default' && resolve()) });
+  });
+  accounts.start(tasks);
+  await Promise.race([found, tasks.stopped]);
+  await tasks.close();
+}

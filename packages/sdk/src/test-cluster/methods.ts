@@ -1,0 +1,58 @@
+/** The methods that a program calls on its test cluster. */
+import { randomBytes } from 'node:crypto';
+import { type ApiClientOptions, createApiClient } from '@flotilla/api-client';
+import { type KubeConnection, connectionTo, successful } from '../kube/connection.ts';
+import type { Cluster, TestNamespace } from './api.ts';
+import { pause, scopeOf } from './scope.ts';
+
+/** Where a test cluster runs: a thread for simulated pods, a process for real ones. */
+export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | 'restore'> {
+  /** The address and the credential of the cluster's administrator. */
+  readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
+  end(): Promise<void>;
+}
+
+const pollMs = 10;
+
+export function clusterOf({ access, kubeconfig, snapshot, restore, end }: ClusterHost): Cluster {
+  const connection = connectionTo(access);
+  const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-test' });
+  let closing: Promise<void> | undefined;
+  const closeAll = async (): Promise<void> => {
+    client.close();
+    connection.close();
+    await end();
+  };
+  const close = (): Promise<void> => (closing ??= closeAll());
+  return {
+    ...scopeOf(connection, 'default'),
+    server: access.server,
+    kubeconfig,
+    client,
+    namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name),
+    snapshot,
+    restore,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+async function makeNamespace(connection: KubeConnection, name: string): Promise<TestNamespace> {
+  const path = `/api/v1/namespaces/${encodeURIComponent(name)}`;
+  const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
+  successful(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
+  const isThere = async (at: string): Promise<boolean> => {
+    const answer = await connection.send({ method: 'GET', path: at });
+    if (answer.status === 404) return false;
+    successful(answer);
+    return true;
+  };
+  // Pods are rejected until the namespace has its default ServiceAccount.
+  while (!(await isThere(`${path}/serviceaccounts/default`))) await pause(pollMs);
+  const remove = async (): Promise<void> => {
+    const answer = await connection.send({ method: 'DELETE', path });
+    if (answer.status !== 404) successful(answer);
+    while (await isThere(path)) await pause(pollMs);
+  };
+  return { ...scopeOf(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
+}

@@ -1,0 +1,72 @@
+/**
+ * The process of `startCluster({ pods: 'real' })`: the supervisor of `flotilla up` on a temporary directory. It stops the cluster and
+ * removes the directory when its parent sends a message or is gone.
+ */
+import { randomBytes, randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { codeOf, messageOf, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { parseClusterConfig, withLocalCluster } from '@flotilla/cluster';
+import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { untilAccountExists } from './default-account.ts';
+import type { ProcessMessage } from './process-host.ts';
+
+/** Name, ports and loopback addresses are chosen at random, so that test files can run side by side. */
+function drawConfig(nodes: number): object {
+  const net = `127.${randomInt(32, 255)}`;
+  return {
+    name: `test-${randomBytes(4).toString('hex')}`,
+    processes: 'one',
+    ports: 'auto',
+    brain: { members: [{ name: 'brain-1' }] },
+    apiServers: [{ name: 'apiserver-1' }],
+    dns: 1,
+    kubelets: Array.from({ length: nodes }, (_, i) => ({ name: `node-${i + 1}` })),
+    // A busy test machine must not make a node look dead.
+    nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
+    network: {
+      podRange: `${net}.0.0/17`,
+      serviceRange: `${net}.128.0/18`,
+      loadBalancerRange: `${net}.${randomInt(192, 256)}.0/24`,
+    },
+  };
+}
+
+/** Resolves when the message has left, or when the parent is gone. */
+function tell(message: ProcessMessage): Promise<unknown> {
+  return new Promise((resolve) => process.send?.(message, undefined, {}, resolve));
+}
+
+async function run(nodes: number, signal: AbortSignal): Promise<void> {
+  const stateBase = await mkdtemp(join(tmpdir(), 'flotilla-'));
+  try {
+    const configFile = 'the config of the test cluster';
+    const config = parseClusterConfig(JSON.stringify(drawConfig(nodes)), configFile);
+    const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger, env: process.env };
+    const options = { ...system, config, configFile, stateBase, signal, grpcEngine: 'builtin' } as const;
+    await withLocalCluster(options, async ({ state, admin }) => {
+      await untilAccountExists(admin.api);
+      await tell({ type: 'ready', access: admin.access, kubeconfig: await readFile(state.kubeconfig, 'utf8') });
+      saveCodeCache();
+      await once(signal, 'abort');
+    });
+  } finally {
+    await rm(stateBase, { recursive: true, force: true, maxRetries: 3 });
+  }
+}
+
+/** @returns the exit code */
+export async function runRealCluster(nodes: number): Promise<number> {
+  const stopping = new AbortController();
+  for (const event of ['message', 'disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
+  if (!process.connected) stopping.abort();
+  try {
+    await run(nodes, stopping.signal);
+  } catch (error) {
+    const code = codeOf(error) ?? 'CLUSTER_FAILED';
+    if (code !== 'ABORTED') await tell({ type: 'failed', code, message: messageOf(error) });
+  }
+  return 0;
+}

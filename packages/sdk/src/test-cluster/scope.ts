@@ -1,0 +1,172 @@
+/** One namespace of a test cluster, with the methods that tests need. */
+import { performance } from 'node:perf_hooks';
+import timers from 'node:timers/promises';
+import { OperatingError, isRecord } from '@flotilla/base';
+import { discoverResources, findKind, findResource, resourcePath } from '../kube/discovery.ts';
+import { type Fields, listOf, textOf } from '../kube/fields.ts';
+import { type KubeConnection, successful } from '../kube/connection.ts';
+import { type Manifest, parseManifests, readManifests } from '../kube/manifests.ts';
+import { type Readiness, readinessOf } from '../kube/readiness.ts';
+import type { ReadyOptions, Scope } from './api.ts';
+
+// A test may fake timers and clocks, so these are captured when the module loads.
+export const pause: (delayMs: number) => Promise<void> = timers.setTimeout;
+const monotonicMs = performance.now.bind(performance);
+
+const defaultTimeoutMs = 30_000;
+const pollMs = 25;
+
+/** Kinds that others need, in the order in which they are applied; all other kinds follow in the manifest's order. */
+const first = ['Namespace', 'CustomResourceDefinition'];
+
+export function scopeOf(connection: KubeConnection, namespace: string): Scope {
+  return {
+    name: namespace,
+    async apply(...manifests) {
+      const all = manifests.flatMap(readAll);
+      const rank = ({ kind }: Manifest): number => (first.includes(kind) ? first.indexOf(kind) : first.length);
+      for (const manifest of all.sort((a, b) => rank(a) - rank(b))) await applyOne(connection, manifest, namespace);
+    },
+    async ready(...given) {
+      const last = given.at(-1);
+      const { timeoutMs = defaultTimeoutMs }: ReadyOptions = typeof last === 'object' ? last : {};
+      const names = given.filter((one) => typeof one === 'string');
+      const deadlineMs = monotonicMs() + timeoutMs;
+      for (const name of names) await untilReady(connection, { name, namespace, deadlineMs, timeoutMs });
+    },
+    report: () => reportOf(connection, namespace),
+  };
+}
+
+function readAll(manifest: string | object): readonly Manifest[] {
+  // JSON is YAML too.
+  if (typeof manifest !== 'string') return parseManifests(JSON.stringify(manifest), 'the given object');
+  return readManifests(manifest);
+}
+
+async function applyOne(connection: KubeConnection, manifest: Manifest, namespace: string): Promise<void> {
+  const { apiVersion, kind, name, object } = manifest;
+  const resource = findKind(await discoverResources(connection), apiVersion, kind);
+  const at = resourcePath(resource, { name, namespace: manifest.namespace ?? namespace });
+  const path = `${at}?fieldManager=flotilla-test&force=true&fieldValidation=Strict`;
+  const body = { type: 'application/apply-patch+yaml', value: object };
+  successful(await connection.send({ method: 'PATCH', path, body }));
+  if (kind === 'CustomResourceDefinition') await untilServed(connection, object);
+}
+
+/** A kind can be used as soon as its definition was applied. */
+async function untilServed(connection: KubeConnection, { spec }: Fields): Promise<void> {
+  const { group, names } = isRecord(spec) ? spec : {};
+  const kind = isRecord(names) ? names['kind'] : undefined;
+  const deadlineMs = monotonicMs() + defaultTimeoutMs;
+  while (!(await discoverResources(connection)).some((one) => one.group === group && one.kind === kind)) {
+    if (monotonicMs() > deadlineMs) {
+      const seconds = defaultTimeoutMs / 1000;
+      throw new OperatingError(
+        'NOT_READY',
+        `the kind ${textOf(kind)} is not served after ${seconds} s: is its definition right?`,
+      );
+    }
+    await pause(pollMs);
+  }
+}
+
+interface Awaited {
+  /** `deployment/web` */
+  readonly name: string;
+  readonly namespace: string;
+  readonly deadlineMs: number;
+  readonly timeoutMs: number;
+}
+
+/** @throws OperatingError `NOT_READY`, saying what is missing and why */
+async function untilReady(
+  connection: KubeConnection,
+  { name: of, namespace, deadlineMs, timeoutMs }: Awaited,
+): Promise<void> {
+  const [word = '', name] = of.split('/');
+  if (name === undefined)
+    throw new OperatingError('INVALID_NAME', `"${of}" is not RESOURCE/NAME, such as deployment/web`);
+  const resource = findResource(await discoverResources(connection), word);
+  const path = resourcePath(resource, { name, namespace });
+  for (;;) {
+    const answer = await connection.send({ method: 'GET', path });
+    const object = answer.status === 404 ? undefined : successful(answer);
+    const found: Readiness = isRecord(object) ? readinessOf(object) : { state: 'waiting', why: 'it does not exist' };
+    if (found.state === 'ready') return;
+    if (found.state === 'failed' || monotonicMs() >= deadlineMs) {
+      const when = found.state === 'failed' ? 'will not be ready' : `is not ready after ${timeoutMs / 1000} s`;
+      const details = await reportOf(connection, namespace);
+      throw new OperatingError('NOT_READY', `${of} in namespace ${namespace} ${when}: ${found.why}\n${details}`);
+    }
+    await pause(pollMs);
+  }
+}
+
+/** Describes the troubles in a namespace: pods that don't run, warnings, and the last lines of the logs. */
+async function reportOf(connection: KubeConnection, namespace: string): Promise<string> {
+  const items = async (resource: string): Promise<readonly Fields[]> => {
+    const list = successful(
+      await connection.send({ method: 'GET', path: `/api/v1/namespaces/${namespace}/${resource}` }),
+    );
+    return isRecord(list) ? listOf(list['items']) : [];
+  };
+  const [pods, events] = await Promise.all([items('pods'), items('events')]);
+  const podLines = pods.map((pod) => {
+    const found = readinessOf({ ...pod, kind: 'Pod' });
+    return `  pod ${nameOf(pod)}: ${found.state === 'ready' ? 'ready' : found.why}`;
+  });
+  const eventLines = [...events]
+    .sort((a, b) => textOf(a['lastTimestamp']).localeCompare(textOf(b['lastTimestamp'])))
+    .map((event) => {
+      const about = isRecord(event['involvedObject']) ? event['involvedObject'] : {};
+      const subject = `${textOf(about['kind']).toLowerCase()}/${textOf(about['name'])}`;
+      return `  ${textOf(event['type'])} ${subject} ${textOf(event['reason'])}: ${textOf(event['message'])}`;
+    });
+  const logs = await Promise.all(
+    pods.flatMap((pod) => logSources(pod)).map((source) => logOf(connection, namespace, source)),
+  );
+  const sections = [
+    { title: 'Pods', lines: podLines },
+    { title: 'Events', lines: eventLines },
+    { title: 'Logs', lines: logs.flat() },
+  ];
+  return sections.flatMap(({ title, lines }) => (lines.length === 0 ? [] : [`${title}:`, ...lines])).join('\n');
+}
+
+interface LogSource {
+  readonly pod: string;
+  readonly container: string;
+  /** The prefix of each line: the pod's name, and the container's where the pod has several. */
+  readonly label: string;
+}
+
+function logSources(object: Fields): readonly LogSource[] {
+  const pod = nameOf(object);
+  const spec = isRecord(object['spec']) ? object['spec'] : {};
+  const names = [...listOf(spec['initContainers']), ...listOf(spec['containers'])].map((one) => textOf(one['name']));
+  return names.map((container) => ({ pod, container, label: names.length === 1 ? pod : `${pod}/${container}` }));
+}
+
+/** The last lines of a container. A container that runs nothing has none. */
+async function logOf(
+  connection: KubeConnection,
+  namespace: string,
+  { pod, container, label }: LogSource,
+): Promise<readonly string[]> {
+  const path = `/api/v1/namespaces/${namespace}/pods/${pod}/log?container=${container}&tailLines=20`;
+  try {
+    let text = '';
+    for await (const bytes of await connection.stream({ method: 'GET', path, accept: '*/*' })) text += String(bytes);
+    const lines = text.split('\n').filter((line) => line !== '');
+    return lines.map((line) => `  ${label}: ${line}`);
+  } catch (error) {
+    // A simulated node, or a pod that has not started: the report says so above.
+    if (error instanceof OperatingError) return [];
+    throw error;
+  }
+}
+
+function nameOf(object: Fields): string {
+  return isRecord(object['metadata']) ? textOf(object['metadata']['name']) : '';
+}

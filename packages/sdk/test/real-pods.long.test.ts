@@ -1,0 +1,64 @@
+/** `startCluster({ pods: 'real' })`: pods run their programs, and nothing is left afterwards. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import type { startCluster as StartCluster } from '@flotilla/sdk/cluster';
+import t from 'tap';
+
+const entryPoint = fileURLToPath(new URL('../../cli/dist/bundle/cluster.cjs', import.meta.url));
+const { startCluster } = createRequire(import.meta.url)(entryPoint) as { readonly startCluster: typeof StartCluster };
+
+const temporary = mkdtempSync(join(tmpdir(), 'real-pods-'));
+process.env['TMPDIR'] = temporary;
+t.teardown(() => rmSync(temporary, { recursive: true, force: true }));
+const stateDirectories = (): readonly string[] =>
+  readdirSync(temporary).filter((name) => /^flotilla-\w{6}$/.test(name));
+
+const container = (name: string, program: string): object => ({
+  name,
+  image: 'node',
+  command: ['node', '-e', program],
+});
+
+function job(name: string, program: string, initContainers: readonly object[] = []): object {
+  const spec = { restartPolicy: 'Never', initContainers, containers: [container(name, program)] };
+  return { apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec: { backoffLimit: 0, template: { spec } } };
+}
+
+t.test('real pods run their programs, and a failure comes with its log', async (t) => {
+  const cluster = await startCluster({ pods: 'real' });
+  t.teardown(() => cluster.close());
+  const place = await cluster.namespace();
+  const patient = { timeoutMs: 300_000 };
+  await place.apply(job('good', 'console.log(6 * 7)'), job('bad', 'console.log(6 * 9); process.exitCode = 1'));
+  await place.apply(job('two', 'console.log(2)', [container('first', 'console.log(1)')]));
+  await place.ready('job/good', 'job/two', patient);
+  await t.rejects(place.ready('job/bad', patient), { message: /will not be ready[^]*bad-\w+: 54/ });
+  t.match(await place.report(), /good-\w+: 42/);
+  t.match(await place.report(), /two-\w+[/]first: 1\n +two-\w+[/]two: 2/, 'each container of a pod has its log');
+  await t.rejects(cluster.snapshot(), { code: 'NOT_SUPPORTED' });
+  t.equal(stateDirectories().length, 1);
+  await cluster.close();
+  t.same(stateDirectories(), []);
+});
+
+t.test('a program that forgets its cluster ends, and the cluster with it', async (t) => {
+  const program = `require(${JSON.stringify(entryPoint)}).startCluster({ pods: 'real' }).then(() => console.error('started'))`;
+  const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'ignore', 'pipe'] });
+  // The cluster's process shares this pipe, so the pipe ends when both processes have ended.
+  const [printed, exit] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+  t.match(printed, /started/);
+  t.same(exit, [0, null]);
+  t.same(stateDirectories(), []);
+});
+
+t.test('a start that fails says why, and leaves nothing', async (t) => {
+  await t.rejects(startCluster({ pods: 'real', nodes: 1000 }), { code: 'CONFIG_INVALID', message: /kubelets/ });
+  await t.rejects(startCluster({ pods: 'other' as 'real' }), { code: 'INVALID_OPTIONS' });
+  t.same(stateDirectories(), []);
+});

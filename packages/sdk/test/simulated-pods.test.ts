@@ -1,0 +1,117 @@
+/** `flotilla/cluster`: a cluster in a thread of this process. */
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { configMaps, deployments, pods } from '@flotilla/api';
+import type { Cluster, startCluster as StartCluster } from '@flotilla/sdk/cluster';
+import t from 'tap';
+
+// As the package has it: the thread's file lies beside it.
+const { startCluster } = createRequire(import.meta.url)('../../cli/dist/bundle/cluster.cjs') as {
+  readonly startCluster: typeof StartCluster;
+};
+
+const container = { name: 'main', image: 'example' };
+
+function deployment(name: string, replicas: number): object {
+  const labels = { app: name };
+  const template = { metadata: { labels }, spec: { containers: [container] } };
+  const spec = { replicas, selector: { matchLabels: labels }, template };
+  return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name }, spec };
+}
+
+function pod(name: string, spec: object = {}): object {
+  return { apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: { containers: [container], ...spec } };
+}
+
+t.test('a cluster in a test', async (t) => {
+  const cluster: Cluster = await startCluster({ nodes: 2 });
+  t.teardown(() => cluster.close());
+
+  await t.test('runs what files, patterns and objects say', async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-manifests-'));
+    t.teardown(() => rmSync(directory, { recursive: true }));
+    mkdirSync(join(directory, 'one'));
+    writeFileSync(join(directory, 'one', 'a.yaml'), JSON.stringify(deployment('a', 2)));
+    writeFileSync(join(directory, 'one', 'b.json'), JSON.stringify(deployment('b', 1)));
+    writeFileSync(join(directory, 'one', 'notes.txt'), 'no manifest');
+    const place = await cluster.namespace();
+    await place.apply(`${directory}/*/a.y?ml`, join(directory, 'one'), deployment('c', 1));
+    await place.ready('deployment/a', 'deploy/b', 'deployments.apps/c');
+    const { items } = await cluster.client.resource(pods).list({ namespace: place.name });
+    t.equal(items.length, 4);
+    await t.rejects(place.apply(`${directory}/*.yaml`), { code: 'MANIFEST_INVALID' });
+    await t.rejects(place.apply('nowhere.yaml'), { code: 'MANIFEST_INVALID', message: /^cannot read nowhere\.yaml/ });
+    await place.delete();
+  });
+
+  await t.test('serves the kinds that a manifest defines', async (t) => {
+    const names = { kind: 'Boat', plural: 'boats', singular: 'boat' };
+    const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+    const versions = [{ name: 'v1', served: true, storage: true, schema }];
+    const spec = { group: 'example.com', scope: 'Namespaced', names, versions };
+    const boat = { apiVersion: 'example.com/v1', kind: 'Boat', metadata: { name: 'one' } };
+    const definition = { kind: 'CustomResourceDefinition', metadata: { name: 'boats.example.com' }, spec };
+    // The definition comes last, and is needed first.
+    await cluster.apply(boat, { apiVersion: 'apiextensions.k8s.io/v1', ...definition });
+    await t.resolves(cluster.ready('boat/one'));
+  });
+
+  await t.test('says what is not ready, and why', async (t) => {
+    const place = await cluster.namespace('late');
+    await place.apply(pod('large', { containers: [{ ...container, resources: { requests: { cpu: '1000' } } }] }));
+    const isTried = async (): Promise<boolean> => {
+      const { status } = await cluster.client.resource(pods).get({ namespace: 'late', name: 'large' });
+      return (status?.conditions ?? []).length > 0 && (await place.report()).includes('FailedScheduling');
+    };
+    while (!(await isTried()));
+    await t.rejects(place.ready('pod/large', { timeoutMs: 500 }), {
+      code: 'NOT_READY',
+      message:
+        /^pod\/large in namespace late is not ready after 0\.5 s: no node takes it: 0\/2 nodes are available: 2 Insuff/,
+    });
+    await t.rejects(place.ready('pod/other', { timeoutMs: 0 }), { message: /it does not exist/ });
+    await t.rejects(place.ready('large'), { code: 'INVALID_NAME' });
+    t.match(await place.report(), /Warning pod\/large FailedScheduling/);
+  });
+
+  await t.test('waits and gives up while a test has replaced timers and the clock', async (t) => {
+    const stopped = [t.capture(globalThis, 'setTimeout'), t.capture(performance, 'now', () => 0)];
+    const waiting = cluster.ready('pod/never', { timeoutMs: 100 }).finally(() => {
+      for (const one of stopped) one.restore();
+    });
+    await t.rejects(waiting, { code: 'NOT_READY' });
+  });
+
+  await t.test('goes back to a snapshot', async (t) => {
+    const settings = cluster.client.resource(configMaps);
+    const workloads = cluster.client.resource(deployments);
+    await cluster.apply(deployment('kept', 2));
+    await cluster.ready('deployment/kept');
+    const before = await cluster.snapshot();
+    await workloads.delete({ namespace: 'default', name: 'kept' });
+    await settings.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: 'default', name: 'new' } });
+    await cluster.restore(before);
+    await cluster.ready('deployment/kept');
+    await t.rejects(settings.get({ namespace: 'default', name: 'new' }), { message: /not found/ });
+    // The controllers know of it too.
+    await cluster.apply(deployment('kept', 3));
+    await cluster.ready('deployment/kept');
+    await t.rejects(cluster.restore({ id: 7 }), { message: /no snapshot 7/ });
+  });
+
+  await t.test('refuses whoever shows no credential', async (t) => {
+    const secrets = `${cluster.server}/api/v1/namespaces/default/secrets`;
+    const [response] = (await once(get(secrets, { rejectUnauthorized: false }), 'response')) as [IncomingMessage];
+    response.resume();
+    t.equal(response.statusCode, 403);
+  });
+});
+
+t.test('a number of nodes that makes no sense is refused', async (t) => {
+  await t.rejects(startCluster({ nodes: -1 }), { code: 'INVALID_OPTIONS' });
+});
