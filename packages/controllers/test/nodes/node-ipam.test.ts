@@ -48,8 +48,8 @@ t.test('ranges that can not be given out are refused', (t) => {
       return String(error);
     }
   };
-  t.match(rejection('10.244.0.0'), '"10.244.0.0" is no range');
-  t.match(rejection('10.244.0.0/16', '10.245.0.0/16'), 'second range of IPv4');
+  t.match(rejection('10.244.0.0'), '"10.244.0.0" is not a CIDR');
+  t.match(rejection('10.244.0.0/16', '10.245.0.0/16'), 'second IPv4 CIDR');
   t.match(rejection('10.244.0.0/25'), '--node-cidr-mask-size-ipv4 must be from 25 to 32 for 10.244.0.0/25, not 24');
   t.match(rejection('fd00::/40'), '--node-cidr-mask-size-ipv6 must be from 40 to 56');
   t.end();
