@@ -33,7 +33,7 @@ export async function plainRate(loop: PlainLoop, { count, template }: Workload['
   });
   const awaited = { prefix: `${prefix}-`, count, resourceVersion: await versionNow(client) };
   const tookMs = await asLeader(asScheduler, async (fenced) => {
-    const gathering = fenced.withGatheredCreations();
+    const gathering = fenced.withBatchedCreates();
     const startMs = Date.now();
     const written = waiting.map((pod, i) => bindPod(gathering, { pod, node: nodes[i % nodes.length] ?? '' }));
     const [{ lastMs }] = await Promise.all([bindingsOf(client, awaited, timeoutSignal(60_000)), ...written]);

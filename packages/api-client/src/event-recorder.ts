@@ -27,14 +27,14 @@ export interface EventDraft {
   readonly message: string;
 }
 
-/** The object that an event is about, or the known part of it. */
+/** The involved object of an event, or as much of it as is known. */
 export type EventSubject = Pick<KubeObject, 'apiVersion' | 'kind' | 'metadata'>;
 
 export interface EventRecorder {
   record(about: EventSubject, event: EventDraft): void;
   /** Resolves when everything recorded so far was written or dropped. */
   flush(): Promise<void>;
-  /** Drops what waits. */
+  /** Drops the pending events. */
   close(): void;
 }
 
@@ -43,7 +43,7 @@ export interface EventRecorderOptions {
   readonly client: ApiClient;
   /** The component, e.g. `deployment-controller`. */
   readonly component: string;
-  /** The machine, for components that run on each. */
+  /** The node name, for components that run on every node. */
   readonly host?: string | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
@@ -115,7 +115,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
         await write(next);
       } catch (error) {
         const fields = { reason: next.event.reason, about: next.about.metadata.name, error: messageOf(error) };
-        if (!closing.signal.aborted && !isNamespaceTerminating(error)) logger.debug('an event was not written', fields);
+        if (!closing.signal.aborted && !isNamespaceTerminating(error)) logger.debug('failed to write an event', fields);
       }
     }
     writing = undefined;

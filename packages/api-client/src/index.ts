@@ -15,7 +15,7 @@ export {
   createApiClient,
   createRenewableClient,
 } from './client/client.ts';
-export type { Candidate, ElectionService, Victory } from './transport/election-service.ts';
+export type { Candidate, ElectionService, CampaignResult } from './transport/election-service.ts';
 export {
   ApiError,
   apiUnimplemented,

@@ -1,7 +1,7 @@
 import { notFound } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import t from 'tap';
-import { withGatheredCreations } from '../dist/transport/batched-creates.js';
+import { withBatchedCreates } from '../dist/transport/batched-creates.js';
 
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 
@@ -25,7 +25,7 @@ function held() {
           ),
       });
     });
-  const transport = withGatheredCreations({ createMany } as unknown as Transport);
+  const transport = withBatchedCreates({ createMany } as unknown as Transport);
   const create = (name: string, signal?: AbortSignal, at = ref): Promise<unknown> =>
     transport.create(at, name, { signal });
   return { calls, create };

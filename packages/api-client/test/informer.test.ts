@@ -225,6 +225,6 @@ t.test('waiting ends when its signal is aborted', async (t) => {
   const stop = new AbortController();
   const waiting = informer.waitForSync(stop.signal);
   stop.abort();
-  await t.rejects(waiting, /given up/);
+  await t.rejects(waiting, /aborted while waiting/);
   await group.close();
 });

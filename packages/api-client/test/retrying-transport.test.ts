@@ -2,7 +2,7 @@ import { forbidden, tooManyRequests } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import t from 'tap';
-import { patientTransport } from '../dist/transport/retrying-transport.js';
+import { retryingTransport } from '../dist/transport/retrying-transport.js';
 
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 const resource = { group: '', resource: 'pods' };
@@ -17,7 +17,7 @@ function scripted(...failures: readonly Error[]) {
     return failure ? Promise.reject(failure) : Promise.resolve('made');
   };
   const clock = createManualClock();
-  const transport = patientTransport({ create } as unknown as Transport, { clock, randomness: seededRandomness(1) });
+  const transport = retryingTransport({ create } as unknown as Transport, { clock, randomness: seededRandomness(1) });
   return { made, clock, call: (signal?: AbortSignal) => transport.create(ref, {}, { signal }) };
 }
 

@@ -33,7 +33,7 @@ export function sumOf(a: Amounts, b: Amounts): Amounts {
   return combined(a, b, addQuantities);
 }
 
-/** `a - b`, without amounts of 0. */
+/** `a - b`, omitting zero amounts. */
 export function differenceOf(a: Amounts, b: Amounts): Amounts {
   const zero = { nanos: 0n, notation: 'decimal' } as const;
   const names = new Set([...a.keys(), ...b.keys()]);

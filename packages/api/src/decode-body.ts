@@ -9,7 +9,7 @@ import { duplicateKeys } from './schema/duplicate-keys.ts';
 import type { Model } from './schema/schema.ts';
 import { badRequest, type ApiError } from './status.ts';
 
-/** The type as which a body is read: a kind, or the body of a subresource such as Binding. */
+/** The type that a request body is decoded as: a kind, or the body of a subresource such as Binding. */
 export interface BodyType<T> {
   readonly apiVersion: string;
   readonly kind: string;
@@ -17,7 +17,7 @@ export interface BodyType<T> {
   readonly codec: Codec<T>;
 }
 
-/** The type of a body that is no object of a kind. */
+/** The type of a request body that is not a served kind. */
 export function bodyType<T>(apiVersion: string, kind: string, model: Model<T>): BodyType<T> {
   return { apiVersion, kind, model, codec: compiledCodec(model) };
 }
@@ -71,7 +71,7 @@ export function decodeObject<T extends Partial<Pick<KubeObject, 'apiVersion' | '
   }
 }
 
-/** Whether a server would store the same for both objects. For example, an empty optional field counts as absent. */
+/** Whether both objects would be stored identically. For example, an empty optional field counts as absent. */
 export function sameWhenStored<T extends KubeObject>({ codec }: { readonly codec: Codec<T> }, a: T, b: T): boolean {
   return deepEqual(a, b) || deepEqual(codec.decode(apartFrom(a, b)).object, codec.decode(apartFrom(b, a)).object);
 }
@@ -81,7 +81,7 @@ function apartFrom(object: KubeObject, other: KubeObject): unknown {
   return Object.fromEntries(Object.entries(object).filter(([key, part]) => part !== Reflect.get(other, key)));
 }
 
-/** Decodes the text of a body. With `Strict`, throws on unknown and duplicate fields; with `Warn` they are in the result. */
+/** Decodes a request body. Unknown and duplicate fields throw with `Strict`, and are returned with `Warn`. */
 export function decodeBody<T extends Partial<Pick<KubeObject, 'apiVersion' | 'kind'>>>(
   type: BodyType<T>,
   text: string,

@@ -1,13 +1,13 @@
 /** Storage classes and ingress classes: which of several is the default. */
 import type { KubeObject } from './object.ts';
 
-/** Annotations of the default storage class: one of them with the value `true`. */
+/** A StorageClass is a default if one of these annotations is `true`. */
 export const storageClassMarks: readonly string[] = [
   'storageclass.kubernetes.io/is-default-class',
   'storageclass.beta.kubernetes.io/is-default-class',
 ];
 
-/** If several classes are marked, the newest counts: so a default can be replaced without a moment that has none. */
+/** If several classes are marked as default, the newest wins, so the default can be replaced without a gap. */
 export function defaultClassAmong(classes: readonly KubeObject[], marks: readonly string[]): string | undefined {
   const isDefault = ({ metadata }: KubeObject): boolean =>
     marks.some((mark) => metadata.annotations?.[mark] === 'true');

@@ -86,7 +86,7 @@ export function tooLong(field: string, maxLength: number): FieldError {
 export function tooMany(field: string, actual: number, max: number): FieldError {
   return { type: 'FieldValueTooMany', field, message: `Too many: ${actual}: must have at most ${max} items` };
 }
-/** `spec.containers[0].name: Required value`, as one error reads in a message. */
+/** Formats an error as `spec.containers[0].name: Required value`. */
 export function fieldErrorText(error: FieldError): string {
   return `${error.field}: ${error.message}`;
 }

@@ -10,7 +10,7 @@ export { scopeWith } from './expressions/environment.ts';
 export {
   authorizerType,
   authorizerValue,
-  OpenQuestion,
+  PendingDecision,
   resourceCheckType,
   resourceCheckValue,
 } from './expressions/library/authorizer.ts';
@@ -144,7 +144,7 @@ export { applyMergePatch } from './patch/merge-patch.ts';
 export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
-export { type RoomQuestion, type RoomRefusal, roomRefusalOf, shortageOf } from './pod/node-room.ts';
+export { type FitCheck, type FitRejection, fitRejection, shortageOf } from './pod/node-fit.ts';
 export { isFinished, restartsAfter } from './pod/lifecycle.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';
 export { type NamedObjects, namedObjects } from './pod/named-objects.ts';
@@ -264,7 +264,7 @@ export { checkDeleteOptions, deletion, isTerminating, livesOn } from './write/de
 export type { Deletion } from './write/deletion.ts';
 export { addressed, checkPreconditions, newUid } from './write/metadata.ts';
 export { objectWrite } from './write/object-write.ts';
-export type { ObjectWrite, Settled, Surroundings, WriteRequest } from './write/object-write.ts';
+export type { ObjectWrite, Settled, WriteDependencies, WriteRequest } from './write/object-write.ts';
 export { resourceOf } from './write/target.ts';
 export type { Target } from './write/target.ts';
 export { servedPart } from './write/served-part.ts';

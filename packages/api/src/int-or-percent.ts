@@ -7,7 +7,9 @@ export function percentOf(value: IntOrString): number | undefined {
   return match ? Number(match[1]) : undefined;
 }
 
-/** Returns the number that `value` stands for, as a part of `total`. Throws on text that is no percentage; validation lets none through. */
+/**
+ * Resolves an integer, or a percentage of `total`. Throws on any other string, which validation would have rejected.
+ */
 export function scaledValue(
   value: IntOrString,
   { total, roundUp }: { readonly total: number; readonly roundUp: boolean },

@@ -24,7 +24,7 @@ export interface CellContext {
 }
 export type Cell = string | number | boolean | null;
 
-/** A column of the table that `kubectl get` prints. Those of another priority than 0 show only with `-o wide`. */
+/** A column of `kubectl get`. Columns with a nonzero priority are shown only with `-o wide`. */
 export interface Column<T extends KubeObject = KubeObject> {
   readonly name: string;
   readonly type: 'string' | 'integer' | 'number' | 'boolean' | 'date';
@@ -37,24 +37,24 @@ export interface Column<T extends KubeObject = KubeObject> {
 type Awaitable<T> = T | Promise<T>;
 
 /**
- * Converts custom resources from and to their stored form. Their rules apply to the version of the request, not to the
- * stored one. They may be stored in any version that was once the storage version.
+ * Converts custom resources from and to their stored form. They are validated in the request's version, and may be
+ * stored in any version that was once the storage version.
  */
 export interface Conversion {
-  /** The strategy `None` changes only the `apiVersion`; fields that the other version does not know are dropped. */
+  /** The strategy `None` changes only `apiVersion`, and prunes the fields that the other version does not define. */
   readonly strategy: 'None' | 'Webhook';
-  /** Objects in the version of a kind; one call for a whole list. */
+  /** Converts objects to a kind's version, a whole list in one call. */
   served(objects: readonly KubeObject[], kind: Kind): Awaitable<readonly KubeObject[]>;
-  /** An object as it is to be stored. */
+  /** Converts an object to the storage version. */
   stored(object: KubeObject): Awaitable<KubeObject>;
-  /** A stored object as the present definition knows it: without fields that are gone, with defaults that are new. */
+  /** Prunes and defaults a stored object by the current definition. */
   read(object: KubeObject): KubeObject;
   /**
-   * An object in the version of a kind, for code that can't wait. With a webhook, that code must run inside `during`.
-   * @throws ApiError when the webhook has failed.
+   * Converts synchronously. With a webhook, the caller must run inside `during`.
+   * @throws ApiError if the webhook failed.
    */
   now(object: KubeObject, kind: Kind): KubeObject;
-  /** Runs a function that calls `now`. The function runs again after each conversion that a webhook had to do. */
+  /** Runs a function that calls `now`, and reruns it after each webhook conversion. */
   during<T>(compute: () => T): Awaitable<T>;
 }
 
@@ -63,21 +63,21 @@ export interface Kind<T extends KubeObject = KubeObject, Stored extends KubeObje
   /** `apps/v1`, or `v1` for the core group. */
   readonly apiVersion: string;
   readonly listKind: string;
-  /** The URL's word, such as `pods`. */
+  /** The resource name in URLs, such as `pods`. */
   readonly plural: string;
   readonly namespaced: boolean;
   /** The fields of an object and their types. Patches, managed fields and OpenAPI follow the model. */
   readonly model: Model<T>;
   readonly codec: Codec<T>;
   readonly columns: readonly Column<T>[];
-  /** For a version with its own words: each label that its field selectors may name, and the resource's label for that field. */
+  /** For a version with its own field names: field selector label → the resource's label for that field. */
   readonly fieldLabels?: Readonly<Record<string, string>> | undefined;
-  /** A text that tells clients to use another kind. It is sent as a warning with each answer. */
+  /** The deprecation warning that is sent with each response. */
   readonly deprecation: string | undefined;
   readonly resource: Resource<Stored>;
   /** The conversion is lossless in both directions: fields that a version lacks are kept in annotations. */
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
-  /** Absent for built-in kinds: their rules know the stored shape. */
+  /** Absent for built-in kinds, which are validated in their stored form. */
   readonly conversion?: Conversion;
 }

@@ -54,7 +54,7 @@ export function withOldMetadata<T extends KubeObject>(object: T, { metadata: old
   return { ...object, metadata: { ...old, managedFields, resourceVersion } };
 }
 
-/** A JSON value with the keys of its objects in order, so that equal values have equal texts. */
+/** Sorts object keys recursively, so that equal values serialize identically. */
 export function inOrder(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inOrder);
   if (typeof value !== 'object' || value === null) return value;

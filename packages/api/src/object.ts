@@ -9,7 +9,7 @@ import type { Model } from './schema/schema.ts';
 
 export type * from '../gen/types/index.d.ts';
 
-/** The model of the list of a kind. */
+/** The model of a kind's list type. */
 export function listModel<T extends KubeObject>(item: Model<T>): Model<KubeList<T>> {
   const { items, ...others } = modelOf('meta/v1', 'PartialObjectMetadataList').fields;
   return {

@@ -2,7 +2,7 @@
 import type { KubeObject, OwnerReference } from './object.ts';
 import { assert } from '@flotilla/base';
 
-/** The reference that makes `owner` the one controller of an object. `owner` has been read from the API, so it has a uid. */
+/** The controller owner reference to `owner`, which was read from the API and so has a uid. */
 export function controllerReference({ apiVersion, kind, metadata }: KubeObject): OwnerReference {
   const { name, uid } = metadata;
   assert(uid !== undefined && uid !== '', `${kind} ${name} has no uid, so it can't own anything`);
@@ -14,7 +14,7 @@ export function controllerOf({ metadata }: Pick<KubeObject, 'metadata'>): OwnerR
   return metadata.ownerReferences?.find(({ controller }) => controller === true);
 }
 
-/** Owners are compared by uid: an owner that was deleted and made anew is another one. */
+/** Owners are compared by uid, so a recreated owner is a different one. */
 export function isControlledBy(object: KubeObject, owner: KubeObject): boolean {
   return owner.metadata.uid !== undefined && controllerOf(object)?.uid === owner.metadata.uid;
 }

@@ -1,12 +1,12 @@
 /** Names that the server makes: `generateName` plus five letters (apimachinery `util/rand`), and hashes in the same alphabet. */
 
-/** No vowels and nothing that looks like another letter, so that no name is a word. */
+/** No vowels and no look-alike characters, so that no name spells a word. */
 export const nameAlphabet = 'bcdfghjklmnpqrstvwxz2456789';
 
 const suffixLength = 5;
 const maxPrefixLength = 63 - suffixLength;
 
-/** `random()` gives a number in [0, 1), like Math.random. The prefix is cut so that the name fits a label. */
+/** `random()` returns a number in [0, 1), like Math.random. The prefix is truncated so that the name fits a label. */
 export function generatedName(prefix: string, random: () => number): string {
   const letters = Array.from({ length: suffixLength }, () =>
     nameAlphabet.charAt(Math.floor(random() * nameAlphabet.length)),

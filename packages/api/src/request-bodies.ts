@@ -7,7 +7,10 @@ export const evictionModel = modelOf('policy/v1', 'Eviction');
 export const scaleModel = modelOf('autoscaling/v1', 'Scale');
 export const tokenRequestModel = modelOf('authentication/v1', 'TokenRequest');
 
-/** The options of connections into the cluster. Clients send them in the URL; admission sees them as objects. */
+/**
+ * The options of connect subresources such as exec. Clients send them as query parameters; admission sees them as
+ * objects.
+ */
 export const connectOptionsModels = {
   NodeProxyOptions: modelOf('core/v1', 'NodeProxyOptions'),
   PodAttachOptions: modelOf('core/v1', 'PodAttachOptions'),

@@ -14,30 +14,32 @@ export type Verb = 'create' | 'delete' | 'deletecollection' | 'get' | 'list' | '
 
 /** Declared as a method, so that TypeScript accepts a specific kind wherever any kind is expected. */
 type FieldValue<T> = { value(object: T): string }['value'];
-/** Reads the fields that a field selector may ask for, by label. */
+/** Field selector label → its accessor. */
 export type FieldLabels<T extends KubeObject = KubeObject> = Readonly<Record<string, FieldValue<T>>>;
 
 /**
- * A part of an object that has an endpoint of its own: what is seen there, and how a write there changes the object. What is
- * seen has the shape `type`, which may be another kind than the object's, such as Scale.
+ * A subresource that reads and writes part of its object. Its representation has the shape `type`, which may be another
+ * kind, such as Scale.
  */
 export interface Part {
   /** Whether the writer gets no entry in `managedFields`. Kubernetes records none for a binding. */
   readonly isUnmanaged?: boolean;
-  /** Whether an update without a resourceVersion replaces whatever is there. Default: as the resource's strategy says. */
+  /** Whether an update without a resourceVersion is allowed. Default: that of the resource's strategy. */
   readonly allowUnconditionalUpdate?: boolean;
-  /** Returns the object as readers get it and patches change it. */
+  /** Returns the representation that clients read and patch. */
   view(stored: KubeObject): KubeObject;
-  /** Returns the object as patches change it, for a part that can be written while it can't be read. Default: `view`. */
+  /** Returns the representation to patch, for a write-only subresource. Default: `view`. */
   readonly draft?: (stored: KubeObject) => KubeObject;
   /**
-   * The object with what the writer sent. The rules of the part's strategy come after.
-   * @throws ApiError when the object can't take it.
+   * Merges the request body into the stored object, before the strategy runs.
+   * @throws ApiError if the change is not allowed.
    */
   merged(sent: KubeObject, stored: KubeObject, now: string): KubeObject;
-  /** For a part of another kind than the object: returns the fields of the object that an applied configuration of the part names. */
+  /** For a subresource of another kind: maps an applied configuration to the fields of the parent object. */
   readonly appliedFields?: (configuration: unknown) => object;
-  /** Which rules a write here passes: those of the whole object, of its status, none but `merged`, or the part's own. */
+  /**
+   * The strategy and validation that a write goes through: the object's, its status', none, or the subresource's own.
+   */
   readonly rules: 'object' | 'status' | 'none' | PartRules;
 }
 
@@ -51,47 +53,47 @@ export interface PartRules {
   validate(object: KubeObject, old: KubeObject): readonly FieldError[];
 }
 
-/** Part of a resource with a URL of its own. `responseKind` may lie in another group: pods/eviction speaks policy/v1. */
+/** A subresource. `responseKind` may be in another group: pods/eviction uses policy/v1. */
 export interface Subresource {
   readonly name: string;
   readonly responseKind: GroupVersionKind;
   readonly verbs: readonly Verb[];
-  /** The model of the body; absent where the body is no object, as for logs. */
+  /** The model of the body; absent if the body is not an object, as for logs. */
   readonly model?: Model;
-  /** The columns of an answer that has another kind than the resource. Default: name and age. */
+  /** The table columns for a response of another kind than the resource. Default: name and age. */
   readonly columns?: readonly Column[];
-  /** Absent where a server does more than write the object, as for logs and evictions. */
+  /** Absent if the server does more than write the object, as for logs and evictions. */
   readonly part?: Part;
 }
 
-/** The steps of a kind between decoding and validation, and at its deletion. */
+/** A kind's hooks between decoding and validation, and on deletion. */
 export interface Strategy<T extends KubeObject = KubeObject> {
-  /** An update without a resourceVersion replaces whatever is there. */
+  /** Whether an update without a resourceVersion is allowed. */
   readonly allowUnconditionalUpdate: boolean;
   /** An update of an absent object creates it. */
   readonly allowCreateOnUpdate: boolean;
-  /** Objects vanish this long after their last write. */
+  /** Objects expire this long after their last write. */
   readonly ttlSeconds: number | undefined;
-  /** The fate of an object's dependents at a delete that names no propagation policy. `none`: no policy has an effect. */
+  /** The default propagation policy of a delete. With `none`, every policy is ignored. */
   readonly dependents: 'deleted' | 'orphaned' | 'none';
-  /** The answer to a delete that leaves nothing behind. Typed clients expect the one that Kubernetes gives. */
+  /** The response to a delete that removes the object. Typed clients expect the same as from Kubernetes. */
   readonly deleteAnswer: 'status' | 'object';
   /** Warnings for the caller of a delete. */
   deleteWarnings?(options: DeleteOptions): readonly string[];
   /** Fills in the fields whose default is the time of the write. `now` is RFC 3339. */
   defaultTimes?(object: T, now: string): T;
-  /** Clears what clients may not set and sets generation 1 where the resource counts generations. */
+  /** Clears what clients may not set, and sets generation to 1 if the resource has one. */
   prepareForCreate(object: T): T;
-  /** A write to the main endpoint: status stays the old one, generation rises when the spec changed. */
+  /** An update of the main resource: keeps the old status, and increments generation if the spec changed. */
   prepareForUpdate(object: T, old: T): T;
-  /** A write to the status endpoint: everything but status and parts of metadata stays the old one. `now` is RFC 3339. */
+  /** An update of the status subresource: keeps everything but status and parts of metadata. `now` is RFC 3339. */
   prepareForStatusUpdate(object: T, old: T, now: string): T;
   /**
-   * How long an object lives on after a delete, in seconds; `undefined` means that deletes are immediate.
-   * `requestedSeconds` is what DeleteOptions ask for.
+   * The grace period of a delete, in seconds; `undefined` means immediate deletion. `requestedSeconds` comes from
+   * DeleteOptions.
    */
   gracePeriodSeconds(object: T, requestedSeconds: number | undefined): number | undefined;
-  /** The object after its first delete, if finalizers or a grace period still keep it; `now` is RFC 3339. */
+  /** Prepares an object that becomes terminating because of finalizers or a grace period. `now` is RFC 3339. */
   prepareForDelete(object: T, now: string): T;
 }
 
@@ -107,18 +109,18 @@ export interface Resource<T extends KubeObject = KubeObject> {
   /** Kubernetes' own key layout, ending with a slash, e.g. `/registry/minions/`. */
   readonly storagePrefix: string;
   readonly subresources: readonly Subresource[];
-  /** Value of each field label that selectors may name, `metadata.name` and `metadata.namespace` included. */
+  /** The supported field selector labels, including `metadata.name` and `metadata.namespace`. */
   readonly fieldSelectors: FieldLabels<T>;
   /** All kinds in which it is served, the storage version first. */
   readonly versions: readonly Kind[];
   defaults(object: T): T;
-  /** All problems of a new object, metadata included. */
+  /** Validates a new object, including its metadata. */
   validate(object: T): readonly FieldError[];
-  /** All problems of a write over `old`, immutable fields included. */
+  /** Validates an update, including immutable fields. */
   validateUpdate(object: T, old: T): readonly FieldError[];
-  /** All problems of a write to the status endpoint. */
+  /** Validates a status update. */
   validateStatusUpdate(object: T, old: T): readonly FieldError[];
-  /** Warnings for the writer of an object, such as that nothing acts on it yet. `old` is absent for a new object. */
+  /** Warnings for the client. `old` is absent on create. */
   warnings(object: T, old: T | undefined): readonly string[];
   readonly strategy: Strategy<T>;
 }

@@ -3,7 +3,7 @@ import { ageColumn, nameColumn } from './columns.ts';
 import type { Column, Kind } from './kind.ts';
 import type { Subresource } from './resource.ts';
 
-/** Whether objects of this kind lie in the store as they are served. */
+/** Whether this kind is the storage version. */
 export function isStorageVersion(kind: Kind): boolean {
   return kind.resource.versions[0] === kind;
 }
@@ -15,7 +15,7 @@ export function servesVerb(kind: Kind, subresource: string, verb: string): boole
   return served?.some((one) => one === verb) === true;
 }
 
-/** Subresources that show the object itself show it in the served version. */
+/** The subresources of a kind. Those that return the object itself use the served version. */
 export function servedSubresources(kind: Kind): readonly Subresource[] {
   const { subresources, versions } = kind.resource;
   const [stored] = versions;
@@ -28,7 +28,7 @@ export function servedSubresources(kind: Kind): readonly Subresource[] {
   );
 }
 
-/** The columns of a table of what an endpoint answers. @param subresource empty for the objects themselves. */
+/** The table columns of an endpoint's response. @param subresource empty for the main resource. */
 export function servedColumns(kind: Kind, subresource: string): readonly Column[] {
   const row = kind.resource.subresources.find(({ name }) => name === subresource);
   if (row?.columns) return row.columns;

@@ -48,7 +48,7 @@ export class ApiError extends Error {
     this.status = status;
   }
 
-  /** The reason, or the empty string where a foreign server gave none. */
+  /** The reason, or the empty string if another server sent none. */
   get reason(): string {
     return this.status.reason ?? '';
   }
@@ -106,7 +106,7 @@ export function notFound(resource: GroupResource, name: string): ApiError {
   });
 }
 
-/** The URL names no resource at all. */
+/** The URL matches no resource. */
 export function unknownResource(): ApiError {
   return failure({ reason: 'NotFound', message: 'the server could not find the requested resource', details: {} });
 }
@@ -157,7 +157,7 @@ export function applyConflict(conflicts: readonly FieldConflict[]): ApiError {
   return failure({ reason: 'Conflict', message, details: { causes } });
 }
 
-/** The fence of a leader's write no longer holds: another leads. Ends the term; never retried. */
+/** The writer is no longer the leader. Ends its term; never retried. */
 export function leaderFenced(resource: GroupResource, name: string, election: string): ApiError {
   const message = `Operation cannot be fulfilled on ${qualified(resource)} ${JSON.stringify(name)}: the writer no longer leads the election ${JSON.stringify(election)}`;
   return failure({ reason: 'LeaderFenced', message, details: about(resource, name) });
@@ -188,7 +188,7 @@ export function invalidObject(
   });
 }
 
-/** The request is well-formed but can't be done, such as a JSON patch whose test fails. */
+/** The request is well-formed but cannot be processed, such as a JSON patch whose test fails. */
 export function unprocessable(detail: string): ApiError {
   return failure({
     reason: 'Invalid',
@@ -235,7 +235,10 @@ export function unsupportedMediaType(supported: readonly string[]): ApiError {
   return failure({ reason: 'UnsupportedMediaType', message });
 }
 
-/** The version asked for is compacted; the client lists again. `continueToken` lets a paged list go on inconsistently. */
+/**
+ * The requested resourceVersion is compacted; the client relists. With `continueToken` a paged list can continue
+ * inconsistently.
+ */
 export function expired(message: string, continueToken?: string): ApiError {
   const error = failure({ reason: 'Expired', message });
   if (continueToken === undefined) return error;
@@ -262,7 +265,7 @@ export function timeout(message: string, retryAfterSeconds: number): ApiError {
   return failure({ reason: 'Timeout', message: `Timeout: ${message}`, details: { retryAfterSeconds } });
 }
 
-/** The version asked for lies in the future; the client tries again. */
+/** The requested resourceVersion is in the future; the client retries. */
 export function resourceVersionTooLarge({
   requested,
   current,
@@ -278,7 +281,7 @@ export function resourceVersionTooLarge({
   });
 }
 
-/** The server could not do in time what it normally can. */
+/** The server timed out; the client may retry. */
 export function serverTimeout(resource: GroupResource, operation: string, retryAfterSeconds: number): ApiError {
   const message = `The ${operation} operation against ${qualified(resource)} could not be completed at this time, please try again.`;
   return failure({ reason: 'ServerTimeout', message, details: { ...about(resource, operation), retryAfterSeconds } });
@@ -288,7 +291,7 @@ export function serviceUnavailable(message: string): ApiError {
   return failure({ reason: 'ServiceUnavailable', message });
 }
 
-/** A failure that Kubernetes tells without a reason. */
+/** A failure for which Kubernetes sets no reason. */
 export function statusWithoutReason(message: string, cause?: unknown): ApiError {
   const status: Status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code: 500 };
   return new ApiError(status, cause === undefined ? undefined : { cause });
@@ -302,7 +305,7 @@ export function internalError(cause: unknown): ApiError {
   );
 }
 
-/** The answer to a delete that left nothing behind. */
+/** The response to a delete that removed the object. */
 export function deleted({ group, resource }: GroupResource, name: string, uid: string): Status {
   return {
     kind: 'Status',

@@ -2,7 +2,7 @@
 import type { KubeObject, ListMeta } from './object.ts';
 import type { Cell, Column, Kind } from './kind.ts';
 
-/** The part of the object that each row carries beside its cells: the query parameter `includeObject`. */
+/** How much of the object each row includes: the query parameter `includeObject`. */
 export type IncludeObject = 'None' | 'Metadata' | 'Object';
 
 export interface ColumnDefinition {

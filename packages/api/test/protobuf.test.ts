@@ -160,7 +160,7 @@ void t.test('bytes that are no object are refused, and never take long', (t) => 
       t.match(error, { name: 'WireFormatError' }, { diagnostic: false });
     }
   }
-  t.throws(() => decodeProtobuf(Buffer.from('{}')), /begins with/);
+  t.throws(() => decodeProtobuf(Buffer.from('{}')), /must begin with/);
   const items = Buffer.alloc(2 * protobufMaxFields + 2, Buffer.from([0x12, 0]));
   t.throws(() => decodeProtobuf(body('ConfigMapList', items)), /more than 250000 fields/);
   t.end();

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { atTurnEnd, behindPromises, withoutGathering } from '@flotilla/base';
+import { atTurnEnd, behindPromises, withoutBatching } from '@flotilla/base';
 
 const turnOver = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
@@ -58,7 +58,7 @@ t.test(
   async (t) => {
     const order: string[] = [];
     setImmediate(() => order.push('next'));
-    withoutGathering(() => {
+    withoutBatching(() => {
       order.push('worked');
       behindPromises(() => order.push('written'));
       void Promise.resolve().then(() => order.push('answered'));

@@ -8,7 +8,7 @@ import {
   silentLogger,
   systemClock,
   systemRandomness,
-  withoutGathering,
+  withoutBatching,
 } from '@flotilla/base';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
 import { diskSpaceOf } from './log/disk-space.ts';
@@ -64,7 +64,7 @@ export function environmentOf(
     onFailure,
     diskSpace: diskSpaceOf(settings.dataDir),
     endOfTurn: atTurnEnd,
-    soon: withoutGathering,
+    soon: withoutBatching,
     startTransport(receiver: PeerReceiver) {
       const received = talliesOf((From) => metrics.peerReceivedBytes.tally({ From }));
       const sent = talliesOf((To) => metrics.peerSentBytes.tally({ To }));

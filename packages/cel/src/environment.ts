@@ -20,7 +20,7 @@ const standardLibraries = [
   optionalFunctions,
 ];
 
-/** Types that are values: `type(x) == int`. */
+/** Types that can be used as values: `type(x) == int`. */
 const standardTypes = new Map<string, types.CelType>([
   ['bool', types.bool],
   ['int', types.int],

@@ -10,14 +10,14 @@ export {
   compileExpression,
   isProgram,
 } from './program.ts';
-export { writtenPatterns } from './syntax/literal-patterns.ts';
+export { literalPatterns } from './syntax/literal-patterns.ts';
 export { isKeyword } from './syntax/parser.ts';
 export * as types from './types/type.ts';
 export { type CelType, typeText } from './types/type.ts';
 
 // Types and values from OpenAPI schemas and JSON.
 export { type Declared, declaredSchema } from './schema/declared.ts';
-export { type SchemaWords, withObjectFields } from './schema/keywords.ts';
+export { type SchemaKeywords, withObjectFields } from './schema/keywords.ts';
 export { readerOf } from './schema/read.ts';
 export { unescapeName } from './values/field-name.ts';
 export { type Read, readAny } from './values/json.ts';

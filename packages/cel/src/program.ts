@@ -1,4 +1,4 @@
-/** Compiles the text of an expression to a program: parses, checks and plans it. */
+/** Compiles an expression to a program: parses, checks and plans it. */
 import { type DeclaredSize, estimateCost } from './checker/estimate.ts';
 import { callLimit, LimitExceeded, startMeter } from './cost/meter.ts';
 import type { Range } from './cost/range.ts';
@@ -11,27 +11,27 @@ import { literalIssues } from './checker/literals.ts';
 import { type CelType, dyn } from './types/type.ts';
 import { failure, type Value } from './values/value.ts';
 
-/** @returns undefined for a variable that has no value this time. */
+/** Looks up a variable. @returns undefined if it is unbound. */
 export type Variables = (name: string) => Value | undefined;
 
 export interface Evaluated {
   readonly value: Value;
-  /** The cost in Kubernetes' units, also when the value is a failure. */
+  /** The actual cost in Kubernetes' units, also if the evaluation failed. */
   readonly cost: number;
-  /** The elements that the evaluation has read, as the meter counts them. */
+  /** The number of elements that the evaluation read. */
   readonly touched: number;
 }
 
 export interface Program {
   readonly source: string;
   readonly type: CelType;
-  /** The names of the variables that the expression uses, with those of its own macros. */
+  /** The variables that the expression refers to, including those of its comprehensions. */
   readonly variables: ReadonlySet<string>;
-  /** The lowest and the highest cost, if the variables are at most as large as declared. */
+  /** The minimum and maximum cost, given the declared sizes of the variables. */
   estimate(size: DeclaredSize): Range;
   /**
-   * Never takes longer than the limit allows. Throws `OpenQuestion` where the authorizer has no answer yet.
-   * @param limit the highest cost of the evaluation. Default: Kubernetes' limit for one expression.
+   * Runs the program until it ends or exceeds the cost limit. Exceptions of library functions are passed on.
+   * @param limit Default: Kubernetes' per-expression limit.
    */
   evaluate(variables: Variables, limit?: number): Evaluated;
 }
@@ -46,7 +46,7 @@ function variablesOf({ names, types }: Checked): ReadonlySet<string> {
   return found;
 }
 
-/** @returns a problem with the text that Kubernetes shows for it. */
+/** @returns the program, or a problem with Kubernetes' error message. */
 export function compileExpression(source: string, scope: Scope): Compiled {
   const { expression, issues } = parseExpression(source);
   const compilation = (found: typeof issues): Compiled => ({

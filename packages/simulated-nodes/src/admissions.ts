@@ -1,15 +1,15 @@
 /** Pod admission for simulated nodes. As on a kubelet, a pod holds its resources until it terminates or is deleted. */
-import { type Node, type Pod, type RoomRefusal, isFinished, roomRefusalOf } from '@flotilla/api';
+import { type Node, type Pod, type FitRejection, isFinished, fitRejection } from '@flotilla/api';
 
 export class Admissions {
   /** Node → uid → pod. */
   readonly #holders = new Map<string | undefined, Map<string | undefined, Pod>>();
 
   /** Reserves resources for the pod. Idempotent. @returns the rejection if the pod does not fit */
-  admit(pod: Pod, { status }: Node): RoomRefusal | undefined {
+  admit(pod: Pod, { status }: Node): FitRejection | undefined {
     const holders = this.#holdersBeside(pod);
     if (holders.has(pod.metadata.uid)) return undefined;
-    const rejection = roomRefusalOf({ pod, others: [...holders.values()], allocatable: status?.allocatable ?? {} });
+    const rejection = fitRejection({ pod, others: [...holders.values()], allocatable: status?.allocatable ?? {} });
     if (!rejection) holders.set(pod.metadata.uid, pod);
     return rejection;
   }

@@ -76,7 +76,7 @@ export type CallOf<M> =
 /** A service's methods as functions. Failed calls throw {@link RpcError}. */
 export type ServiceClient<T extends ServiceTable> = { readonly [K in keyof T]: CallOf<T[K]> };
 
-/** Opens no connection yet: the first call does. */
+/** Connects lazily, on the first call. */
 export function openChannel(options: ChannelOptions): Channel {
   const { target, tls } = options;
   const authority = target.startsWith('unix:') ? 'localhost' : target;

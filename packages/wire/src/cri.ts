@@ -1,6 +1,6 @@
 /**
- * The messages and services of the Container Runtime Interface, and containerd's stream of events: apart from the others, since only a
- * kubelet with containerd loads them.
+ * The messages and services of the CRI, and containerd's event stream. A separate entry point, because only the
+ * containerd runtime needs them.
  */
 import { containerd, runtime } from '../gen/cri.js';
 import { serverStream, unary } from './rpc/service.ts';

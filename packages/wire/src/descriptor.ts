@@ -6,12 +6,12 @@ export interface Field {
   readonly name: string;
   /** On the wire. */
   readonly number: number;
-  /** The other name that JSON may use: `rangeEnd`. */
+  /** The camel-case JSON name: `rangeEnd`. */
   readonly jsonName: string;
   /** `int64`, `bytes`, …, or the name of a message or an enum. */
   readonly type: string;
   readonly isRepeated: boolean;
-  /** Whether a zero that was set differs from none. */
+  /** Whether an explicit zero differs from an unset field. */
   readonly hasPresence: boolean;
   /** For a field of a message: where it is described. */
   readonly message: () => Message | undefined;

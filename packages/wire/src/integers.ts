@@ -12,8 +12,8 @@ export type WireInteger = Long | number | null | undefined;
 const zero = Long.ZERO;
 
 /**
- * A decoded field as a number; absent is 0.
- * @throws AssertionFailure beyond 2^53: use {@link clampInteger} for what a client may choose freely.
+ * A decoded field as a number; 0 if absent.
+ * @throws AssertionFailure beyond 2^53. Use {@link clampInteger} for untrusted values.
  */
 export function toSafeInteger(value: WireInteger): number {
   if (value === null || value === undefined) return 0;
@@ -22,7 +22,7 @@ export function toSafeInteger(value: WireInteger): number {
   return number;
 }
 
-/** A field that a client chose, as a number, held within the safe integers (the sign survives). */
+/** An untrusted field as a number, clamped to the safe integers. */
 export function clampInteger(value: WireInteger): number {
   if (value === null || value === undefined) return 0;
   const number = typeof value === 'number' ? value : value.toNumber();

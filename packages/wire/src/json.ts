@@ -6,7 +6,7 @@ import { isRecord } from '@flotilla/base';
 import { type Field, type Message, methodTypes } from './descriptor.ts';
 import { fromId, fromUnsignedId } from './integers.ts';
 
-/** JSON that is no form of the message. */
+/** Thrown for JSON that does not match the message type. */
 export class JsonMismatch extends Error {
   override readonly name = 'JsonMismatch';
 }
@@ -20,7 +20,7 @@ export interface JsonCodec {
 
 export type JsonObject = { readonly [name: string]: unknown };
 
-/** The forms of a method's messages, by its path. */
+/** The JSON codec of a method, by its path. */
 export function jsonCodec(path: string): JsonCodec {
   const { request, response } = methodTypes(path);
   return {
@@ -104,7 +104,7 @@ function scalarFromJson(type: string, value: unknown): unknown {
     case 'bytes':
       return typeof value === 'string' ? bytesFromBase64(value) : undefined;
     case 'string':
-      // Half a surrogate pair is no character: as in Go, U+FFFD stands for it.
+      // As in Go, a lone surrogate becomes U+FFFD.
       return typeof value === 'string' ? Buffer.from(value).toString() : undefined;
     case 'bool':
       return typeof value === 'boolean' ? value : undefined;
@@ -130,7 +130,7 @@ function integerFromJson(value: unknown): bigint | undefined {
   return typeof value === 'string' && /^-?\d{1,20}$/.test(value) ? BigInt(value) : undefined;
 }
 
-/** Both alphabets, with padding or without. */
+/** Accepts standard and URL-safe base64, with or without padding. */
 function bytesFromBase64(text: string): Uint8Array | undefined {
   return /^[A-Za-z0-9+/_-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1
     ? Buffer.from(text, 'base64')

@@ -432,7 +432,7 @@ t.test('a ping is answered, and a server that answers none is given up', async (
   const { end, heard, closed } = await openByHand(t, [head, ping], { keepaliveMs: 20, keepaliveTimeoutMs: 20 });
   const error = await end;
   t.ok(isRpcError(error, StatusCode.UNAVAILABLE));
-  t.equal(error?.message, 'the server does not answer');
+  t.equal(error?.message, 'the server is not responding');
   await closed;
   const all = Buffer.concat(heard);
   t.ok(all.includes(frame(FrameType.PING, Flag.ACK, 0, Buffer.from('pingpong'))));

@@ -17,7 +17,7 @@ export function nameOfKey(key: string): ObjectName {
 }
 
 /**
- * A resourceVersion as the store revision that it is: Kubernetes lets clients order versions since 1.35, and ours are revisions.
+ * Parses a resourceVersion as a store revision. Since 1.35 Kubernetes lets clients compare resourceVersions.
  * @throws OperatingError code `API_BAD_RESPONSE`
  */
 export function revisionOf(resourceVersion: string | undefined): number {

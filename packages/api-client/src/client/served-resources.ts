@@ -1,4 +1,4 @@
-/** The resources that a server serves, as its discovery lists them: built-in kinds, custom resources and those of aggregated servers. */
+/** Discovery: the built-in, custom and aggregated resources that a server serves. */
 import type { GroupDiscoveryList, KubeObject } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import type { ApiClient, ResourceType } from './client.ts';
@@ -12,9 +12,9 @@ export interface ServedResource extends ResourceType<KubeObject> {
 }
 
 export interface Discovery {
-  /** Each resource once, in the version that the server prefers. */
+  /** Each resource once, in its preferred version. */
   readonly resources: readonly ServedResource[];
-  /** Versions whose own server does not answer: what they serve may be missing. */
+  /** Group versions whose aggregated server is unavailable. Their resources may be missing. */
   readonly staleVersions: readonly string[];
 }
 
@@ -42,5 +42,5 @@ function listOf(document: unknown): GroupDiscoveryList {
   if (isRecord(document) && document['kind'] === 'APIGroupDiscoveryList') {
     return { ...document, items: document['items'] ?? [] } as unknown as GroupDiscoveryList;
   }
-  throw badResponse('discovery that is no APIGroupDiscoveryList');
+  throw badResponse('expected an APIGroupDiscoveryList');
 }

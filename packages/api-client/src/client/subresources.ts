@@ -4,12 +4,12 @@ import type { ApiClient, ChangeOptions, ObjectName, ResourceType } from './clien
 import type { CallOptions } from '../transport/transport.ts';
 
 export interface PodBinding {
-  /** The pod; its uid, when given, must still be the one that is bound. */
+  /** If the uid is given, it is a precondition. */
   readonly pod: Pick<Pod, 'metadata'>;
   readonly node: string;
 }
 
-/** Puts a pod on a node. A pod that has a node already answers 409. */
+/** Binds a pod to a node. Fails with 409 if the pod is already bound. */
 export async function bindPod(client: ApiClient, { pod, node }: PodBinding, options?: ChangeOptions): Promise<void> {
   const { name, namespace, uid } = pod.metadata;
   const body = {
@@ -21,7 +21,7 @@ export async function bindPod(client: ApiClient, { pod, node }: PodBinding, opti
   await client.resource(pods).subresource('binding').create({ name, namespace }, body, options);
 }
 
-/** Deletes a pod if its disruption budgets allow; 429 when they do not. */
+/** Evicts a pod. Fails with 429 if that would violate a PodDisruptionBudget. */
 export async function evictPod(
   client: ApiClient,
   at: ObjectName,
@@ -40,7 +40,7 @@ export async function readScale<T extends KubeObject>(
   return (await client.resource(type).subresource('scale').get(at, options)) as Scale;
 }
 
-/** Sets the number of replicas; with a resourceVersion in the scale's metadata, only over that version. */
+/** Sets the replica count. A resourceVersion in the scale's metadata is a precondition. */
 export async function writeScale<T extends KubeObject>(
   client: ApiClient,
   type: ResourceType<T>,

@@ -10,31 +10,31 @@ export interface ElectionOptions {
   readonly client: ApiClient;
   /** The election's name, and that of its Lease object in kube-system. */
   readonly name: string;
-  /** The candidate's name; differs from process to process. */
+  /** The candidate's name, unique to each process. */
   readonly identity: string;
-  /** How long after a leader's death another may lead. */
+  /** The lease TTL: how long after a leader's crash another candidate can take over. */
   readonly ttlSeconds: number;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
 }
 
-/** Leadership that was won, and is renewed in the background until it is lost or released. */
+/** Acquired leadership, renewed in the background until it is lost or released. */
 export interface Leadership {
   /** Absent: nothing keeps a deposed leader from writing. */
   readonly fence: Fence | undefined;
-  /** A store revision at which this candidate already led: all writes of earlier leaders lie before it. */
+  /** A store revision at which this candidate was the leader. All writes of earlier leaders precede it. */
   readonly electedRevision: number;
   /** Resolves with the reason when the leadership is lost; never rejects. */
   readonly lost: Promise<string>;
-  /** Stops renewing and lets another lead at once. Best effort; never rejects. */
+  /** Stops renewing, so that another candidate can take over at once. Best effort; never rejects. */
   release(): Promise<void>;
 }
 
 export interface Election {
   /**
-   * Resolves once this candidate leads; unreachable servers are tried again. Rejects when the signal is aborted, and with
-   * `API_UNIMPLEMENTED` when the server knows no such election.
+   * Resolves once this candidate leads, retrying while the server is unreachable. Rejects when the signal is aborted,
+   * or with `API_UNIMPLEMENTED` if the server has no election service.
    */
   win(signal: AbortSignal): Promise<Leadership>;
 }

@@ -5,7 +5,7 @@
  */
 import { type Backoff, createBackoff, messageOf, sleep } from '@flotilla/base';
 import type { Election, ElectionOptions, Leadership } from './election.ts';
-import type { ElectionService, Victory } from '../transport/election-service.ts';
+import type { ElectionService, CampaignResult } from '../transport/election-service.ts';
 import { isForbidden, isUnimplemented } from '../transport/errors.ts';
 import { type LeaseSession, openLeaseSession } from './lease-session.ts';
 
@@ -14,10 +14,10 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
   const pauses = (): Backoff => createBackoff({ initialMs: 100, maxMs: 1000 }, randomness);
 
   /**
-   * A campaign whose connection broke goes on under the same lease: the key stays, and so does the candidate's place in
+   * After a lost connection the campaign resumes with the same lease, so the candidate keeps its key and its place in
    * the queue.
    */
-  const campaign = async (session: LeaseSession, signal: AbortSignal): Promise<Victory> => {
+  const campaign = async (session: LeaseSession, signal: AbortSignal): Promise<CampaignResult> => {
     const either = AbortSignal.any([signal, session.signal]);
     const backoff = pauses();
     for (;;) {
@@ -27,7 +27,7 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
         if (either.aborted || isUnimplemented(error)) throw error;
         // A missing permission does not go away by itself, so it is worth a warning.
         const level = isForbidden(error) ? 'warn' : 'debug';
-        logger[level]('the campaign goes on after a failure', { election: name, reason: messageOf(error) });
+        logger[level]('failed to campaign; retrying', { election: name, reason: messageOf(error) });
         await sleep(clock, backoff.nextMs(), either);
       }
     }
@@ -45,7 +45,7 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
         } catch (error) {
           await session?.close();
           if (isUnimplemented(error)) throw error;
-          if (!signal.aborted) logger.warn('the campaign begins anew', { election: name, reason: messageOf(error) });
+          if (!signal.aborted) logger.warn('restarting the campaign', { election: name, reason: messageOf(error) });
           await sleep(clock, backoff.nextMs(), signal);
         }
       }
@@ -54,7 +54,7 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
 }
 
 /** The election key is attached to the lease, so revoking the lease gives up the leadership. */
-function leadershipOf({ fence, electedRevision }: Victory, session: LeaseSession): Leadership {
+function leadershipOf({ fence, electedRevision }: CampaignResult, session: LeaseSession): Leadership {
   return {
     fence,
     electedRevision,

@@ -34,7 +34,7 @@ import { plainElection } from './plain-election.ts';
 import type { Fence } from '../transport/transport.ts';
 
 export interface LeaderTerm {
-  /** Absent where the server has no fences. */
+  /** Absent if the server does not support fencing. */
   readonly fence: Fence | undefined;
   /** The store revision that caches must have reached before anything is decided from them. */
   readonly electedRevision: number;
@@ -48,7 +48,7 @@ export interface LeaderElectorOptions {
   readonly client: ApiClient;
   /** The election's name, and that of its Lease object in kube-system, e.g. `kube-scheduler`. */
   readonly name: string;
-  /** The candidate's name; differs from process to process. */
+  /** The candidate's name, unique to each process. */
   readonly identity: string;
   readonly ttlSeconds: number;
   /** The work of a term: runs until its signal is aborted. An error other than `LeaderFenced` ends the elector. */
@@ -61,7 +61,7 @@ export interface LeaderElectorOptions {
 
 export interface LeaderElector {
   readonly isLeader: boolean;
-  /** Campaigns and leads, again and again, until the signal is aborted. Rejects with the error of a term's work. */
+  /** Campaigns and leads repeatedly until the signal is aborted. Rejects if a term's work fails. */
   run(signal: AbortSignal): Promise<void>;
 }
 
@@ -93,7 +93,7 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
     signal.addEventListener('abort', stop, { once: true });
     const term = { fence, electedRevision, client: fence ? client.withFence(fence) : client, signal: over.signal };
 
-    // The work begins with a call for each of its caches. The Lease must not wait behind those.
+    // The work begins with a list for each of its informers. The Lease must not queue behind those.
     const shown = fence && endingOf(showLease(term, electionOptions));
     const work = endingOf(options.onStartedLeading(term));
     const showing = shown ?? work;
@@ -132,17 +132,18 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
   };
 }
 
-/** How a piece of a term's work ended; a lost fence is an ending like any other. */
+/** How a task of a term ended. A lost fence is a normal ending. */
 function endingOf(work: Promise<void>): Promise<Ending> {
   return work.then(
-    () => ({ reason: 'the work returned' }),
-    (failure: unknown) => (isLeaderFenced(failure) ? { reason: 'a write was fenced: another leads' } : { failure }),
+    () => ({ reason: 'the work finished' }),
+    (failure: unknown) =>
+      isLeaderFenced(failure) ? { reason: 'a write was fenced: there is a new leader' } : { failure },
   );
 }
 
 /**
- * The Lease object only informs people, and decides nothing. It is written less often than the real lease is renewed,
- * and its duration is longer to match.
+ * The Lease object is informational only. It is written less often than the real lease is renewed, and its duration is
+ * longer to match.
  */
 const shownTtls = 3;
 
@@ -159,7 +160,8 @@ async function showLease(term: LeaderTerm, options: ElectionOptions): Promise<vo
       written = await writeLease(term.client, lease, term.signal);
     } catch (error) {
       if (isLeaderFenced(error)) throw error;
-      if (!term.signal.aborted) logger.debug('the Lease was not written', { election: name, reason: messageOf(error) });
+      if (!term.signal.aborted)
+        logger.debug('failed to update the Lease', { election: name, reason: messageOf(error) });
     }
     await sleep(clock, untilSharedMoment(clock, (ttlSeconds * 1000) / 2), term.signal);
   }

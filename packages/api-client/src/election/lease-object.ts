@@ -49,7 +49,7 @@ export async function readLease(client: ApiClient, name: string, signal: AbortSi
   }
 }
 
-/** Creates or updates; an update only over the version that was read. */
+/** Creates the Lease, or updates it with the resourceVersion that was read. */
 export function writeLease(client: ApiClient, lease: Lease, signal: AbortSignal): Promise<Lease> {
   const resource = client.resource(leases);
   const exists = lease.metadata.resourceVersion !== undefined;

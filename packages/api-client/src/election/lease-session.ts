@@ -1,8 +1,8 @@
 /**
- * A lease of `flotilla.v1`, kept alive in the background over whatever connection there is.
+ * A `flotilla.v1` lease, kept alive in the background across reconnects.
  *
- * The holder's view is the cautious one: the lease counts as lost when a whole TTL has passed since the last keep-alive that
- * was answered was *sent*. A lost connection alone loses nothing.
+ * The holder is conservative: the lease counts as lost one TTL after the last acknowledged keep-alive was *sent*. A
+ * lost connection alone does not lose it.
  */
 import { type Clock, type Logger, messageOf, sleep, timeoutSignal, untilSharedMoment } from '@flotilla/base';
 import type { ElectionService } from '../transport/election-service.ts';
@@ -23,14 +23,14 @@ export interface LeaseSessionOptions {
   readonly ttlSeconds: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The signal of the grant alone. */
+  /** Aborts only the grant. */
   readonly signal: AbortSignal;
 }
 
-/** How long to wait before a broken keep-alive stream is opened again, milliseconds. */
+/** Delay before a broken keep-alive stream is reopened, in milliseconds. */
 const reopenMs = 200;
-/** The time limit for revoking the lease, in milliseconds. */
-export const farewellMs = 1000;
+/** Timeout for revoking the lease, in milliseconds. */
+export const revokeTimeoutMs = 1000;
 
 export async function openLeaseSession(options: LeaseSessionOptions): Promise<LeaseSession> {
   const { elections, clock, logger } = options;
@@ -45,7 +45,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     stop.abort();
   };
   const expireAt = (atMs: number) =>
-    clock.after(Math.max(0, atMs - clock.monotonicMs()), () => lose('no keep-alive was answered for a whole TTL'));
+    clock.after(Math.max(0, atMs - clock.monotonicMs()), () => lose('no keep-alive response within the TTL'));
   let expiry = expireAt(grantedMs + ttlMs);
 
   const keepAliveOnce = async (): Promise<void> => {
@@ -78,17 +78,17 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       expiry.cancel();
       await running;
       // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
-      await farewell(elections.revoke(lease, { signal: timeoutSignal(farewellMs) }), logger);
+      await farewell(elections.revoke(lease, { signal: timeoutSignal(revokeTimeoutMs) }), logger);
     },
   };
 }
 
-/** Waits for a call whose failure costs nothing but time: the lease then expires by itself. */
+/** Awaits a best-effort call. If it fails, the lease expires by itself. */
 export async function farewell(call: Promise<void>, logger: Logger): Promise<void> {
   try {
     await call;
   } catch (error) {
-    logger.debug('the lease was left to expire', { reason: messageOf(error) });
+    logger.debug('failed to revoke the lease; it will expire', { reason: messageOf(error) });
   }
 }
 

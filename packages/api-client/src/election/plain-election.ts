@@ -10,7 +10,7 @@ import type { Election, ElectionOptions, Leadership } from './election.ts';
 import { isAlreadyExists, isConflict } from '../transport/errors.ts';
 import { revisionOf } from '../client/keys.ts';
 import { heldLease, readLease, releasedLease, writeLease } from './lease-object.ts';
-import { farewell, farewellMs } from './lease-session.ts';
+import { farewell, revokeTimeoutMs } from './lease-session.ts';
 
 export function plainElection(options: ElectionOptions): Election {
   const { client, name, identity, ttlSeconds, clock, randomness, logger } = options;
@@ -25,7 +25,7 @@ export function plainElection(options: ElectionOptions): Election {
     if (holderIdentity === '' || holderIdentity === identity) return false;
     return clock.monotonicMs() < (observed?.atMs ?? 0) + leaseDurationSeconds * 1000;
   };
-  /** The Lease as this candidate now holds it, or undefined while another does. */
+  /** Returns the acquired or renewed Lease, or undefined while another candidate holds it. */
   const acquire = async (signal: AbortSignal): Promise<Lease | undefined> => {
     const lease = await readLease(client, name, signal);
     if (lease && heldByAnother(lease)) return undefined;
@@ -45,12 +45,13 @@ export function plainElection(options: ElectionOptions): Election {
       const startedMs = clock.monotonicMs();
       const remainingMs = Math.max(1, renewedMs + renewDeadlineMs - startedMs);
       try {
-        if (!(await acquire(AbortSignal.any([signal, timeoutSignal(remainingMs)])))) return 'another holds the Lease';
+        if (!(await acquire(AbortSignal.any([signal, timeoutSignal(remainingMs)]))))
+          return 'another candidate holds the Lease';
         renewedMs = startedMs;
       } catch (error) {
-        logger.debug('the Lease was not renewed', { election: name, reason: messageOf(error) });
+        logger.debug('failed to renew the Lease', { election: name, reason: messageOf(error) });
       }
-      if (clock.monotonicMs() - renewedMs >= renewDeadlineMs) return 'the Lease was not renewed in time';
+      if (clock.monotonicMs() - renewedMs >= renewDeadlineMs) return 'failed to renew the Lease before the deadline';
     }
     return 'released';
   };
@@ -65,7 +66,7 @@ export function plainElection(options: ElectionOptions): Election {
       async release() {
         stop.abort();
         await lost;
-        await farewell(release(timeoutSignal(farewellMs)), logger);
+        await farewell(release(timeoutSignal(revokeTimeoutMs)), logger);
       },
     };
   };
@@ -77,14 +78,15 @@ export function plainElection(options: ElectionOptions): Election {
 
   return {
     async win(signal) {
-      logger.warn('this API server has no fences: leading by a plain Lease', { election: name });
+      logger.warn('the API server does not support fencing; using a plain Lease', { election: name });
       for (;;) {
         signal.throwIfAborted();
         try {
           const lease = await acquire(signal);
           if (lease) return leadershipOf(lease);
         } catch (error) {
-          if (!signal.aborted) logger.debug('the Lease was not acquired', { election: name, reason: messageOf(error) });
+          if (!signal.aborted)
+            logger.debug('failed to acquire the Lease', { election: name, reason: messageOf(error) });
         }
         await sleep(clock, retryMs * (1 + 0.2 * randomness.next()), signal);
       }

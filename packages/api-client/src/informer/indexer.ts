@@ -1,14 +1,14 @@
 /**
- * The cache of an informer: objects by key, and keys by whatever the indexers compute. Single-threaded, no copies: what it gives
- * out is shared and never changed.
+ * An informer's cache: objects by key, and secondary indexes. The objects that it returns are shared and must not be
+ * mutated.
  *
- * Invariant: an object stands under exactly the index values that its indexers give for the version in `objects`.
+ * Invariant: an object is indexed under exactly the values that its indexers return for the version in `objects`.
  */
 import type { KubeObject } from '@flotilla/api';
 import { assert } from '@flotilla/base';
 import { keyOf } from '../client/keys.ts';
 
-/** Index name → the values under which an object is found. */
+/** Index name → the function that computes an object's index values. */
 export type Indexers<T extends KubeObject> = Readonly<Record<string, (object: T) => readonly string[]>>;
 
 /** The index that every informer has. */
@@ -18,7 +18,7 @@ export interface ReadonlyIndexer<T extends KubeObject> {
   readonly size: number;
   get(key: string): T | undefined;
   list(): readonly T[];
-  /** The objects that stand under `value` in that index. */
+  /** The objects with `value` in that index. */
   byIndex(index: string, value: string): readonly T[];
 }
 

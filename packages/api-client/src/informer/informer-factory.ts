@@ -8,9 +8,9 @@ import { type Informer, type InformerOptions, createInformer } from './informer.
 type OwnOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform'>;
 
 export interface InformerFactory {
-  /** The informer of that kind, made at the first call, with the options of that call. */
+  /** The shared informer of a kind. The first call creates it, with that call's options. */
   informer<T extends KubeObject>(type: ResourceType<T>, options?: OwnOptions<T>): Informer<T>;
-  /** Starts all informers made so far; those already started go on. */
+  /** Starts the informers that are not running yet. */
   start(group: TaskGroup): void;
   waitForSync(signal: AbortSignal): Promise<void>;
   /** A new leader waits for this before it acts: every cache shows the store as of `revision` or later. */

@@ -1,18 +1,15 @@
 /**
- * An informer: a local cache of a collection, kept by a reflector, with handlers that are told of each change after the
- * cache shows it.
+ * An informer: a local cache of a collection, filled by a reflector, with handlers that are notified after each change.
  *
- * An informer promises:
- * - The states of one object that the cache shows are a subsequence of the states that it had, in order; the last one
- *   always arrives in the end.
- * - Handlers run synchronously, in the order of the changes. A handler added later first gets `added` for all that is
- *   there.
- * - A deletion that was not seen happening (found by a relist) is told with `finalStateUnknown`: the object is then the
- *   last state that was known. A name that came back with another uid is a deletion and an addition.
+ * Guarantees:
+ * - The cached states of an object are a subsequence of its actual states, and the latest one eventually arrives.
+ * - Handlers run synchronously, in order. A handler that is added later first gets `added` for every cached object.
+ * - A deletion that is found by a relist is reported with `finalStateUnknown` and the last known state. A name that
+ *   reappears with another uid is a deletion followed by an addition.
  *
- * An informer does not promise an order across kinds, or that every intermediate state is seen.
+ * There is no ordering across kinds, and intermediate states may be skipped.
  *
- * A handler must not throw and must not change an object; it puts a key on a queue and returns.
+ * A handler must not throw or mutate an object. It should enqueue a key and return.
  */
 import type { KubeObject } from '@flotilla/api';
 import {
@@ -33,7 +30,7 @@ import type { ObjectList, Selectors, WatchEvent } from '../transport/transport.t
 export interface ChangeHandlers<T extends KubeObject> {
   added?(object: T): void;
   updated?(old: T, object: T): void;
-  /** `finalStateUnknown`: the deletion was noticed late, and the object is older than its end. */
+  /** With `finalStateUnknown`, the deletion was found by a relist and the object may be stale. */
   deleted?(object: T, options: { readonly finalStateUnknown: boolean }): void;
   /**
    * Called after the collection was listed again and the differences were reported. An object that was created and
@@ -44,10 +41,7 @@ export interface ChangeHandlers<T extends KubeObject> {
 
 export interface InformerOptions<T extends KubeObject> extends Selectors, InNamespace {
   readonly indexers?: Indexers<T> | undefined;
-  /**
-   * Reduces an object before it is cached, for readers that need a small part of many objects. Name, uid and version
-   * must stay.
-   */
+  /** Trims an object before it is cached, to save memory. It must keep the name, uid and resourceVersion. */
   readonly transform?: ((object: T) => T) | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
@@ -58,7 +52,7 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
   readonly type: ResourceType<T>;
   /** Adds indexes, at any time. An existing index of the same name is kept. */
   addIndexers(indexers: Indexers<T>): void;
-  /** Begins to list and watch, as a task of the group. Once only. */
+  /** Starts to list and watch, as a task of the group. Call it only once. */
   start(group: TaskGroup): void;
   /** Whether the first list has been delivered. */
   hasSynced(): boolean;
@@ -73,8 +67,8 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
 }
 
 /**
- * A transform for readers that do not ask who has set which field. `managedFields` are about half of an object. An update that
- * comes without them keeps those of the server.
+ * A transform that strips `managedFields`, which are about half of an object. An update without them keeps the
+ * server's.
  */
 export function withoutManagedFields<T extends KubeObject>(object: T): T {
   const { managedFields: _, ...metadata } = object.metadata;
@@ -163,7 +157,7 @@ export function createInformer<T extends KubeObject>(
       };
       const abort = (): void => {
         leave();
-        reject(new Error(`waiting for the cache of ${type.plural} was given up`, { cause: signal.reason }));
+        reject(new Error(`aborted while waiting for the ${type.plural} cache to sync`, { cause: signal.reason }));
       };
       const check = (): void => {
         if (!condition()) return;

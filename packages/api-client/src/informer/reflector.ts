@@ -1,13 +1,13 @@
 /**
- * Keeps a sink equal to a collection: list, then watch from the list's version, resuming where a watch ended.
+ * The reflector: keeps a sink equal to a collection by list and watch.
  *
- * - A list is always linearizable (no resourceVersion): a new leader, or a client that changed its server, never steps back.
- * - A watch that ended or broke is resumed after the last version seen, so no change is missed; bookmarks keep that version
- *   fresh while the collection is idle. When the server no longer has it (410) or does not have it yet, the collection is
- *   listed again.
- * - Failures back off from 0.8 to 30 s; a watch that ends in under a second without a change counts as a failure.
- * - `catchUp` learns a fresh version of an idle collection. It begins a new watch, which Flotilla's gRPC answers with a bookmark at once.
- *   Only where none comes, or one that is too old, is the collection listed again.
+ * - Lists are linearizable (no resourceVersion), so the cache of a new leader, or after a failover, never goes back in
+ *   time.
+ * - A watch that ends or breaks is resumed from the last resourceVersion seen; bookmarks keep that current while the
+ *   collection is idle. If the server reports the version as expired (410) or too large, the reflector relists.
+ * - Failures back off from 0.8 to 30 s. A watch that ends within a second without an event counts as a failure.
+ * - `catchUp` advances the version of an idle collection by starting a new watch, to which Flotilla's gRPC API sends a
+ *   bookmark at once. It relists only if that bookmark is missing or too old.
  */
 import { setMaxListeners } from 'node:events';
 import type { KubeObject } from '@flotilla/api';
@@ -48,7 +48,7 @@ export interface Reflector {
   catchUp(revision: number): void;
 }
 
-/** A watch that lives this long has worked, even if nothing happened. */
+/** A watch that lasts this long counts as a success, even without events. */
 const shortWatchMs = 1000;
 /** The time in which a new watch has to catch up. */
 const catchUpMs = 1000;
@@ -73,7 +73,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     interruption.abort();
   };
 
-  /** Marks what the sink and the transform throw: that is a bug of ours and must not look like a lost connection. */
+  /** Marks errors of the sink and the transform as bugs, so that they are not mistaken for a lost connection. */
   const guarded = <R>(work: () => R): R => {
     try {
       return work();
@@ -98,8 +98,8 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     const startedMs = clock.monotonicMs();
     const limits = { allowWatchBookmarks: true, timeoutSeconds: 300 + Math.floor(300 * randomness.next()) };
     let worked = false;
-    let failure: unknown = new Error('the watch ended at once');
-    const patience = wanted === 0 ? undefined : clock.after(catchUpMs, relistIfBehind);
+    let failure: unknown = new Error('very short watch');
+    const retry = wanted === 0 ? undefined : clock.after(catchUpMs, relistIfBehind);
     try {
       for await (const event of resource.watch({ ...scope, ...limits, resourceVersion: version, signal })) {
         if (signal.aborted) return;
@@ -112,12 +112,12 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
       if (isSinkFailure(error) || isVersionLost(error)) throw error;
       failure = error;
     } finally {
-      patience?.cancel();
+      retry?.cancel();
     }
     if (!worked && clock.monotonicMs() - startedMs < shortWatchMs) throw failure;
     backoff.reset();
     if (!signal.aborted)
-      logger.debug('the watch is resumed', { resource: resource.type.plural, reason: messageOf(failure) });
+      logger.debug('resuming the watch', { resource: resource.type.plural, reason: messageOf(failure) });
   };
 
   const isSinkFailure = (error: unknown): boolean => error instanceof Error && sinkFailures.has(error);
@@ -153,7 +153,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
   };
 }
 
-/** The server no longer has the version, or does not have it yet. */
+/** The resourceVersion is expired or too large. */
 function isVersionLost(error: unknown): boolean {
   return isExpired(error) || isResourceVersionTooLarge(error);
 }

@@ -89,7 +89,7 @@ export function createMemoryElections({ clock, tick, revision }: MemoryElections
       const key = `/flotilla/elections/${name}/${lease.toString(16)}`;
       let own = line.find((one) => one.key === key);
       if (!own) {
-        assert(leases.has(lease), 'a candidate campaigns under a lease that lives');
+        assert(leases.has(lease), 'a candidate has a live lease');
         own = { name, identity, lease, key, createRevision: tick() };
         line.push(own);
       }

@@ -7,7 +7,7 @@ import {
   type Kind,
   type KubeObject,
   type ServedPart,
-  type Surroundings,
+  type WriteDependencies,
   type Target,
   type WriteRequest,
   checkPreconditions,
@@ -28,7 +28,7 @@ export interface MemoryRegistry {
   delete(target: Target, options: DeleteOptions): KubeObject | undefined;
 }
 
-export function memoryRegistry(history: History, surroundings: Surroundings): MemoryRegistry {
+export function memoryRegistry(history: History, dependencies: WriteDependencies): MemoryRegistry {
   const stored = ({ kind, namespace, name }: Target): KubeObject | undefined =>
     history.get(collectionOf(kind), storageKey(namespace, name));
   const present = (target: Target): KubeObject => {
@@ -42,7 +42,7 @@ export function memoryRegistry(history: History, surroundings: Surroundings): Me
 
     write(request) {
       const { target } = request;
-      const write = objectWrite(request, surroundings);
+      const write = objectWrite(request, dependencies);
       const isCreation = request.operation === 'create' && request.subresource === '';
       const old = isCreation ? undefined : stored(target);
       const { type, object } = write.settle(old, write.propose(old));
@@ -60,7 +60,7 @@ export function memoryRegistry(history: History, surroundings: Surroundings): Me
     delete(target, options) {
       const old = present(target);
       checkPreconditions(options.preconditions ?? {}, old, target);
-      const { type, object } = deletion(target.kind.resource, old, options, surroundings.clock.wallMs());
+      const { type, object } = deletion(target.kind.resource, old, options, dependencies.clock.wallMs());
       const key = storageKey(target.namespace, target.name);
       if (type === 'keep' || (type === 'put' && deepEqual(object, old))) return target.kind.fromStored(object);
       const left = history.put(collectionOf(target.kind), key, type === 'delete' ? undefined : object);

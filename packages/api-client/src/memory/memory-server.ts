@@ -46,11 +46,13 @@ export interface MemoryCall {
 export interface MemoryServer {
   readonly history: History;
   readonly elections: MemoryElections;
-  /** Runs before each call: may wait, and may throw what the call shall fail with. */
+  /** Runs before each call. It may wait, or throw to fail the call. */
   intercept: (call: MemoryCall) => Promise<void> | void;
-  /** Runs after each write, before the answer. If it throws, the caller gets that error although the write happened. */
+  /**
+   * Runs between each write and its response. If it throws, the caller gets that error although the write succeeded.
+   */
   interceptAnswer: (call: MemoryCall) => Promise<void> | void;
-  /** A client of its own; without `elections` it is like REST. */
+  /** A new client. Without `elections` it behaves like the REST transport. */
   client(options?: { readonly elections?: boolean }): ApiClient;
 }
 
@@ -81,9 +83,9 @@ export function createMemoryServer(options: MemoryServerOptions = {}): MemorySer
   return server;
 }
 
-function transportTo(server: MemoryServer, surroundings: Required<MemoryServerOptions>): Transport {
+function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOptions>): Transport {
   const { history, elections } = server;
-  const registry = memoryRegistry(history, surroundings);
+  const registry = memoryRegistry(history, dependencies);
   let isClosed = false;
   const begin = async (verb: MemoryVerb, ref: ResourceRef, body?: unknown): Promise<Target> => {
     if (isClosed) throw new OperatingError(apiUnreachable, 'the client is closed');

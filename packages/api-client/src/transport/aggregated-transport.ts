@@ -1,6 +1,6 @@
 /**
- * Servers behind the API server (`custom.metrics.k8s.io`, …) speak REST alone, and `flotilla.v1` does not know their resources. A call about
- * such a resource is made again over REST; the connection for that is opened when it is first needed.
+ * Aggregated APIs (`custom.metrics.k8s.io`, …) are served only over REST. A gRPC call for an unknown resource is
+ * therefore retried over a REST connection, which is opened lazily.
  */
 import { ApiError } from '@flotilla/api';
 import { isNotFound } from './errors.ts';

@@ -1,12 +1,12 @@
 /**
- * Batches creations: those that arrive while earlier ones are in flight wait, and are sent in one call. A busy server
- * thus gets fewer, larger calls. Each creation has its own outcome, as if it had been sent alone.
+ * Batches creates: those that arrive while earlier ones are in flight wait, and are sent in one call. A busy server
+ * thus gets fewer, larger calls. Each create has its own result, as if it had been sent alone.
  */
 import { atTurnEnd } from '@flotilla/base';
 import type { Creation, Transport, WriteOptions } from './transport.ts';
 
 const creationsMax = 100;
-/** While the server works on one call, the next one is on its way. */
+/** While the server works on one call, the next one is in transit. */
 const callsMax = 2;
 
 interface Waiting {
@@ -15,8 +15,8 @@ interface Waiting {
   readonly settle: (outcome: PromiseSettledResult<unknown>) => void;
 }
 
-/** If the transport cannot send several creations in one call, it is returned unchanged. */
-export function withGatheredCreations(transport: Transport): Transport {
+/** Returns the transport unchanged if it does not support batches. */
+export function withBatchedCreates(transport: Transport): Transport {
   const { createMany } = transport;
   if (!createMany) return transport;
   let waiting: Waiting[] = [];
@@ -65,7 +65,7 @@ export function withGatheredCreations(transport: Transport): Transport {
   };
 }
 
-/** How many waiting creations can share the next call. They need the same signal and the same resource. */
+/** How many waiting creates can share the next call. They need the same signal and the same resource. */
 function togetherAtFront(waiting: readonly Waiting[]): number {
   const [first] = waiting;
   const isOther = ({ signal, creation: { ref } }: Waiting): boolean =>

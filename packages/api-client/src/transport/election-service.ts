@@ -16,11 +16,11 @@ import {
 import { assert } from '@flotilla/base';
 import type { CallOptions, Fence } from './transport.ts';
 
-/** A campaign that was won. */
-export interface Victory {
+/** The result of a won campaign. */
+export interface CampaignResult {
   /** The leader's key and its create revision, which is when the candidate entered the election. */
   readonly fence: Fence;
-  /** The store revision at which the candidate was seen to lead: all writes of earlier leaders lie before it. */
+  /** The store revision at which the candidate was seen to lead. All writes of earlier leaders precede it. */
   readonly electedRevision: number;
 }
 
@@ -31,7 +31,7 @@ export interface ElectionService {
   /** Sends one keep-alive for each request that arrives; yields the remaining TTL in seconds, 0 when the lease is gone. */
   keepAlive(lease: bigint, ticks: AsyncIterable<void>, options: CallOptions): AsyncIterable<number>;
   /** Resolves once this candidate leads. With the same lease it may be repeated after a lost connection. */
-  campaign(candidate: Candidate, options: CallOptions): Promise<Victory>;
+  campaign(candidate: Candidate, options: CallOptions): Promise<CampaignResult>;
 }
 
 export interface Candidate {
@@ -41,9 +41,9 @@ export interface Candidate {
   readonly lease: bigint;
 }
 
-/** How the transport calls: with its credentials and limits, and with its errors told apart. */
+/** Makes calls with the transport's credentials and timeout, and maps their errors. */
 export interface GrpcCalls {
-  /** @param timed whether the transport's own time limit holds; a campaign may wait for as long as another leads. */
+  /** @param timed whether the transport's timeout applies. A campaign waits for as long as another candidate leads. */
   unary<T>(options: CallOptions, timed: boolean, send: (rpc: RpcOptions) => Promise<T>): Promise<T>;
   stream<T>(options: CallOptions, open: (rpc: RpcOptions) => AsyncIterable<T>): AsyncIterable<T>;
 }

@@ -1,6 +1,6 @@
 /**
- * The errors of a call: `ApiError` (from @flotilla/api) when the server refused, `OperatingError` with the codes below when
- * there was no answer. The predicates are what callers match on.
+ * The errors of a call: `ApiError` (from @flotilla/api) if the server rejected it, or `OperatingError` with the codes
+ * below if there was no response. Callers match them with these predicates.
  */
 import { ApiError, isReason } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
@@ -9,22 +9,22 @@ import { apiUnreachable } from './unreachable.ts';
 export { ApiError };
 export { apiUnreachable, isAborted, unreachable } from './unreachable.ts';
 
-/** The server, or the protocol in use, has no such call. */
+/** The server or the protocol does not support the call. */
 export const apiUnimplemented = 'API_UNIMPLEMENTED';
 
 export const isNotFound = (error: unknown): error is ApiError => isReason(error, 'NotFound');
-/** The resourceVersion moved: read again and decide anew. Not a lost fence. */
+/** The resourceVersion changed: read again and retry. Does not include a lost fence. */
 export const isConflict = (error: unknown): error is ApiError => isReason(error, 'Conflict');
 export const isAlreadyExists = (error: unknown): error is ApiError => isReason(error, 'AlreadyExists');
 export const isInvalid = (error: unknown): error is ApiError => isReason(error, 'Invalid');
 export const isForbidden = (error: unknown): error is ApiError => isReason(error, 'Forbidden');
-/** The version asked for is compacted: list again. */
+/** The requested resourceVersion is compacted: relist. */
 export const isExpired = (error: unknown): error is ApiError => isReason(error, 'Expired') || isReason(error, 'Gone');
 /** Another process leads: the term is over, and the write must never be retried. */
 export const isLeaderFenced = (error: unknown): error is ApiError => isReason(error, 'LeaderFenced');
 export const isTooManyRequests = (error: unknown): error is ApiError => isReason(error, 'TooManyRequests');
 
-/** The version asked for lies in the future of the server that was asked. */
+/** The requested resourceVersion is ahead of the server. */
 export function isResourceVersionTooLarge(error: unknown): error is ApiError {
   if (!(error instanceof ApiError)) return false;
   const causes = error.status.details?.causes ?? [];

@@ -24,11 +24,11 @@ export interface GrpcTransportOptions {
   readonly engine: GrpcEngine;
   readonly tls?: ChannelTls | undefined;
   readonly token?: string | undefined;
-  /** How long a unary call may take, milliseconds. */
+  /** Timeout of unary calls, in milliseconds. */
   readonly timeoutMs: number;
 }
 
-/** The trailer in which a refused call carries its Status, as JSON. */
+/** The trailer that carries the Status of a rejected call, as JSON. */
 const statusTrailer = 'flotilla-status-bin';
 
 type WireEvent = flotilla.v1.IWatchEvent;
@@ -121,7 +121,8 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
         ...writeFields(fields),
       }));
       const { outcomes } = await calls.unary(options, true, (rpc) => resources.CreateMany({ requests }, rpc));
-      if (outcomes.length !== creations.length) throw badResponse(`${outcomes.length} outcomes of ${creations.length}`);
+      if (outcomes.length !== creations.length)
+        throw badResponse(`${outcomes.length} results for ${creations.length} creates`);
       return outcomes.map(settledOf);
     },
     update: (ref, body, options) => {
@@ -188,7 +189,7 @@ function eventOf({ type, object }: WireEvent): WatchEvent<KubeObject> {
     case 'ERROR':
       throw apiErrorOf(500, parseJson(bytes));
     default:
-      throw badResponse(`a watch event of type ${JSON.stringify(type)}`);
+      throw badResponse(`unknown watch event type ${JSON.stringify(type)}`);
   }
 }
 
@@ -198,9 +199,13 @@ function errorOf(target: string, error: unknown): Error {
   if (status !== undefined) return apiErrorOf(500, parseJson(status), error);
   switch (error.status) {
     case StatusCode.UNIMPLEMENTED:
-      return new OperatingError(apiUnimplemented, `the API server ${target} has no such call: ${error.message}`, {
-        cause: error,
-      });
+      return new OperatingError(
+        apiUnimplemented,
+        `the API server ${target} does not implement the call: ${error.message}`,
+        {
+          cause: error,
+        },
+      );
     case StatusCode.UNAUTHENTICATED:
       return apiErrorOf(401, error.message, error);
     case StatusCode.PERMISSION_DENIED:

@@ -1,4 +1,4 @@
-/** Parses the API server's responses. Anything that is not an object is refused here, in one place. */
+/** Parses the API server's responses, and rejects those that are not objects. */
 import { ApiError, type KubeObject, type Status, statusCodes } from '@flotilla/api';
 import { OperatingError, isRecord } from '@flotilla/base';
 
@@ -10,11 +10,11 @@ export function parseJson(bytes: Uint8Array | string): unknown {
     const value: unknown = JSON.parse(typeof bytes === 'string' ? bytes : decoder.decode(bytes));
     return value;
   } catch (cause) {
-    throw badResponse('its body is not JSON', cause);
+    throw badResponse('the body is not JSON', cause);
   }
 }
 
-/** @throws OperatingError code `API_BAD_RESPONSE` when the value is no object with metadata. */
+/** @throws OperatingError code `API_BAD_RESPONSE` unless the value is an object with metadata. */
 export function asObject(value: unknown): KubeObject {
   if (!isRecord(value) || !isRecord(value['metadata'])) throw badResponse('an object without metadata');
   return value as unknown as KubeObject;
@@ -31,16 +31,16 @@ export function asStatus(value: unknown): Status | undefined {
   return isRecord(value) && value['kind'] === 'Status' ? (value as unknown as Status) : undefined;
 }
 
-/** The error of an answer with HTTP code `code` whose body is a Status, or anything else. */
+/** The error for a response with this HTTP status code, whether or not its body is a Status. */
 export function apiErrorOf(code: number, body: unknown, cause?: unknown): ApiError {
   const status = asStatus(body);
   if (status) return new ApiError(status, { cause });
   const [reason] = Object.entries(statusCodes).find(([, known]) => known === code) ?? ['InternalError'];
-  const message = typeof body === 'string' && body !== '' ? body : `the server answered with status ${code}`;
+  const message = typeof body === 'string' && body !== '' ? body : `the server responded with status ${code}`;
   const failure = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, reason, code };
   return new ApiError(failure, { cause });
 }
 
 export function badResponse(what: string, cause?: unknown): OperatingError {
-  return new OperatingError('API_BAD_RESPONSE', `the API server sent what no API server sends: ${what}`, { cause });
+  return new OperatingError('API_BAD_RESPONSE', `invalid response from the API server: ${what}`, { cause });
 }

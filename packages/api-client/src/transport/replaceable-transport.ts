@@ -1,10 +1,8 @@
 /**
- * A transport whose connection can be replaced while it is in use, as when a client gets a new certificate: a
- * connection keeps the certificate with which it was opened.
+ * A transport whose connection can be replaced while in use, to rotate the client certificate.
  *
- * Calls that come later take the new connection. The old one is closed when its last call is answered; its watches
- * break, and their callers resume them on the new one, as after any lost connection. It has no elections: a term ends
- * with its connection.
+ * Later calls use the new connection. The old one is closed after its last response; its watches break, and their
+ * callers resume them as after any lost connection. It does not support elections: a term ends with its connection.
  */
 import type { Transport } from './transport.ts';
 
@@ -14,7 +12,7 @@ export interface ReplaceableTransport extends Transport {
 
 interface Connection {
   readonly transport: Transport;
-  /** Calls that wait for their answer, watches not counted. */
+  /** Calls in flight, excluding watches. */
   calls: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * HTTP/1.1 over kept connections to one API server: a request, its answer's head, and the body as a stream. A GET that met a
- * kept connection just as the server closed it is sent once more; nothing else is.
+ * HTTP/1.1 with keep-alive to one API server. A GET is retried once if the server closed its reused connection; nothing
+ * else is retried.
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
@@ -113,7 +113,7 @@ export async function* readLines(server: string, response: http.IncomingMessage)
       for (const line of lines) if (line.trim() !== '') yield line;
     }
   } catch (error) {
-    throw unreachable(server, `the stream broke off: ${messageOf(error)}`);
+    throw unreachable(server, `the stream was interrupted: ${messageOf(error)}`);
   } finally {
     response.destroy();
   }

@@ -1,7 +1,7 @@
 /**
- * The transport over Kubernetes' REST interface: it speaks to our API server and to a real kube-apiserver alike. REST has no
- * elections: over it a leader holds a plain Lease object (see plain-election.ts). A fence that was won elsewhere travels in
- * headers of our own.
+ * The transport over Kubernetes' REST API, for our API server and a real kube-apiserver alike. REST has no elections,
+ * so a leader holds a plain Lease object (see plain-election.ts). A fence that was acquired over gRPC is sent in custom
+ * headers.
  */
 import type { DeleteOptions, KubeObject } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
@@ -18,7 +18,7 @@ import { restPath, restQuery } from './rest-path.ts';
 import type { ObjectList, ResourceRef, Transport, WatchEvent, WriteOptions } from './transport.ts';
 
 export interface RestTransportOptions extends RestConnectionOptions {
-  /** How long a call other than a watch may take, milliseconds. */
+  /** Timeout of calls other than watches, in milliseconds. */
   readonly timeoutMs: number;
 }
 
@@ -27,7 +27,7 @@ export function restTransport(options: RestTransportOptions): Transport {
   const { server } = connection;
   const scope = createCallScope();
 
-  /** Sends one request and gives its JSON answer. */
+  /** Sends one request and returns its JSON response. */
   const call = async (request: RestRequest): Promise<unknown> => {
     const open = scope.enter({ signal: request.signal, timeoutMs: options.timeoutMs });
     try {
@@ -107,7 +107,7 @@ function writeQuery({ fieldManager, fieldValidation, dryRun }: WriteOptions): Re
   return { fieldManager, fieldValidation, dryRun: dryRun === true ? 'All' : undefined };
 }
 
-/** Flotilla's own headers; a foreign server ignores them, and there no term has a fence. */
+/** Flotilla's own headers. Other servers ignore them, and terms there have no fence. */
 function fenceHeaders({ fence }: WriteOptions): Record<string, string> {
   if (!fence) return {};
   const key = Buffer.from(fence.key).toString('base64');
@@ -118,9 +118,9 @@ function jsonOrText(text: string): unknown {
   return text.trimStart().startsWith('{') ? parseJson(text) : text;
 }
 
-/** Items of a list carry no type of their own in Kubernetes' JSON: it follows from the list's. */
+/** List items have no `apiVersion` or `kind` in Kubernetes' JSON; they are derived from the list's. */
 function listOf(value: unknown): ObjectList {
-  if (!isRecord(value)) throw badResponse('a list that is no object');
+  if (!isRecord(value)) throw badResponse('the list is not an object');
   const { apiVersion, kind, metadata, items } = value;
   const meta = isRecord(metadata) ? metadata : {};
   const type = { apiVersion, kind: typeof kind === 'string' ? kind.replace(/List$/, '') : kind };
@@ -137,7 +137,7 @@ function textOf(value: unknown): string {
 }
 
 function eventOf(value: unknown): WatchEvent {
-  if (!isRecord(value)) throw badResponse('a watch event that is no object');
+  if (!isRecord(value)) throw badResponse('the watch event is not an object');
   const { type, object } = value;
   switch (type) {
     case 'ADDED':
@@ -148,6 +148,6 @@ function eventOf(value: unknown): WatchEvent {
     case 'ERROR':
       throw apiErrorOf(500, object);
     default:
-      throw badResponse(`a watch event of type ${JSON.stringify(type)}`);
+      throw badResponse(`unknown watch event type ${JSON.stringify(type)}`);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Retries calls that the server refused as too many. Such a call was never started, so any call may be repeated. Like
- * client-go, it waits as long as the server asks, and gives up after some tries.
+ * Retries calls that were throttled (429). The server never started such a call, so any call is safe to repeat. Like
+ * client-go, it honors Retry-After and limits the attempts.
  */
 import { ApiError } from '@flotilla/api';
 import { type Clock, type Randomness, sleep } from '@flotilla/base';
@@ -9,18 +9,18 @@ import type { CallOptions, Transport } from './transport.ts';
 
 const triesMax = 10;
 
-export function patientTransport(
+export function retryingTransport(
   transport: Transport,
   { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
 ): Transport {
-  const patiently = async <T>({ signal }: CallOptions, call: () => Promise<T>): Promise<T> => {
+  const withRetries = async <T>({ signal }: CallOptions, call: () => Promise<T>): Promise<T> => {
     for (let tries = 1; ; tries++) {
       try {
         return await call();
       } catch (error) {
         const seconds = waitOf(error);
         if (seconds === 0 || tries === triesMax || isAborted(signal)) throw error;
-        // Add jitter, so that calls that were refused together are not retried together.
+        // Jitter keeps calls that were throttled together from being retried together.
         await sleep(clock, seconds * 1_000 * (1 + randomness.next() / 2), signal);
         if (isAborted(signal)) throw error;
       }
@@ -29,15 +29,15 @@ export function patientTransport(
   const { createMany } = transport;
   return {
     ...transport,
-    get: (ref, options) => patiently(options, () => transport.get(ref, options)),
-    list: (ref, options) => patiently(options, () => transport.list(ref, options)),
-    create: (ref, object, options) => patiently(options, () => transport.create(ref, object, options)),
+    get: (ref, options) => withRetries(options, () => transport.get(ref, options)),
+    list: (ref, options) => withRetries(options, () => transport.list(ref, options)),
+    create: (ref, object, options) => withRetries(options, () => transport.create(ref, object, options)),
     ...(createMany && {
-      createMany: (creations, options) => patiently(options, () => createMany(creations, options)),
+      createMany: (creations, options) => withRetries(options, () => createMany(creations, options)),
     }),
-    update: (ref, object, options) => patiently(options, () => transport.update(ref, object, options)),
-    patch: (ref, patch, options) => patiently(options, () => transport.patch(ref, patch, options)),
-    delete: (ref, body, options) => patiently(options, () => transport.delete(ref, body, options)),
+    update: (ref, object, options) => withRetries(options, () => transport.update(ref, object, options)),
+    patch: (ref, patch, options) => withRetries(options, () => transport.patch(ref, patch, options)),
+    delete: (ref, body, options) => withRetries(options, () => transport.delete(ref, body, options)),
   };
 }
 

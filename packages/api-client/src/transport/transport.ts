@@ -1,10 +1,10 @@
 /**
- * The seam to an API server: the verbs on collections, objects and subresources, as plain JSON values. It has two
- * implementations, gRPC (`flotilla.v1`) and REST; nothing above this file knows which of them it uses.
+ * The seam to an API server: the verbs on collections, objects and subresources, with plain JSON values. It has two
+ * implementations, gRPC (`flotilla.v1`) and REST.
  *
- * Every call takes a signal. A refused call throws `ApiError` with the server's Status; a call that found no server, or
- * lost it before the answer, throws an `OperatingError` with code `API_UNREACHABLE`: then a write may or may not have
- * happened. Nothing is tried again here: only the caller knows what is safe to repeat.
+ * Every call takes a signal. A rejected call throws `ApiError` with the server's Status. A call without a response
+ * throws an `OperatingError` with code `API_UNREACHABLE`; a write may then have happened or not. Nothing is retried
+ * here: only the caller knows what is safe to repeat.
  */
 import type { DeleteOptions, GroupVersionResource, KubeObject } from '@flotilla/api';
 import type { ElectionService } from './election-service.ts';
@@ -30,7 +30,7 @@ export interface CallOptions {
 export interface GetOptions extends CallOptions {
   /** '0' accepts any cached version; absent asks for the newest. */
   readonly resourceVersion?: string | undefined;
-  /** Parameters that only some aggregated API knows, such as `metricLabelSelector`. */
+  /** Extra query parameters for aggregated APIs, such as `metricLabelSelector`. */
   readonly query?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -45,14 +45,12 @@ export interface ListOptions extends CallOptions, Selectors {
   readonly resourceVersionMatch?: 'Exact' | 'NotOlderThan' | undefined;
   readonly limit?: number | undefined;
   readonly continue?: string | undefined;
-  /**
-   * Reduces each item to what the caller keeps. Items are read one by one, so a long list is never in memory in full.
-   */
+  /** Transforms each item as it is parsed, so that a long list is never in memory in full. */
   readonly keep?: ((item: KubeObject) => KubeObject) | undefined;
 }
 
 export interface WatchOptions extends CallOptions, Selectors {
-  /** Changes after this version; absent: the current state first. */
+  /** Watch from after this version. If absent, the current state comes first. */
   readonly resourceVersion?: string | undefined;
   readonly allowWatchBookmarks?: boolean | undefined;
   readonly timeoutSeconds?: number | undefined;
@@ -65,7 +63,7 @@ export interface WriteOptions extends CallOptions {
   readonly dryRun?: boolean | undefined;
 }
 
-/** One of many creations in one call. */
+/** One create in a batch. */
 export interface Creation {
   readonly ref: ResourceRef;
   readonly object: unknown;
@@ -83,12 +81,12 @@ export interface Patch {
   readonly type: PatchType;
   /** JSON. */
   readonly body: unknown;
-  /** Server-side apply only: take over fields that others own. */
+  /** Server-side apply only: take ownership of conflicting fields. */
   readonly force?: boolean | undefined;
 }
 
 export interface ObjectList<T extends KubeObject = KubeObject> {
-  /** The version of the store that the list shows. */
+  /** The resourceVersion of the list. */
   readonly resourceVersion: string;
   /** The token of the next page, or the empty string. */
   readonly continue: string;
@@ -105,21 +103,21 @@ export interface Transport {
   readonly name: 'grpc' | 'rest';
   /** `flotilla.v1` Lease and Election; absent where the protocol has none. */
   readonly elections?: ElectionService;
-  /** All that is served: `APIGroupDiscoveryList`s, that of the core group and that of the others. */
+  /** The aggregated discovery documents of the core group and of the named groups. */
   discover(options: CallOptions): Promise<readonly unknown[]>;
   get(ref: ResourceRef, options: GetOptions): Promise<unknown>;
   list(ref: ResourceRef, options: ListOptions): Promise<ObjectList>;
-  /** Ends normally when the server's time for a watch is over; an ERROR event is thrown as `ApiError`. */
+  /** Ends normally when the watch times out on the server. An ERROR event is thrown as `ApiError`. */
   watch(ref: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent>;
   create(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
   /**
-   * Creations at one resource or subresource, in one call. Each has its own outcome, in the order given. Absent where the protocol has no
-   * such call.
+   * Batched creates on one resource or subresource. The results are in request order. Absent if the protocol has no
+   * batches.
    */
   createMany?(creations: readonly Creation[], options: CallOptions): Promise<readonly PromiseSettledResult<unknown>[]>;
   update(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
   patch(ref: ResourceRef, patch: Patch, options: WriteOptions): Promise<unknown>;
-  /** The deleted object. Most kinds answer with a Status when nothing was left. */
+  /** Returns the object, or for most kinds a Status if it was removed at once. */
   delete(ref: ResourceRef, body: DeleteOptions, options: WriteOptions): Promise<unknown>;
   /** Ends all calls and closes the connections. */
   close(): void;

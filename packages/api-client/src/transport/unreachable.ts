@@ -1,7 +1,7 @@
-/** The error of a call that got no answer. */
+/** The error for a call that got no response. */
 import { OperatingError } from '@flotilla/base';
 
-/** No server answered, or the connection was lost before the answer: a write may or may not have happened. */
+/** There was no connection, or it was lost before the response. A write may or may not have happened. */
 export const apiUnreachable = 'API_UNREACHABLE';
 
 export function unreachable(server: string, cause: unknown): OperatingError {

@@ -1,11 +1,10 @@
 /**
- * A queue of keys for reconcilers.
+ * A work queue of keys, as in client-go.
  *
- * - No duplicates: a key waits at most once, however often it is added.
- * - Exclusive: a key is never given to two workers at once; added while it is worked on, it comes again after `done`.
- * - Fair: keys come in the order in which they were added.
- * - `addAfter` keeps the earliest of several delays; `addRateLimited` delays by a back-off of its own for each key,
- *   which `forget` resets.
+ * - Deduplicated: a key waits at most once, however often it is added.
+ * - Exclusive: two workers never process the same key at once. A key that is added meanwhile is requeued after `done`.
+ * - Fair: keys are processed in the order in which they were added.
+ * - `addAfter` keeps the earliest of several delays. `addRateLimited` uses a per-key backoff, which `forget` resets.
  *
  * Invariants: a key in `waiting` is in `dirty`; a key in `dirty` and in `processing` is not in `waiting`; `idle`
  * workers exist only while `waiting` is empty.
@@ -16,16 +15,16 @@ import { createBackoff, systemClock, systemRandomness } from '@flotilla/base';
 export interface WorkQueueOptions {
   readonly clock?: Clock;
   readonly randomness?: Randomness;
-  /** Delays of a key that failed. Default: 5 ms to 1,000 s. */
+  /** The per-key retry backoff. Default: 5 ms to 1,000 s. */
   readonly backoff?: BackoffOptions;
 }
 
 export interface WorkQueue {
-  /** Keys that wait for a worker, delayed ones not counted. */
+  /** Number of waiting keys, excluding delayed ones. */
   readonly size: number;
-  /** Keys that are being worked on. */
+  /** Number of keys being processed. */
   readonly working: number;
-  /** For how long the oldest key has waited or been worked on, milliseconds; 0 when there is none. */
+  /** Age of the oldest waiting or running key, in milliseconds; 0 if there is none. */
   readonly oldestMs: number;
   add(key: string): void;
   addAfter(key: string, delayMs: number): void;
@@ -45,9 +44,12 @@ const defaultBackoff: BackoffOptions = { initialMs: 5, maxMs: 1_000_000 };
 
 export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff } = options;
-  /** Key → the monotonic time since which it waits; the oldest first. */
+  /** Key → the monotonic time when it was added; oldest first. */
   const waiting = new Map<string, number>();
-  /** Stands before the oldest key. A new iterator would step over all keys that were taken, which is quadratic in a long queue. */
+  /**
+   * Positioned before the oldest key. A new iterator would skip over all deleted entries, which is quadratic in a long
+   * queue.
+   */
   const line = waiting.keys();
   const dirty = new Set<string>();
   const processing = new Map<string, number>();

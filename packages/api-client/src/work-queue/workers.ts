@@ -1,16 +1,16 @@
 /**
  * Workers that take keys off a queue and reconcile them, at most `workers` at once.
  *
- * A reconcile that fails is tried again after the key's back-off: a conflict is normal and is not logged, anything else
- * is. If the server asks for a delay, the retry waits that long. Two failures end the workers instead: a lost fence,
- * which ends the leader's term, and an assertion, which is a bug.
+ * A failed reconcile is retried after the key's backoff, or after the delay that the server asks for. Conflicts are
+ * normal and are not logged. Two failures stop the workers instead: a lost fence, which ends the leader's term, and an
+ * assertion, which is a bug.
  */
 import { setMaxListeners } from 'node:events';
 import { AssertionFailure, type Logger, messageOf, silentLogger } from '@flotilla/base';
 import { isConflict, isLeaderFenced, isTooManyRequests } from '../transport/errors.ts';
 import type { WorkQueue } from './work-queue.ts';
 
-/** Asks to see the key again after a while, even if nothing happens. */
+/** Asks to reconcile the key again after a delay. */
 export interface Requeue {
   readonly requeueAfterMs: number;
 }

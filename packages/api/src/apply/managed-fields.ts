@@ -34,10 +34,10 @@ import { rootOf } from './shape.ts';
 
 export interface TrackedWrite {
   readonly kind: Kind;
-  /** As it is stored, in the version of the kind; undefined when the write makes it. */
+  /** The stored object, in the request's version; undefined on create. */
   readonly live: KubeObject | undefined;
   readonly writer: Writer;
-  /** Fields that this way of writing leaves as they are, such as `['status']`. */
+  /** Fields that this endpoint does not change, such as `['status']`. */
   readonly resetFields: readonly (readonly string[])[];
 }
 
@@ -93,10 +93,7 @@ function comparisons(
   };
 }
 
-/**
- * The object with its managers after an update: the writer owns the fields that it changed, and the other managers lose
- * them.
- */
+/** Updates `managedFields` after an update: ownership of the changed fields moves to the writer. */
 export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: readonly Manager[]): KubeObject {
   const { writer } = write;
   const comparisonIn = comparisons(write, object);
@@ -114,7 +111,7 @@ export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: r
   return withManagers(object, capped([...others.filter((manager) => manager !== before), after]));
 }
 
-/** The managers of an object that is written: those that the writer sends, if it does, else those that are stored. */
+/** The `managedFields` to start from: those in the request, if any, or else the stored ones. */
 export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject): readonly Manager[] {
   const { managedFields = [] } = sent.metadata;
   // A list with one empty entry is how a client clears them.
@@ -124,9 +121,9 @@ export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject):
 }
 
 export interface Configuration {
-  /** The fields that the manager wants, as it sent them. */
+  /** The applied configuration, as the manager sent it. */
   readonly fields: unknown;
-  /** Whether to take over fields that other managers have set to different values. */
+  /** Whether to take ownership of conflicting fields. */
   readonly force: boolean;
 }
 
@@ -134,8 +131,8 @@ export interface Configuration {
 const beforeFirstApply = 'before-first-apply';
 
 /**
- * The live object with an applied configuration, and its managers after it.
- * @throws ApiError Conflict, which names each manager and field.
+ * Server-side apply: merges the configuration into the live object, and updates its `managedFields`.
+ * @throws ApiError Conflict, which lists each manager and field.
  */
 export function applyConfiguration(write: TrackedWrite, { fields, force }: Configuration): KubeObject {
   const { kind, live, writer, resetFields } = write;

@@ -2,14 +2,14 @@
 import type { KubeObject, ManagedFieldsEntry } from '../object.ts';
 import { type FieldSet, fieldsV1Of, isEmptySet, setOfFieldsV1, union } from './field-set.ts';
 
-/** One entry. A manager has one for each version, subresource and way of writing that it used. */
+/** One `managedFields` entry. A manager has one per API version, subresource and operation. */
 export interface Manager {
   readonly name: string;
   readonly operation: 'Apply' | 'Update';
   readonly apiVersion: string;
   /** Empty for the object itself. */
   readonly subresource: string;
-  /** RFC 3339; empty where an entry has none. */
+  /** RFC 3339; empty if the entry has no time. */
   readonly time: string;
   readonly set: FieldSet;
 }

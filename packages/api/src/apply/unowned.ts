@@ -21,7 +21,7 @@ function wholesIn(place: Place, value: unknown, path: string): readonly string[]
   );
 }
 
-/** @throws Error when the configuration names a part of an atomic value. */
+/** @throws Error if the configuration refers to part of an atomic value. */
 export function withFields(kind: { readonly model: Place['schema'] }, object: object, fields: object): KubeObject {
   const place = rootOf(kind);
   const wholes = wholesIn(place, fields, '');

@@ -62,7 +62,7 @@ function versionOf({ version, kinds }: GroupVersion): VersionDiscovery {
   return { version, resources: kinds.map(resourceOf), freshness: 'Current' };
 }
 
-/** The document of GET /api (`core`: the group without a name) or of GET /apis (`named`: the others). */
+/** The aggregated discovery document of GET /api (`core`) or GET /apis (`named`). */
 export function groupDiscoveryList(kinds: readonly Kind[], which: 'core' | 'named'): GroupDiscoveryList {
   const served = groupVersions(kinds).filter(({ group }) => (group === '') === (which === 'core'));
   const names = [...new Set(served.map(({ group }) => group))];

@@ -28,7 +28,7 @@ export interface ApiResource {
   readonly name: string;
   readonly singularName: string;
   readonly namespaced: boolean;
-  /** Only where they differ from the list's. */
+  /** Set only if different from the list's. */
   readonly group?: string;
   readonly version?: string;
   readonly kind: string;

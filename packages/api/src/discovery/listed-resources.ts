@@ -21,7 +21,7 @@ interface Version {
 
 /** @throws Error for a document of another kind. */
 export function discoveredResources(list: unknown, version: Version): readonly ResourceDiscovery[] {
-  if (!isRecord(list) || list['kind'] !== 'APIResourceList') throw new Error('the answer is no APIResourceList');
+  if (!isRecord(list) || list['kind'] !== 'APIResourceList') throw new Error('the response is not an APIResourceList');
   const resources = ownValue(list, 'resources');
   const entries = (Array.isArray(resources) ? resources : []).filter(isRecord).map((entry): Listed => {
     const text = (field: string, missing = ''): string => scalarText(ownValue(entry, field)) || missing;

@@ -13,7 +13,7 @@ export interface VersionOfGroup {
   readonly discovery: VersionDiscovery;
 }
 
-/** The highest priority among the versions of a group is that of the group; equals come in the order of the alphabet. */
+/** Sorts groups by the highest priority among their versions, then alphabetically. */
 export function groupsInOrder(
   versions: readonly VersionOfGroup[],
   priorityOf: (version: { readonly group: string; readonly version: string }) => Priority,

@@ -1,14 +1,17 @@
-/** Variables of expressions about access: `request`, the spec of a SubjectAccessReview. Texts that it leaves out are empty. */
-import { type SchemaWords, type Scope, declaredSchema, readerOf, types } from '@flotilla/cel';
+/** The CEL variable `request` of authorization match conditions: a SubjectAccessReviewSpec. */
+import { type SchemaKeywords, type Scope, declaredSchema, readerOf, types } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
 
-const text: SchemaWords = { type: 'string' };
-const texts: SchemaWords = { type: 'array', items: text };
-const object = (properties: Readonly<Record<string, SchemaWords>>): SchemaWords => ({ type: 'object', properties });
+const text: SchemaKeywords = { type: 'string' };
+const texts: SchemaKeywords = { type: 'array', items: text };
+const object = (properties: Readonly<Record<string, SchemaKeywords>>): SchemaKeywords => ({
+  type: 'object',
+  properties,
+});
 const requirement = object({ key: text, operator: text, values: texts });
 const selector = object({ requirements: { type: 'array', items: requirement } });
 
-const words = object({
+const schema = object({
   resourceAttributes: object({
     namespace: text,
     verb: text,
@@ -29,10 +32,10 @@ const words = object({
 
 const name = 'kubernetes.SubjectAccessReviewSpec';
 
-/** The scope of the match conditions of an authorisation webhook. */
+/** The scope of an authorization webhook's match conditions. */
 export const accessReviewScope: Scope = scopeWith(
-  new Map([['request', declaredSchema(words, { name, isObjectOfItsOwn: false })?.type ?? types.dyn]]),
+  new Map([['request', declaredSchema(schema, { name, isObjectOfItsOwn: false })?.type ?? types.dyn]]),
 );
 
-/** Reads the value of `request`. */
-export const readAccessReview = readerOf(words);
+/** Converts the value of `request`. */
+export const readAccessReview = readerOf(schema);

@@ -1,11 +1,11 @@
 /**
- * The variables that admission expressions can use: the object before and after, the request, its namespace, the authorizer, and for
- * policies their parameters and variables. Objects have no declared type: types are checked when an expression runs.
+ * The CEL variables of admission: `object`, `oldObject`, `request`, `namespaceObject` and `authorizer`, and a policy's
+ * `params` and `variables`. Objects are `dyn`, so their types are checked at run time.
  */
 import {
   type CelType,
   type Compiled,
-  type SchemaWords,
+  type SchemaKeywords,
   type Scope,
   compileExpression,
   declaredSchema,
@@ -18,14 +18,17 @@ import { scopeWith } from './environment.ts';
 import { authorizerType, resourceCheckType } from './library/authorizer.ts';
 import { patchFunctions, patchType } from './patch-types.ts';
 
-const text: SchemaWords = { type: 'string' };
-const texts: SchemaWords = { type: 'array', items: text };
-const textMap: SchemaWords = { type: 'object', additionalProperties: text };
-const object = (properties: Readonly<Record<string, SchemaWords>>): SchemaWords => ({ type: 'object', properties });
+const text: SchemaKeywords = { type: 'string' };
+const texts: SchemaKeywords = { type: 'array', items: text };
+const textMap: SchemaKeywords = { type: 'object', additionalProperties: text };
+const object = (properties: Readonly<Record<string, SchemaKeywords>>): SchemaKeywords => ({
+  type: 'object',
+  properties,
+});
 const kind = object({ group: text, version: text, kind: text });
 const resource = object({ group: text, version: text, resource: text });
 
-const requestWords = object({
+const requestSchema = object({
   kind,
   resource,
   subResource: text,
@@ -44,8 +47,8 @@ const requestWords = object({
   dryRun: { type: 'boolean' },
 });
 
-const time: SchemaWords = { type: 'string', format: 'date-time' };
-const namespaceWords = object({
+const time: SchemaKeywords = { type: 'string', format: 'date-time' };
+const namespaceSchema = object({
   metadata: object({
     name: text,
     generateName: text,
@@ -70,17 +73,17 @@ const namespaceWords = object({
   }),
 });
 
-function typeOf(words: SchemaWords, name: string, more: ReadonlyMap<string, CelType> = new Map()): CelType {
-  const declared = declaredSchema(words, { name, isObjectOfItsOwn: false })?.type;
+function typeOf(schema: SchemaKeywords, name: string, more: ReadonlyMap<string, CelType> = new Map()): CelType {
+  const declared = declaredSchema(schema, { name, isObjectOfItsOwn: false })?.type;
   if (declared?.kind !== 'object') return types.dyn;
   return types.object(name, { get: (field) => more.get(field) ?? declared.fields.get(field) });
 }
 
-const requestType = typeOf(requestWords, 'kubernetes.AdmissionRequest', new Map([['options', types.dyn]]));
-const namespaceType = typeOf(namespaceWords, 'kubernetes.Namespace');
+const requestType = typeOf(requestSchema, 'kubernetes.AdmissionRequest', new Map([['options', types.dyn]]));
+const namespaceType = typeOf(namespaceSchema, 'kubernetes.Namespace');
 
-/** Reads the object of a namespace, for `namespaceObject`. */
-export const readNamespace = readerOf(namespaceWords);
+/** Converts a Namespace for `namespaceObject`. */
+export const readNamespace = readerOf(namespaceSchema);
 
 const withoutAuthorizer: readonly (readonly [string, CelType])[] = [
   ['object', types.dyn],
@@ -104,11 +107,11 @@ export interface PolicyScope {
   readonly scope: Scope;
   /** The scope of message expressions, which can't use the authorizer. */
   readonly texts: Scope;
-  /** Name in expressions (`variables.name`) → the variable's expression, which can use the variables before it. */
+  /** `variables.name` → the compiled variable, which may refer to earlier variables. */
   readonly variables: ReadonlyMap<string, Compiled>;
 }
 
-interface PolicyWords {
+interface PolicySpec {
   readonly paramKind?: unknown;
   readonly variables?: readonly { readonly name: string; readonly expression: string }[] | undefined;
 }
@@ -116,8 +119,11 @@ interface PolicyWords {
 type ObjectTypes = Readonly<Record<'object' | 'params', CelType>>;
 const untyped: ObjectTypes = { object: types.dyn, params: types.dyn };
 
-/** The names that the expressions of one policy can use. @param typed is for the warnings in a policy's status alone. */
-export function policyScope({ paramKind, variables = [] }: PolicyWords, typed = untyped): PolicyScope {
+/**
+ * The scopes of one policy's expressions.
+ * @param typed is used only for the type-checking warnings in a policy's status.
+ */
+export function policyScope({ paramKind, variables = [] }: PolicySpec, typed = untyped): PolicyScope {
   const known = new Map<string, CelType>();
   const own = [
     ['variables', types.object('kubernetes.variables', known)],

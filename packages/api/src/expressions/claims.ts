@@ -1,10 +1,10 @@
-/** Variables of expressions about users: the `claims` of a token, and the `user` made of them. */
-import { type SchemaWords, type Scope, declaredSchema, readerOf, types } from '@flotilla/cel';
+/** The CEL variables of structured authentication: a token's `claims`, and the `user` mapped from them. */
+import { type SchemaKeywords, type Scope, declaredSchema, readerOf, types } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
 
-const text: SchemaWords = { type: 'string' };
-const texts: SchemaWords = { type: 'array', items: text };
-const userWords: SchemaWords = {
+const text: SchemaKeywords = { type: 'string' };
+const texts: SchemaKeywords = { type: 'array', items: text };
+const userSchema: SchemaKeywords = {
   type: 'object',
   properties: {
     username: text,
@@ -14,12 +14,12 @@ const userWords: SchemaWords = {
   },
 };
 
-/** The scope of rules and mappings of claims. */
+/** The scope of claim validation rules and claim mappings. */
 export const claimsScope: Scope = scopeWith(new Map([['claims', types.map(types.string, types.dyn)]]));
 
-const user = declaredSchema(userWords, { name: 'kubernetes.UserInfo', isObjectOfItsOwn: false })?.type ?? types.dyn;
-/** The scope of rules about users. */
+const user = declaredSchema(userSchema, { name: 'kubernetes.UserInfo', isObjectOfItsOwn: false })?.type ?? types.dyn;
+/** The scope of user validation rules. */
 export const userScope: Scope = scopeWith(new Map([['user', user]]));
 
-/** Reads the value of `user`. */
-export const readUser = readerOf(userWords);
+/** Converts the value of `user`. */
+export const readUser = readerOf(userSchema);

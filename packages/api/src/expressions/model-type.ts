@@ -1,4 +1,4 @@
-/** The type that expressions see for the objects of a kind. Fields are looked up on demand, because a model may contain itself. */
+/** The CEL type of a kind's objects. Fields are resolved lazily, because a model may be recursive. */
 import { type CelType, types, unescapeName } from '@flotilla/cel';
 import { type ScalarType, type Schema, anything } from '../schema/schema.ts';
 
@@ -17,7 +17,7 @@ const scalarTypes: Readonly<Record<ScalarType, CelType>> = {
   raw: types.dyn,
 };
 
-/** @param place the path of the value. A model without a name is called by its place. */
+/** @param place the path of the value, which also names an anonymous model. */
 export function typeOfSchema(schema: Schema, place: string): CelType {
   if (schema === anything) return types.dyn;
   switch (schema.type) {

@@ -1,4 +1,4 @@
-/** Types with which an expression writes a change: `JSONPatch{op: 'add', …}`, and `Object.spec{…}` for any place of an object. */
+/** The CEL types of mutations: `JSONPatch{op: 'add', …}`, and `Object.spec{…}` for apply configurations. */
 import {
   type CelType,
   type Functions,
@@ -34,7 +34,7 @@ export function patchType(name: string): CelType | undefined {
   return name === 'Object' || name.startsWith('Object.') ? types.object(name, anyField) : undefined;
 }
 
-/** A key as a part of a JSON patch's path. */
+/** Escapes a key for a JSON Pointer. */
 export const patchFunctions: Functions = new Map([
   [
     'jsonpatch.escapeKey',
@@ -63,7 +63,7 @@ function jsonOfMade({ typeName, fields }: Made, isPatch: boolean): unknown {
   );
 }
 
-/** A value as it stands in JSON. @throws Error for one that has no place there. */
+/** Converts a CEL value to JSON. @throws Error if it has no JSON form. */
 export function jsonOf(value: Value): unknown {
   if (typeof value === 'bigint') return Number(value);
   if (typeof value !== 'object' || value === null) return value;

@@ -143,8 +143,8 @@ const storedKinds: readonly Kind[] = [
   podMetrics,
 ];
 
-/** All served versions of all of them. */
+/** All served versions of all built-in resources. */
 export const kinds: readonly Kind[] = storedKinds.flatMap(({ resource }) => resource.versions);
 
-/** The registry of the kinds that are built in. */
+/** The registry of the built-in kinds. */
 export const builtinKinds: KindRegistry = kindRegistry(kinds);

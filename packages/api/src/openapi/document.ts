@@ -38,7 +38,7 @@ export function openApiPath(apiVersion: string): string {
   return groupVersionRoot(apiVersion).slice(1);
 }
 
-/** The tag by which a document's URL changes with its content. */
+/** The content hash in a document's URL. */
 export function openApiHash(document: OpenApiDocument): string {
   return createHash('sha256').update(JSON.stringify(document)).digest('hex').toUpperCase();
 }

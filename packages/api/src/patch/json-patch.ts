@@ -44,10 +44,10 @@ function operationsOf(patch: unknown): Operation[] {
   return patch.filter(isOperation);
 }
 
-/** Thrown when the object is not what a patch's `test` expects. */
+/** Thrown when a `test` operation fails. */
 export class FailedTest extends ApiError {}
 
-/** The patched value; `target` stays as it is. A failed `test` or a path that is not there is 422. */
+/** Returns the patched value without mutating `target`. A failed `test` or a missing path is 422. */
 export function applyJsonPatch(target: unknown, patch: unknown): unknown {
   const document = new JsonDocument(target);
   for (const operation of operationsOf(patch)) {

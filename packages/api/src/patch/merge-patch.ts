@@ -1,7 +1,7 @@
 /** JSON merge patch (RFC 7386): objects merge key by key, null removes, everything else replaces. */
 import { isRecord } from '@flotilla/base';
 
-/** The patched value; `target` stays as it is. */
+/** Returns the patched value without mutating `target`. */
 export function applyMergePatch(target: unknown, patch: unknown): unknown {
   if (!isRecord(patch)) return patch;
   const merged = new Map(isRecord(target) ? Object.entries(target) : []);

@@ -11,7 +11,7 @@ import { applyJsonPatch } from './json-patch.ts';
 import { applyMergePatch } from './merge-patch.ts';
 import { applyStrategicMergePatch } from './strategic-merge-patch.ts';
 
-/** Server-side apply. Its body is JSON here; the API server converts YAML before. */
+/** Server-side apply. The body is JSON here; the API server has already converted YAML. */
 export const applyPatchType = 'application/apply-patch+yaml';
 
 const strategicMergeType = 'application/strategic-merge-patch+json';
@@ -62,7 +62,7 @@ function invalidPatch(body: string, detail: string): ApiError {
   return invalidObject({ group: '', kind: '' }, '', [invalid('patch', body, detail)]);
 }
 
-/** Applies a patch and decodes the result. Unknown fields are refused, warned of or dropped as `fieldValidation` says. */
+/** Applies a patch and decodes the result. `fieldValidation` decides how unknown fields are handled. */
 export function patchObject<T extends KubeObject>(request: PatchRequest<T>): Decoded<T> {
   const { type, body, contentType, fieldValidation } = request;
   const mediaType = contentType.split(';')[0]?.trim() ?? '';

@@ -144,7 +144,7 @@ function mergeObject(schema: Schema | undefined, target: JsonObject, patch: Json
   return Object.fromEntries(merged);
 }
 
-/** The patched JSON; `target` stays as it is. Throws BadRequest on directives that make no sense. */
+/** Returns the patched JSON without mutating `target`. Throws BadRequest on invalid directives. */
 export function applyStrategicMergePatch(model: Model, target: unknown, patch: JsonObject): JsonObject {
   return mergeObject(model, isRecord(target) ? target : {}, patch);
 }

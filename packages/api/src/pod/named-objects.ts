@@ -20,7 +20,7 @@ const nothing: NamedObjects = {
 
 const known = new WeakMap<Pod, NamedObjects>();
 
-/** @param pod is never changed: its names are gathered once. */
+/** @param pod must not be mutated: the result is cached. */
 export function namedObjects(pod: Pod): NamedObjects {
   const names = known.get(pod) ?? gather(pod);
   known.set(pod, names);

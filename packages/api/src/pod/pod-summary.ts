@@ -12,7 +12,7 @@ export interface PodSummary {
   readonly ready: number;
   readonly total: number;
   readonly restarts: number;
-  /** When a container last ended, of those whose restarts count. */
+  /** When a container last terminated, among those whose restarts are counted. */
   readonly lastRestart: string | undefined;
 }
 

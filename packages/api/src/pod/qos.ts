@@ -13,7 +13,7 @@ function amounts(list: ResourceList | undefined): ReadonlyMap<string, string> {
   );
 }
 
-/** Guaranteed: every container limits CPU and memory, and asks for just that. BestEffort: none asks or limits. */
+/** Guaranteed: every container has CPU and memory limits equal to its requests. BestEffort: no requests or limits. */
 export function qosClassOf({ containers, initContainers = [], resources: ofPod }: PodSpec): QosClass {
   // If the pod has resources of its own, they count instead of those of its containers.
   const all = (ofPod ? [{ resources: ofPod }] : [...containers, ...initContainers]).map(({ resources }) => ({

@@ -1,6 +1,6 @@
 /**
- * The label value that tells apart the replica sets of a deployment. Equal templates give equal hashes, whatever the order of
- * their keys. It is not the hash that Kubernetes computes (that one is over Go's memory layout); nothing depends on its value.
+ * The `pod-template-hash` label of a Deployment's ReplicaSets. Equal templates have equal hashes regardless of key
+ * order. The value differs from Kubernetes', which hashes Go's in-memory form; nothing depends on it.
  */
 import { isRecord } from '@flotilla/base';
 import type { PodTemplateSpec } from '../object.ts';
@@ -23,7 +23,7 @@ function stableJson(value: unknown): string {
   });
 }
 
-/** `collisionCount` is the deployment's: it rises when another template took the hash. */
+/** `collisionCount` is the Deployment's, which is incremented on a hash collision. */
 export function podTemplateHash(template: PodTemplateSpec, collisionCount = 0): string {
   return safeEncoded(String(fnv1a(`${stableJson(template)}#${collisionCount}`)));
 }

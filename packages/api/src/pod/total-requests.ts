@@ -23,8 +23,8 @@ export function totalRequests(spec: PodSpec): ResourceList {
 }
 
 /**
- * The requests or limits of a pod as a whole: the pod's own amounts replace the sum of its containers, and the overhead of its runtime
- * class is added. Where nothing is limited, the overhead is no limit either.
+ * The effective requests or limits of a pod: pod-level resources replace the sum over its containers, and the
+ * RuntimeClass overhead is added. Overhead is added only to limits that are set.
  */
 export function podResources(spec: PodSpec, side: Side): ResourceList {
   const own = combined(ofContainers(spec, side), amountsOf(spec.resources?.[side]), (_, ofPod) => ofPod);

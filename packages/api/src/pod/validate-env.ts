@@ -21,7 +21,7 @@ import {
 } from '../validation/names.ts';
 import { staysInside } from '../validation/paths.ts';
 
-/** Fields of the pod that a variable may take its value from, beside single labels and annotations. */
+/** The pod fields that the downward API offers to environment variables, besides single labels and annotations. */
 export const envFieldPaths: readonly string[] = [
   'metadata.name',
   'metadata.namespace',

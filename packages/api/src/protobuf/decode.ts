@@ -23,7 +23,7 @@ interface Envelope {
   raw: Buffer;
 }
 
-/** @throws WireFormatError for bytes that are no such message, and for one of a type that has none. */
+/** @throws WireFormatError for a malformed message, or a type without a protobuf encoding. */
 export function decodeProtobuf(body: Uint8Array): Json {
   const { apiVersion, kind, raw } = readEnvelope(body);
   const message = objectMessage(apiVersion, kind);
@@ -36,7 +36,7 @@ export function decodeProtobuf(body: Uint8Array): Json {
 
 function readEnvelope(body: Uint8Array): Envelope {
   const reader = new WireReader(body);
-  if (!reader.startsWith(magic)) throw new WireFormatError('a protobuf body begins with the bytes k8s\\0');
+  if (!reader.startsWith(magic)) throw new WireFormatError('a protobuf body must begin with the bytes k8s\\0');
   const envelope: Envelope = { apiVersion: '', kind: '', raw: Buffer.alloc(0) };
   for (let number = reader.next(reader.size); number !== 0; number = reader.next(reader.size)) {
     if (number === 1) readTypeMeta(reader, envelope);

@@ -15,12 +15,12 @@ interface TypedObject {
   readonly kind?: string | undefined;
 }
 
-/** Whether objects of a type can be written: not a Table, nor a custom resource. */
+/** Whether the type has a protobuf encoding. Tables and custom resources have none. */
 export function hasProtobuf({ apiVersion = '', kind = '' }: TypedObject): boolean {
   return objectMessage(apiVersion, kind) !== undefined;
 }
 
-/** An object with the head that tells its type. Throws for a type that has no message. */
+/** Encodes an object in Kubernetes' protobuf envelope. Throws for a type without a protobuf encoding. */
 export function encodeProtobuf(object: TypedObject): Buffer {
   const writer = new WireWriter();
   writeEnvelope(writer, object);
@@ -46,7 +46,7 @@ function writeLeaf(writer: WireWriter, number: number, text: string): void {
   writer.tag(number, wireTypes.bytes);
 }
 
-/** A change that a watch reports: its length in four bytes, then the message. */
+/** Encodes a watch event with its four-byte length prefix. */
 export function encodeWatchFrame(type: string, object: TypedObject): Buffer {
   const writer = new WireWriter();
   writer.message(2, () => writer.message(1, () => writeEnvelope(writer, object)));

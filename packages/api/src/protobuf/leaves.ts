@@ -36,7 +36,7 @@ function readTime(reader: WireReader, { fractionDigits }: { readonly fractionDig
   smallMessage(reader, { 1: () => (seconds = reader.varint()), 2: () => (nanos = reader.varint()) });
   if (seconds === undefined) return null;
   const date = new Date(seconds * 1_000);
-  if (Number.isNaN(date.getTime())) throw new WireFormatError(`${seconds} seconds are no time`);
+  if (Number.isNaN(date.getTime())) throw new WireFormatError(`timestamp out of range: ${seconds} seconds`);
   const whole = date.toISOString().slice(0, 19);
   if (fractionDigits === 0) return `${whole}Z`;
   return `${whole}.${String(nanos).padStart(9, '0').slice(0, fractionDigits)}Z`;
@@ -109,7 +109,7 @@ function readJson(reader: WireReader): unknown {
   try {
     return parseJson(text);
   } catch (error) {
-    throw new WireFormatError(`embedded JSON can't be read: ${textOf(error)}`, { cause: error });
+    throw new WireFormatError(`invalid embedded JSON: ${textOf(error)}`, { cause: error });
   }
 }
 

@@ -8,7 +8,10 @@ export class WireFormatError extends Error {
   override readonly name = 'WireFormatError';
 }
 
-/** Fields in one body, items of lists and entries of maps included. The largest objects that the store takes have fewer. */
+/**
+ * Maximum number of fields in one body, including list items and map entries. No object that fits in the store has
+ * more.
+ */
 export const protobufMaxFields = 250_000;
 
 export const wireTypes = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
@@ -44,7 +47,7 @@ export class WireReader {
     this.wireType = tag % 8;
     const number = Math.floor(tag / 8);
     if (number > 0 && this.#at < end) return number;
-    throw new WireFormatError(`no field at byte ${this.#at}`);
+    throw new WireFormatError(`invalid tag at byte ${this.#at}`);
   }
 
   /** Whether a packed list has another number before `end`. */
@@ -73,7 +76,7 @@ export class WireReader {
       else high += (byte & 0x7f) * 2 ** (shift - 28);
       if (byte < 0x80) return this.#signed(low, high);
     }
-    throw new WireFormatError(`no whole number at byte ${this.#at}`);
+    throw new WireFormatError(`invalid varint at byte ${this.#at}`);
   }
 
   /** @param high what is above the lowest 28 bits. */

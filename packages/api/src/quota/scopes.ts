@@ -13,12 +13,12 @@ import { countsTowards } from './usage.ts';
 
 type Named = Pick<Resource, 'group' | 'plural'>;
 
-/** Quotas count neither events, which come and go by themselves, nor what is never stored. */
+/** Quotas count neither events nor resources that are never stored. */
 export function isCounted({ group, plural, verbs, namespaced }: Resource): boolean {
   return namespaced && verbs.includes('list') && !(plural === 'events' && ['', 'events.k8s.io'].includes(group));
 }
 
-/** Whether an object has all scopes of a quota. Only pods and claims have any. */
+/** Whether an object matches all scopes of a quota. Only pods and PersistentVolumeClaims have scopes. */
 export function isInScope({ spec }: ResourceQuota, resource: Named, object: KubeObject): boolean {
   const asked = [
     ...(spec.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
@@ -59,7 +59,7 @@ function claimHas(claim: PersistentVolumeClaim, requirement: ScopedResourceSelec
   return requirement.scopeName === 'VolumeAttributesClass' && isAmong(requirement, attributesClassNamesOf(claim));
 }
 
-/** The classes of volume attributes that a claim asks for, has, or is being changed to. */
+/** The requested, current and target VolumeAttributesClass of a claim. */
 export function attributesClassNamesOf({ spec, status }: PersistentVolumeClaim): readonly string[] {
   const { currentVolumeAttributesClassName: present, modifyVolumeStatus: change } = status ?? {};
   const names = [spec.volumeAttributesClassName, present, change?.targetVolumeAttributesClassName];
@@ -93,7 +93,10 @@ function looksElsewhere(affinity: Pod['spec']['affinity']): boolean {
 /** The resources that each container must request or limit once a quota limits them. */
 const mustBeSaid = ['cpu', 'limits.cpu', 'limits.memory', 'memory', 'requests.cpu', 'requests.memory'];
 
-/** The missing amounts of a pod's containers: `must specify cpu for: main; memory for: main`; undefined when nothing is missing. */
+/**
+ * The requests and limits that a quota requires and a pod lacks: `must specify cpu for: main; memory for: main`.
+ * Undefined if none.
+ */
 export function missingForQuota(limited: readonly string[], resource: Named, object: KubeObject): string | undefined {
   if (resource.group !== '' || resource.plural !== 'pods') return undefined;
   const { containers, initContainers = [], resources: ofPod } = (object as Pod).spec;

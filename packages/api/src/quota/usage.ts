@@ -36,7 +36,7 @@ function countName({ group, plural }: Named): string {
   return group === '' ? `count/${plural}` : `count/${plural}.${group}`;
 }
 
-/** Whether objects of a resource count for what a quota limits by this name. */
+/** Whether objects of a resource count towards the quota with this resource name. */
 export function countsTowards(resource: Named, name: string): boolean {
   if (name === countName(resource)) return true;
   const { group, plural } = resource;
@@ -56,7 +56,7 @@ export function countsTowards(resource: Named, name: string): boolean {
   }
 }
 
-/** @param nowMs a pod that should have ended by then does not count: its node may be lost. */
+/** @param nowMs a pod whose grace period has ended by then is not counted, since its node may be lost. */
 export function quotaUsage(resource: Named, object: KubeObject, nowMs: number): Amounts {
   const usage = new Map([[countName(resource), one]]);
   const { group, plural } = resource;

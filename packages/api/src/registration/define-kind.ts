@@ -1,6 +1,6 @@
 /**
- * Makes a kind and its resource from a short definition. Names, verbs, the prefix and rules that can be derived are
- * filled in. A resource that is served in several versions names the others in `otherVersions`.
+ * Builds a kind and its resource from a short definition, deriving names, verbs, the storage prefix and common rules. A
+ * resource that is served in several versions lists the others in `otherVersions`.
  */
 import type { FieldError } from '../field-error.ts';
 import { type Codec, compiledCodec } from '../schema/codec.ts';
@@ -13,7 +13,7 @@ import { apiVersionOf } from './kind-registry.ts';
 import { freshMetadata, metadataFromOld, withMetadata } from '../object-rules.ts';
 import { finalizerWarnings, validateMetadata, validateMetadataUpdate, type NameRule } from '../validation/metadata.ts';
 
-/** A further version of a resource. Group, kind and plural are those of the storage version unless they are given. */
+/** An additional version of a resource. Group, kind and plural default to those of the storage version. */
 export interface VersionDefinition<T extends KubeObject, Stored extends KubeObject> {
   readonly group?: string;
   readonly version: string;
@@ -37,12 +37,12 @@ export interface KindDefinition<T extends KubeObject> {
   readonly model: Model<T>;
   /** Default: the codec of a built-in type. */
   readonly codec?: Codec<T>;
-  /** `/registry/` and the plural, unless Kubernetes lays this kind out otherwise. */
+  /** Default: `/registry/` and the plural. Set it where Kubernetes uses another prefix. */
   readonly storagePrefix?: string;
   readonly nameRule: NameRule;
   /** Whether finalizers without a domain are accepted, with a warning. */
   readonly takesPlainFinalizers?: boolean;
-  /** A warning for clients that create an object, such as that nothing acts on it yet. */
+  /** A warning on create, for example that no controller acts on the object yet. */
   readonly notice?: string;
   /** As in `Kind`. */
   readonly deprecation?: string;
@@ -52,22 +52,22 @@ export interface KindDefinition<T extends KubeObject> {
   readonly subresources?: readonly Subresource[];
   /** The field selectors besides metadata.name and metadata.namespace. */
   readonly fieldSelectors?: FieldLabels<T>;
-  /** Between Name and what the kind adds; `Name` and `Age` are the default. */
+  /** The kind's table columns. Default: `Name` and `Age`. */
   readonly columns?: readonly Column<T>[];
   readonly otherVersions?: readonly VersionDefinition<KubeObject, T>[];
   defaults?(object: T): T;
-  /** Problems beyond metadata. */
+  /** Validates everything but metadata. */
   validate?(object: T): readonly FieldError[];
-  /** Problems beyond metadata; by default those of `validate`. */
+  /** Validates everything but metadata on update. Default: `validate`. */
   validateUpdate?(object: T, old: T): readonly FieldError[];
   validateStatusUpdate?(object: T, old: T): readonly FieldError[];
   /** The same as `warnings` of `Resource`. */
   warnings?(object: T, old: T | undefined): readonly string[];
-  /** Whether an update raises `metadata.generation`; a kind without this function has no generation. */
+  /** Whether an update increments `metadata.generation`. A kind without this function has no generation. */
   raisesGeneration?(object: T, old: T): boolean;
-  /** The creator of the object reports its first status too, as a kubelet does with its node. */
+  /** Whether status is kept on create, as when a kubelet registers its node. */
   readonly isCreatedWithStatus?: boolean;
-  /** `prepareFor…` get an object whose metadata and status are already as for all kinds. */
+  /** `prepareFor…` run after the common handling of metadata and status. */
   readonly strategy?: Partial<Strategy<T>>;
 }
 
@@ -80,7 +80,10 @@ function withStatusOf<T extends KubeObject>(object: T, { status }: WithStatus): 
   return { ...object, status };
 }
 
-/** A status write: all of the old object but its status and the metadata that Kubernetes lets the status endpoint change. */
+/**
+ * A status update keeps the old object, except for status and the metadata that Kubernetes lets this subresource
+ * change.
+ */
 function onlyStatusOf<T extends KubeObject>(object: T, old: T): T {
   const { labels, annotations, finalizers, ownerReferences, managedFields, resourceVersion } = object.metadata;
   const metadata = {
@@ -95,12 +98,12 @@ function onlyStatusOf<T extends KubeObject>(object: T, old: T): T {
   return { ...withStatusOf(old, object), metadata };
 }
 
-/** The status endpoint sees the whole object, in the version that was asked for; `prepareForStatusUpdate` does the rest. */
+/** The status subresource serves the whole object in the requested version; `prepareForStatusUpdate` does the rest. */
 const statusPart: Part = { view: (stored) => stored, merged: (sent) => sent, rules: 'status' };
 
 function statusSubresource<T extends KubeObject>(definition: KindDefinition<T>): Subresource[] {
   const { group, version, kind, model, verbs = allVerbs } = definition;
-  // An object that is answered and never stored has its status in the answer.
+  // An object that is never stored, such as a review, has its status in the response.
   if (!('status' in model.fields) || !verbs.includes('update')) return [];
   const responseKind = { group, version, kind };
   return [{ name: 'status', responseKind, verbs: ['get', 'patch', 'update'], model, part: statusPart }];
@@ -153,7 +156,7 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
     subresources: [...statusSubresource(definition), ...(definition.subresources ?? [])],
     fieldSelectors: {
       'metadata.name': ({ metadata }) => metadata.name,
-      // In Kubernetes, a kind without selectors of its own has these two even if it has no namespaces.
+      // In Kubernetes, a kind without its own field selectors supports these two even if it is cluster-scoped.
       ...((namespaced || !definition.fieldSelectors) && {
         'metadata.namespace': ({ metadata }: T) => metadata.namespace ?? '',
       }),

@@ -1,7 +1,6 @@
 /**
- * Finds kinds by what a request or an object names. `KindRegistry` is a plain value; `LiveKinds` holds the one that is
- * in force, and replaces it when a custom resource comes or goes. Everything that is derived from the kinds is computed
- * again when the value is replaced.
+ * Looks up kinds by URL or by type. `KindRegistry` is an immutable value; `LiveKinds` holds the current one, and
+ * replaces it when a CustomResourceDefinition changes. Derived values are recomputed then.
  */
 import type { GroupVersionKind, GroupVersionResource, Kind } from '../kind.ts';
 
@@ -10,7 +9,7 @@ export interface KindRegistry {
   readonly kinds: readonly Kind[];
   byResource(resource: GroupVersionResource): Kind | undefined;
   byKind(kind: GroupVersionKind): Kind | undefined;
-  /** Finds a kind by `apiVersion` and `kind`, as they stand in an object. */
+  /** Finds a kind by an object's `apiVersion` and `kind`. */
   byType(type: { readonly apiVersion: string; readonly kind: string }): Kind | undefined;
 }
 
@@ -47,7 +46,7 @@ export function parseApiVersion(apiVersion: string): { readonly group: string; r
   return { group: apiVersion.slice(0, slash), version: apiVersion.slice(slash + 1) };
 }
 
-/** The registry that is in force. */
+/** Holds the current registry. */
 export interface LiveKinds {
   readonly current: KindRegistry;
   replace(registry: KindRegistry): void;
@@ -72,7 +71,7 @@ export function liveKinds(first: KindRegistry): LiveKinds {
   };
 }
 
-/** A value that follows from the kinds, made when it is first asked for and again when they have changed. */
+/** A value that is computed lazily from the kinds, and again after they change. */
 export function derivedFromKinds<T>(kinds: LiveKinds, derive: (registry: KindRegistry) => T): () => T {
   let derived: { readonly from: KindRegistry; readonly value: T } | undefined;
   return () => {

@@ -40,7 +40,9 @@ function requiredSelector(spec: PodSpec | undefined): NodeSelector | undefined {
   return spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
 }
 
-/** The only nodes that can match, when every alternative names its nodes: a daemon's pods are placed without a scan. */
+/**
+ * The only nodes that can match, if every term selects nodes by name. DaemonSet pods are thus scheduled without a scan.
+ */
 export function namedNodes(spec: PodSpec | undefined): ReadonlySet<string> | undefined {
   const terms = requiredSelector(spec)?.nodeSelectorTerms;
   if (!terms) return undefined;

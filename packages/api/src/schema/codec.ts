@@ -1,17 +1,14 @@
 /**
- * Encodes and decodes the objects of a served version. All code uses the codec of the kind that the registry has at
- * that moment. No code asks which kinds are built in, because a custom resource has its own codec.
+ * Decodes the objects of a served version. Callers always use the codec of the current kind, and never ask whether it
+ * is built in: a custom resource has its own codec.
  */
 import { type Decoded, decode } from './decode.ts';
 import type { Model } from './schema.ts';
 
 export interface Codec<T = unknown> {
-  /**
-   * An object from parsed JSON, with what its version fills in.
-   * @throws OperatingError for a value that does not have the version's types.
-   */
+  /** Decodes parsed JSON, and applies the version's defaults. @throws OperatingError on a type mismatch. */
   decode(value: unknown): Decoded<T>;
-  /** A typed object with what its version fills in, where that is less than decoding does. */
+  /** Completes an already typed object, where that is cheaper than decoding it again. */
   complete?(object: T): T;
   /**
    * Whether the type is built into Kubernetes, and so has a protobuf message and strategic merge patches. Other types

@@ -14,7 +14,7 @@ import type { Field, Model, Schema } from './schema.ts';
 
 export interface Decoded<T> {
   readonly object: T;
-  /** `unknown field "spec.foo"`, `duplicate field "spec.foo"`: what strict mode refuses and warn mode warns of. */
+  /** `unknown field "spec.foo"`, `duplicate field "spec.foo"`: errors with `Strict`, warnings with `Warn`. */
   readonly strictProblems: readonly string[];
 }
 

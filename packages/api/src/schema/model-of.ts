@@ -11,7 +11,7 @@ type Fields = Readonly<Record<string, Field>>;
 
 const models = new Map<string, Model>();
 
-/** The model of a struct of the facts, e.g. `modelOf('apps/v1', 'Deployment')`: the same one each time. */
+/** The model of a struct in `facts/`, e.g. `modelOf('apps/v1', 'Deployment')`. Memoized. */
 export function modelOf<S extends keyof Sections, N extends keyof Sections[S] & string>(
   section: S,
   name: N,

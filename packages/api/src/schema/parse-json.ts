@@ -1,9 +1,9 @@
-/** JSON from the wire. Its depth is bounded, because later code walks it recursively. */
+/** Parses untrusted JSON. Its depth is limited, because later code walks it recursively. */
 
 /** Kubernetes stops at 10,000; no object of any kind comes near either. */
 export const jsonMaxDepth = 1000;
 
-/** The position at which the string ends that begins at `opening`, in a text that is valid JSON. */
+/** The index of the quote that closes the string beginning at `opening`. The text must be valid JSON. */
 export function closingQuote(json: string, opening: number): number {
   for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
     let backslashes = 0;
@@ -13,7 +13,7 @@ export function closingQuote(json: string, opening: number): number {
   return json.length;
 }
 
-/** How deep lists and objects are nested, at the deepest place. Strings are skipped. */
+/** The maximum nesting depth of arrays and objects. */
 function depthOf(text: string): number {
   let depth = 0;
   let deepest = 0;
@@ -26,7 +26,7 @@ function depthOf(text: string): number {
   return deepest;
 }
 
-/** Throws `SyntaxError` on what is no JSON, and on what is nested too deep. */
+/** Throws `SyntaxError` on invalid or too deeply nested JSON. */
 export function parseJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
   // Each level takes two characters.

@@ -55,14 +55,14 @@ export interface PublishedSchema {
 export interface Model<T = unknown> extends Decodes<T> {
   readonly type: 'model';
   readonly name: string;
-  /** Absent where it is among the descriptions that are loaded for OpenAPI only. */
+  /** Absent if the description is loaded lazily, for OpenAPI only. */
   readonly description?: string;
   readonly fields: Readonly<Record<string, Field>>;
   /** The whole object has one owner in server-side apply (`x-kubernetes-map-type: atomic`). */
   readonly atomic: boolean;
   /** The schema of fields that `fields` does not name. Only custom resources have it. */
   readonly others?: Schema | undefined;
-  /** The schema for OpenAPI, where it says more than `fields`. Only custom resources have it. */
+  /** The OpenAPI schema, if it has more detail than `fields`. Only custom resources have it. */
   readonly published?: PublishedSchema;
 }
 export type Schema<T = unknown> = ScalarSchema<T> | ListSchema<T> | MapSchema<T> | Model<T>;
@@ -90,7 +90,7 @@ export interface Field {
   /** Whether the field's zero value means the same as its absence: both are decoded as absent. */
   readonly isLeftOutEmpty?: boolean;
   readonly merging: Merging;
-  /** The value that an item without this field has, if the field is a key of its list. */
+  /** The default of a list's key field. */
   readonly initial?: unknown;
 }
 

@@ -65,7 +65,7 @@ export function requirementsOfMap(labels: StringMap | undefined): LabelRequireme
   return Object.entries(labels ?? {}).map(([key, value]) => ({ key, operator: 'in', values: new Set([value]) }));
 }
 
-/** One expression of a LabelSelector or of a node selector term; an operator that validation would refuse selects nothing. */
+/** One expression of a LabelSelector or of a node selector term. An invalid operator selects nothing. */
 export function requirementOf(expression: {
   readonly key: string;
   readonly operator: string;
@@ -76,7 +76,7 @@ export function requirementOf(expression: {
   return { key: expression.key, operator, values: new Set(expression.values) };
 }
 
-/** Compiles the object of a spec: absent selects nothing, empty selects everything. */
+/** Compiles a LabelSelector: an absent one selects nothing, an empty one everything. */
 export function requirementsOf(selector: LabelSelector | undefined): LabelRequirements {
   if (selector === undefined) return nothing;
   return [...requirementsOfMap(selector.matchLabels), ...(selector.matchExpressions ?? []).map(requirementOf)];
@@ -100,7 +100,7 @@ function requirementText({ key, operator, values }: LabelRequirement): string {
   }
 }
 
-/** The query string that `parseLabelSelector` reads back; keys in order. */
+/** Formats a selector for `parseLabelSelector`, with sorted keys. */
 export function labelSelectorText(requirements: LabelRequirements): string {
   return [...requirements]
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))

@@ -5,13 +5,13 @@ import type { EndpointSlice, Pod, ServicePort } from '../object.ts';
 export interface PortEndpoint {
   readonly address: string;
   readonly port: number;
-  /** Whether new connections may go there. */
+  /** Whether the endpoint may get new connections. */
   readonly isReady: boolean;
-  /** Whether the endpoint answers; a terminating endpoint may still do so. */
+  /** Whether the endpoint is serving, which a terminating one may still be. */
   readonly isServing: boolean;
   readonly isTerminating: boolean;
   readonly nodeName: string | undefined;
-  /** The zones, and nodes, whose clients it is meant for; undefined without such a hint. */
+  /** Topology hints; undefined if there are none. */
   readonly forZones: readonly string[] | undefined;
   readonly forNodes: readonly string[] | undefined;
 }
@@ -23,7 +23,7 @@ export interface PortEndpointsInput {
   readonly family: 'IPv4' | 'IPv6';
 }
 
-/** Each address and port once, IPv6 in its shortest form. If two slices have the same endpoint, the one where it is ready counts. */
+/** The deduplicated endpoints of a Service port, with canonical IPv6 addresses. Among duplicates, a ready one wins. */
 export function portEndpoints({ slices, port, family }: PortEndpointsInput): readonly PortEndpoint[] {
   const { name = '', protocol = 'TCP' } = port;
   const found = new Map<string, PortEndpoint>();
@@ -54,7 +54,7 @@ export function portEndpoints({ slices, port, family }: PortEndpointsInput): rea
   return [...found.values()];
 }
 
-/** The number of the port that a container or a sidecar of the pod calls so, as Kubernetes' `FindPort` has it. */
+/** Resolves a named port of a container or sidecar, like Kubernetes' `FindPort`. */
 export function namedPort(
   { spec: { containers, initContainers = [] } }: Pod,
   wanted: { readonly name: string; readonly protocol: string },

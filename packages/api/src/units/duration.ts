@@ -1,10 +1,15 @@
-/** How long ago, as kubectl prints it (apimachinery `util/duration`, HumanDuration): at most two units, fewer the longer it is. */
+/**
+ * Ages as kubectl prints them (apimachinery `util/duration`, HumanDuration): at most two units, coarser as they grow.
+ */
 
 const minute = 60;
 const hour = 60 * minute;
 const day = 24 * hour;
 
-/** `12s`, `3m5s`, `25m`, `2h30m`, `9h`, `2d4h`, `15d`, `2y40d`, `9y`. A little into the future counts as now, further is `<invalid>`. */
+/**
+ * `12s`, `3m5s`, `25m`, `2h30m`, `9h`, `2d4h`, `15d`, `2y40d`, `9y`. A slightly negative duration is `0s`; beyond that,
+ * `<invalid>`.
+ */
 export function humanDuration(durationMs: number): string {
   const seconds = Math.trunc(durationMs / 1000);
   if (seconds < -1) return '<invalid>';

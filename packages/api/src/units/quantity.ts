@@ -1,7 +1,7 @@
 /**
- * Quantities: numbers with a unit suffix, exact. `0.5`, `500m`, `64Mi`, `1e3`. Kept in nano-units as a bigint, because that is the
- * finest step Kubernetes keeps (finer values round away from zero). The canonical text is Kubernetes' own (`resource.Quantity`):
- * no fraction, the largest suffix that leaves a whole number, the notation in which the quantity was written.
+ * Exact quantities, as Kubernetes' `resource.Quantity`: `0.5`, `500m`, `64Mi`, `1e3`. They are held as a bigint of
+ * nano-units, Kubernetes' precision; finer values round away from zero. The canonical form keeps the format, and uses
+ * the largest suffix that leaves an integer.
  */
 import { OperatingError } from '@flotilla/base';
 
@@ -14,11 +14,11 @@ export interface Quantity {
 
 const nanosPerUnit = 1_000_000_000n;
 const nanosPerMilli = 1_000_000n;
-/** Larger binary quantities count as this, as in Kubernetes. Decimal ones may be larger. */
+/** Binary quantities are capped at this, as in Kubernetes. Decimal ones may be larger. */
 const maxBinaryUnits = 2n ** 63n - 1n;
-/** Longer texts are refused, because exact arithmetic on long numbers is slow. */
+/** Longer strings are rejected, because exact arithmetic on long numbers is slow. */
 const maxLength = 200;
-/** Larger exponents count as this, whatever the digits: Kubernetes works for hours on `1e999999999`. */
+/** Exponents are capped at this. Kubernetes takes hours to parse `1e999999999`. */
 const exponentLimit = maxLength + 40;
 
 const decimalExponents: Readonly<Record<string, number>> = {
@@ -81,7 +81,7 @@ function divideAwayFromZero(dividend: bigint, divisor: bigint): bigint {
   return dividend < 0n ? quotient - 1n : quotient + 1n;
 }
 
-/** Throws `API_BAD_QUANTITY` with Kubernetes' text on anything that is no quantity. */
+/** Throws `API_BAD_QUANTITY` with Kubernetes' message for an invalid quantity. */
 export function parseQuantity(input: string | number): Quantity {
   const { negative, whole, fraction, suffix } = split(String(input).trim());
   const { notation, exponent, bits } = scaleOf(suffix);
@@ -114,7 +114,7 @@ function formatDecimal(nanos: bigint, notation: QuantityNotation): string {
   return `${mantissa}${decimalSuffixes.get(exponent)}`;
 }
 
-/** The canonical text. Binary quantities below 1024, or with a fraction, read as decimal ones. */
+/** The canonical form. Binary quantities that are fractional or below 1024 are formatted as decimal. */
 export function formatQuantity({ nanos, notation }: Quantity): string {
   if (nanos === 0n) return '0';
   const units = nanos / nanosPerUnit;
@@ -123,7 +123,7 @@ export function formatQuantity({ nanos, notation }: Quantity): string {
   return notation === 'binary' && whole && !small ? formatBinary(units) : formatDecimal(nanos, notation);
 }
 
-/** The text that Kubernetes would store: `1000m` becomes `1`, `0.5Gi` becomes `512Mi`. */
+/** The form that Kubernetes would store: `1000m` becomes `1`, `0.5Gi` becomes `512Mi`. */
 export function canonicalQuantity(input: string | number): string {
   return formatQuantity(parseQuantity(input));
 }
@@ -133,7 +133,7 @@ export function compareQuantities(a: Quantity, b: Quantity): -1 | 0 | 1 {
   return a.nanos < b.nanos ? -1 : 1;
 }
 
-/** The sum, in the notation of `a` unless that is zero. */
+/** The sum, in the format of `a` unless that is zero. */
 export function addQuantities(a: Quantity, b: Quantity): Quantity {
   return { nanos: a.nanos + b.nanos, notation: a.nanos === 0n ? b.notation : a.notation };
 }

@@ -10,7 +10,7 @@ export interface Range {
   readonly prefixLength: number;
 }
 
-/** @returns undefined for what is no range in CIDR notation. */
+/** @returns undefined for an invalid CIDR. */
 export function parseRange(cidr: string): Range | undefined {
   const range = parseIpRange(cidr);
   if (!range) return undefined;
@@ -18,7 +18,7 @@ export function parseRange(cidr: string): Range | undefined {
   return { family, bits: range.address.toString(2).padStart(width, '0'), prefixLength: range.prefixLength };
 }
 
-/** A range in CIDR notation, by the bits of its first address. */
+/** Formats a range in CIDR notation. */
 export function rangeText({ family, bits, prefixLength }: Range): string {
   return `${ipText(BigInt(`0b${bits}`), `IPv${family}`)}/${prefixLength}`;
 }

@@ -186,7 +186,7 @@ export function validateMetadataUpdate(
   ];
 }
 
-/** All errors of labels or annotations as one text; undefined when there are none. */
+/** All errors of labels or annotations as one message; undefined if there are none. */
 export function labelProblems(field: 'labels' | 'annotations', texts: StringMap): string | undefined {
   const check = field === 'labels' ? validateLabels : validateAnnotations;
   const errors = check(texts, `metadata.${field}`);

@@ -1,12 +1,12 @@
 /** Checks that file paths in a pod stay inside their directory. */
 import { invalid, type FieldError } from '../field-error.ts';
 
-/** No part of the path leads up. */
+/** Rejects `..` elements. */
 export function staysInside(field: string, path: string): readonly FieldError[] {
   return path.split('/').includes('..') ? [invalid(field, path, "must not contain '..'")] : [];
 }
 
-/** A path below a directory. */
+/** Rejects absolute paths and `..` elements. */
 export function relativePathErrors(field: string, path: string): readonly FieldError[] {
   return [
     ...(path.startsWith('/') ? [invalid(field, path, 'must be a relative path')] : []),
@@ -14,7 +14,7 @@ export function relativePathErrors(field: string, path: string): readonly FieldE
   ];
 }
 
-/** As `relativePathErrors`, for files that a kubelet writes: it keeps names with two dots in front for itself. */
+/** Like `relativePathErrors`, for files that the kubelet writes. It reserves names that begin with `..`. */
 export function writtenPathErrors(field: string, path: string): readonly FieldError[] {
   const isReserved = path.startsWith('..') && !path.startsWith('../');
   return [
@@ -23,7 +23,7 @@ export function writtenPathErrors(field: string, path: string): readonly FieldEr
   ];
 }
 
-/** Permissions of a file, such as 0644. */
+/** Validates a file mode, such as 0644. */
 export function modeErrors(field: string, mode: number | undefined): readonly FieldError[] {
   const fits = mode === undefined || (mode >= 0 && mode <= 0o777);
   return fits ? [] : [invalid(field, mode, 'must be a number between 0 and 0777 (octal), both inclusive')];

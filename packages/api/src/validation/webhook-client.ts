@@ -1,4 +1,4 @@
-/** How a webhook is reached: at a URL, or at a service of the cluster. */
+/** Validates a webhook's `clientConfig`: a URL or a Service reference. */
 import { type FieldError, invalid, missing } from '../field-error.ts';
 import type { admissionregistrationV1 as v1 } from '../object.ts';
 import { notEmpty } from './checks.ts';
@@ -6,14 +6,15 @@ import { dnsSubdomainProblems, portNumberProblems } from './names.ts';
 
 const form = '; desired format: https://host[/path]';
 
-/** The message of Go's parser for a host that it cannot read. */
+/** The error message of Go's URL parser for an invalid host. */
 function hostProblem(authority: string): string {
   const [character] = /[ \\^`{|}]/u.exec(authority) ?? [];
   return character === undefined ? 'invalid host' : `invalid character ${JSON.stringify(character)} in host name`;
 }
 
 function urlErrors(text: string, path: string): readonly FieldError[] {
-  // `URL` alone would take `https:///a` for a host named `a`, and refuse a text without a scheme, which Go reads as a path.
+  // `URL` alone would read `https:///a` as the host `a`, and reject a string without a scheme, which Go reads as a
+  // path.
   const [, scheme = '', authority = ''] = /^(?:([a-z][a-z\d+.-]*):)?(?:\/\/([^/?#]*))?/iu.exec(text) ?? [];
   const absolute = authority === '' ? `https://host/${text}` : `https:${text.slice(text.indexOf('//'))}`;
   if (!URL.canParse(absolute))

@@ -1,4 +1,4 @@
-/** The provisioner that a cluster on one machine has: its volumes are directories there. Classes name it, and so do its volumes. */
+/** The built-in provisioner, whose volumes are directories on the local machine. */
 export const localProvisioner = 'flotilla.dev/local-path';
-/** The annotation of a volume that says who made it, and so who removes it. */
+/** Names the provisioner that created a PersistentVolume, and so must delete it. */
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';

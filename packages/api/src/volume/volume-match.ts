@@ -8,12 +8,12 @@ import { matchesLabels, requirementsOf } from '../selector/label-selector.ts';
 
 /** The annotation of a claim whose two-way binding is complete. */
 export const bindCompletedAnnotation = 'pv.kubernetes.io/bind-completed';
-/** The annotation of a claim whose volume is to be made for one node. */
+/** Names the node that a claim's volume is to be provisioned for. */
 export const selectedNodeAnnotation = 'volume.kubernetes.io/selected-node';
-/** The annotation of an object whose side of a binding was written by a component, not by its user. */
+/** Set if a controller, not the user, bound the claim or volume. */
 export const boundByControllerAnnotation = 'pv.kubernetes.io/bound-by-controller';
 
-/** The name of the storage class of a claim or a volume; empty for none. */
+/** The StorageClass name of a claim or a volume; empty for none. */
 export function storageClassOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {
   return metadata.annotations?.['volume.beta.kubernetes.io/storage-class'] ?? spec.storageClassName ?? '';
 }
@@ -22,7 +22,7 @@ export function isBound({ metadata, spec }: PersistentVolumeClaim): boolean {
   return (spec.volumeName ?? '') !== '' && metadata.annotations?.[bindCompletedAnnotation] !== undefined;
 }
 
-/** Whether the volume is reserved for this claim, by name or by a binding half done. */
+/** Whether the volume is pre-bound to this claim. */
 export function isReservedFor({ spec }: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {
   const { claimRef } = spec;
   if (claimRef?.name !== metadata.name || claimRef?.namespace !== metadata.namespace) return false;
@@ -32,7 +32,7 @@ export function isReservedFor({ spec }: PersistentVolume, { metadata }: Persiste
 const sizeOf = (amounts: Readonly<Record<string, string>> | undefined): number =>
   quantityUnits(amounts?.['storage'] ?? '0');
 
-/** Why a volume is not what a claim asks for, in Kubernetes' words; undefined when it is. */
+/** Why a volume does not match a claim, in Kubernetes' wording; undefined if it matches. */
 export function volumeMismatch(volume: PersistentVolume, claim: PersistentVolumeClaim): string | undefined {
   const { metadata, spec } = volume;
   const { accessModes = [], resources, volumeMode = 'Filesystem', volumeAttributesClassName = '' } = claim.spec;
@@ -56,7 +56,7 @@ function canServe(volume: PersistentVolume, claim: PersistentVolumeClaim): boole
   return (isReservedFor(volume, claim) || isOffered()) && volumeMismatch(volume, claim) === undefined;
 }
 
-/** A volume that is reserved for the claim, or else the smallest that is large enough; undefined when none will do. */
+/** The volume that is pre-bound to the claim, or else the smallest match; undefined if there is none. */
 export function matchingVolume(
   claim: PersistentVolumeClaim,
   volumes: Iterable<PersistentVolume>,

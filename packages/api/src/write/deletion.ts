@@ -11,7 +11,7 @@ import { timestamp } from '../units/time.ts';
 
 const policies = ['Foreground', 'Background', 'Orphan'];
 
-/** A misspelt dry run must not delete. @throws ApiError Invalid. */
+/** Validates DeleteOptions, so that a misspelled dry run does not delete. @throws ApiError Invalid. */
 export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents, dryRun = [] }: DeleteOptions): void {
   const errors = [
     ...(policy !== undefined && orphanDependents !== undefined
@@ -57,14 +57,14 @@ export function isOver(object: KubeObject): boolean {
   return isTerminating(object) && !isHeld(object) && (object.metadata.deletionGracePeriodSeconds ?? 0) === 0;
 }
 
-/** Whether an object that a delete has answered with is still there. */
+/** Whether the object in a delete's response still exists. */
 export function livesOn(object: KubeObject): boolean {
   return isTerminating(object) && !isOver(object);
 }
 
 export type Deletion = { readonly type: 'delete' | 'keep' | 'put'; readonly object: KubeObject };
 
-/** Decides what a delete does to an object. @throws ApiError Invalid for options that make no sense. */
+/** Decides what a delete does to an object. @throws ApiError Invalid for invalid options. */
 export function deletion(resource: Resource, object: KubeObject, options: DeleteOptions, nowMs: number): Deletion {
   checkDeleteOptions(options);
   const requested = options.gracePeriodSeconds;

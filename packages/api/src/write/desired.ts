@@ -12,7 +12,7 @@ import type { Decoded } from '../schema/decode.ts';
 import { badRequest, invalidObject, notFound } from '../status.ts';
 import { isApply, resetFieldsOf, writerOf } from './managed-fields-after.ts';
 import { addressed } from './metadata.ts';
-import type { Surroundings, WriteRequest } from './object-write.ts';
+import type { WriteDependencies, WriteRequest } from './object-write.ts';
 import type { ServedPart } from './served-part.ts';
 import { resourceOf } from './target.ts';
 
@@ -20,8 +20,8 @@ import { resourceOf } from './target.ts';
 export type Desired = (stored: KubeObject | undefined) => KubeObject;
 
 /** @throws ApiError for a body that can't be read; the result throws for one that does not fit what is stored. */
-export function desiredBy(request: WriteRequest, part: ServedPart, surroundings: Surroundings): Desired {
-  if (isApply(request)) return desiredByApply(request, part, surroundings);
+export function desiredBy(request: WriteRequest, part: ServedPart, dependencies: WriteDependencies): Desired {
+  if (isApply(request)) return desiredByApply(request, part, dependencies);
   if (request.operation === 'patch') return desiredByPatch(request, part);
   const { decoded, body, fieldValidation, target } = request;
   const object = decoded ?? addressed(accepted(decodeBody(part.type, body, fieldValidation), request), target);
@@ -47,7 +47,7 @@ function accepted<T>({ object, strictProblems }: Decoded<T>, { warn }: WriteRequ
 function desiredByApply(
   request: WriteRequest,
   { type, view, draft = view, appliedFields }: ServedPart,
-  { clock }: Surroundings,
+  { clock }: WriteDependencies,
 ): Desired {
   const { target, body, force, fieldManager } = request;
   if (fieldManager === '') throw invalidOptions([missing('fieldManager', 'is required for apply patch')]);

@@ -72,7 +72,7 @@ export interface ObjectPreconditions {
   readonly resourceVersion?: string | undefined;
 }
 
-/** @throws ApiError Conflict when the object is not the one that the caller means. */
+/** @throws ApiError Conflict if the uid or resourceVersion does not match. */
 export function checkPreconditions(preconditions: ObjectPreconditions, { metadata }: KubeObject, target: Target): void {
   const { uid, resourceVersion } = preconditions;
   const refuse = (detail: string): never => {

@@ -26,19 +26,19 @@ import { type Target, resourceOf } from './target.ts';
 
 export interface WriteRequest {
   readonly operation: 'create' | 'update' | 'patch';
-  /** Without a name when an object is created. */
+  /** Has no name on create. */
   readonly target: Target;
   /** Empty for the object itself. */
   readonly subresource: string;
   /** JSON. */
   readonly body: string;
-  /** The body of a create or an update, where the caller has decoded it and checked its place already. */
+  /** The body of a create or an update, if the caller has already decoded it and checked it against the URL. */
   readonly decoded?: KubeObject | undefined;
-  /** The form of a patch; not looked at otherwise. */
+  /** The patch type; ignored for other verbs. */
   readonly contentType: string;
-  /** Under whose name the written fields are recorded. */
+  /** The manager name to record in `managedFields`. */
   readonly fieldManager: string;
-  /** Whether an apply takes over fields that other managers have set to different values. */
+  /** Whether an apply takes ownership of conflicting fields. */
   readonly force: boolean;
   readonly fieldValidation: FieldValidation;
   /** Adds a `Warning` header to the response. */
@@ -54,39 +54,41 @@ export interface Settled {
 export interface ObjectWrite {
   /** Whether each `propose` generates another name, so that a name clash can be retried. */
   readonly drawsName: boolean;
-  /** @throws ApiError when the request can't be done on what is stored. */
+  /** @throws ApiError if the request cannot be applied to the stored object. */
   propose(stored: KubeObject | undefined): KubeObject;
   /** @throws ApiError Invalid. */
   settle(stored: KubeObject | undefined, proposed: KubeObject): Settled;
-  /** Returns the written object as the caller sees it, in its own version. */
+  /** Returns the written object in the request's version. */
   view(written: KubeObject): KubeObject;
 }
 
-export interface Surroundings {
+export interface WriteDependencies {
   readonly clock: Clock;
   readonly randomness: Randomness;
   /** With `false`, an object has no `managedFields` until it is first applied. Default: true. */
   readonly keepsManagers?: boolean;
 }
 
-/** @throws ApiError MethodNotAllowed for a subresource that is no part of the object; BadRequest for a body that can't be read. */
-export function objectWrite(request: WriteRequest, surroundings: Surroundings): ObjectWrite {
+/**
+ * @throws ApiError MethodNotAllowed for a subresource that does not write the object; BadRequest for a malformed body.
+ */
+export function objectWrite(request: WriteRequest, dependencies: WriteDependencies): ObjectWrite {
   const { target, operation, subresource } = request;
   const part = servedPart(target.kind, subresource);
   if (!part) throw methodNotAllowed(resourceOf(target), operation);
-  const desired = desiredBy(request, part, surroundings);
+  const desired = desiredBy(request, part, dependencies);
   if (operation !== 'create' || subresource !== '') {
-    return { drawsName: false, ...replacement(request, part, desired, surroundings), view: part.view };
+    return { drawsName: false, ...replacement(request, part, desired, dependencies), view: part.view };
   }
   const { name, generateName = '' } = desired(undefined).metadata;
   const drawsName = name === '' && generateName !== '';
-  return { drawsName, ...creation(request, desired, surroundings), view: part.view };
+  return { drawsName, ...creation(request, desired, dependencies), view: part.view };
 }
 
 type Halves = Pick<ObjectWrite, 'propose' | 'settle'>;
 
-function creation(request: WriteRequest, desired: Desired, surroundings: Surroundings): Halves {
-  const { clock, randomness, keepsManagers = true } = surroundings;
+function creation(request: WriteRequest, desired: Desired, dependencies: WriteDependencies): Halves {
+  const { clock, randomness, keepsManagers = true } = dependencies;
   const { target } = request;
   const { resource } = target.kind;
   const identity = { uid: newUid(randomness), creationTimestamp: timestamp(clock.wallMs()) };
@@ -119,12 +121,17 @@ function creation(request: WriteRequest, desired: Desired, surroundings: Surroun
   };
 }
 
-function replacement(request: WriteRequest, part: ServedPart, desired: Desired, surroundings: Surroundings): Halves {
+function replacement(
+  request: WriteRequest,
+  part: ServedPart,
+  desired: Desired,
+  dependencies: WriteDependencies,
+): Halves {
   const { target, operation, subresource } = request;
   const { resource } = target.kind;
   const mayCreate =
     subresource === '' && (isApply(request) || (operation === 'update' && resource.strategy.allowCreateOnUpdate));
-  const created = mayCreate ? creation(request, withoutVersion(target, desired), surroundings) : undefined;
+  const created = mayCreate ? creation(request, withoutVersion(target, desired), dependencies) : undefined;
   const absent = (): Error => notFound(resourceOf(target), target.name);
 
   return {
@@ -136,7 +143,7 @@ function replacement(request: WriteRequest, part: ServedPart, desired: Desired, 
       const sent = desired(stored);
       // An apply works on the newest version, unless it names a resourceVersion.
       if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
-      const nowMs = surroundings.clock.wallMs();
+      const nowMs = dependencies.clock.wallMs();
       const object = defaulted(part.merged(sent, stored, timestamp(nowMs)));
       const managedFields = part.isUnmanaged
         ? stored.metadata.managedFields
@@ -158,11 +165,11 @@ function replacement(request: WriteRequest, part: ServedPart, desired: Desired, 
 
   /** A part of an object has no defaults of its own: those of the whole object have been stored with it. */
   function defaulted(object: KubeObject): KubeObject {
-    return part.rules === 'object' ? withDefaults(target, object, surroundings.clock) : object;
+    return part.rules === 'object' ? withDefaults(target, object, dependencies.clock) : object;
   }
 
   function prepared(object: KubeObject, stored: KubeObject): KubeObject {
-    const now = timestamp(surroundings.clock.wallMs());
+    const now = timestamp(dependencies.clock.wallMs());
     switch (part.rules) {
       case 'object':
         return resource.strategy.prepareForUpdate(object, stored);

@@ -1,11 +1,11 @@
-/** `scale`: the replicas of an object that has them, in one shape for all kinds. */
+/** The `scale` subresource: the replica count, in one shape for all kinds. */
 import { ageColumn, integer, nameColumn } from '../columns.ts';
 import type { KubeObject, LabelSelector, ReplicationController, Scale } from '../object.ts';
 import type { Part, Subresource } from '../resource.ts';
 import { modelOf } from '../schema/model-of.ts';
 import { labelSelectorText, requirementsOf } from '../selector/label-selector.ts';
 
-/** The part that Deployments and ReplicaSets share. */
+/** The fields that Deployments and ReplicaSets share. */
 type Scalable = KubeObject & {
   readonly spec: { readonly replicas?: number; readonly selector?: LabelSelector };
   readonly status?: { readonly replicas?: number };
@@ -28,7 +28,7 @@ function scaleOf(object: KubeObject): Scale {
   };
 }
 
-/** @param steps the path at which the object has its replicas. */
+/** @param steps the path of the object's replica count. */
 export function appliedReplicas(steps: readonly string[]): (configuration: unknown) => object {
   return (configuration) => {
     const replicas = (configuration as Partial<Scale>).spec?.replicas;
@@ -47,7 +47,7 @@ const scalePart: Part = {
   rules: 'object',
 };
 
-/** The row of every resource that has replicas. */
+/** The `scale` subresource of a built-in kind. */
 export const scaleSubresource: Subresource = {
   name: 'scale',
   responseKind: { group: 'autoscaling', version: 'v1', kind: 'Scale' },

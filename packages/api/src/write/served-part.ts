@@ -12,7 +12,7 @@ export interface ServedPart extends Part {
 
 const wholeObject: Part = { view: (stored) => stored, merged: (sent) => sent, rules: 'object' };
 
-/** @param subresource empty for the whole object. @returns undefined where a server does more than write the object. */
+/** @param subresource empty for the main resource. @returns undefined if the server does more than write the object. */
 export function servedPart(kind: Kind, subresource: string): ServedPart | undefined {
   if (subresource === '') return inVersion(kind, wholeObject);
   const row = servedSubresources(kind).find(({ name }) => name === subresource);

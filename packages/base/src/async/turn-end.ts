@@ -17,7 +17,7 @@ export function atTurnEnd(callback: () => void): void {
  * Like `atTurnEnd`, but runs `callback` as soon as the current callback has returned, because there is nothing to
  * batch.
  */
-export function withoutGathering(callback: () => void): void {
+export function withoutBatching(callback: () => void): void {
   process.nextTick(runAtEnd, callback);
 }
 

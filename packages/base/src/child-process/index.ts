@@ -92,7 +92,7 @@ export interface RunOptions extends Pick<CommandOptions, 'env'> {
 /** The program is killed if it writes more than this to one stream. */
 const outputMaxBytes = 64 << 20;
 
-/** Runs a program to its end, whatever its exit code. Rejects with Node's error if it cannot be started. */
+/** Runs a program to completion, whatever its exit code. Rejects with Node's error if it cannot be started. */
 export async function runProgram(
   [file = '', ...args]: readonly string[],
   { env, input, timeoutMs }: RunOptions = {},

@@ -18,8 +18,8 @@ const ownMomentMs = crc32(Buffer.from(hostname())) % machineMoments;
 const earlyShare = 1 / 16;
 
 /**
- * Milliseconds until this machine's next shared moment. Moments are `periodMs` apart; the result is at most 17/16 of
- * that.
+ * Milliseconds until the next tick that all processes on this machine share, so that their timers coalesce. Ticks are
+ * `periodMs` apart; the result is at most 17/16 of that.
  */
 export function untilSharedMoment(clock: Clock, periodMs: number): number {
   const leftMs = periodMs - ((clock.wallMs() + ownMomentMs) % periodMs);

@@ -1,6 +1,4 @@
-/**
- * Finds the type of each part of an expression, and which functions its calls mean. Messages are cel-go's.
- */
+/** The type checker: infers the type of each node and resolves overloads. Error messages are cel-go's. */
 import {
   type Call,
   type Element,
@@ -39,25 +37,25 @@ import { moreGeneral, Unifier } from '../types/unify.ts';
 export interface Scope {
   readonly variables: ReadonlyMap<string, CelType>;
   readonly functions: Functions;
-  /** Types that an expression can make objects of, and compare `type(x)` with. */
+  /** Types that an expression can instantiate, or compare with `type(x)`. */
   readonly types: Pick<ReadonlyMap<string, CelType>, 'get'>;
 }
 
 export interface CheckedCall {
-  /** The function's name with its namespace: `sets.contains`. */
+  /** The qualified name of the function: `sets.contains`. */
   readonly name: string;
-  /** The target, if the call has one that is a value, and the arguments. */
+  /** The receiver, if any, followed by the arguments. */
   readonly args: readonly Expression[];
-  /** The overloads that the types allow: several, where a type is known only when the expression runs. */
+  /** The matching overloads. There are several if an argument's type is known only at run time. */
   readonly overloads: readonly Overload[];
 }
 
-/** The keys of all maps are nodes of the tree. */
+/** The result of type checking. All maps are keyed by syntax node. */
 export interface Checked {
   readonly expression: Expression;
   readonly types: ReadonlyMap<Expression, CelType>;
   readonly calls: ReadonlyMap<Expression, CheckedCall>;
-  /** The names of variables that were written with dots, or with a dot before them. */
+  /** Resolved names of variables that were written as qualified names, or with a leading dot. */
   readonly names: ReadonlyMap<Expression, string>;
 }
 
@@ -72,7 +70,7 @@ const literalTypes: Readonly<Partial<Record<ValueKind, CelType>>> = {
 };
 const typeOfLiteral = (value: Value): CelType => literalTypes[kindOf(value)] ?? dyn;
 
-/** The variables of the macros around an expression, innermost last. */
+/** The variables of the enclosing comprehensions, innermost last. */
 type Locals = readonly (readonly [name: string, type: CelType])[];
 
 class Checker {
@@ -242,7 +240,7 @@ class Checker {
     return this.#report(at, `found no matching overload for '${name}' applied to '${signature}'`);
   }
 
-  /** The types with new type parameters, which belong to one call. */
+  /** Instantiates the types with fresh type parameters for one call. */
   #instance(types: readonly CelType[]): readonly CelType[] {
     const fresh = new Map<string, CelType>();
     const replace = (type: CelType): CelType => {
@@ -265,7 +263,7 @@ class Checker {
     return inner ?? type;
   }
 
-  /** The type of all elements; `dyn` if they have none in common, which `literals.ts` may then report. */
+  /** The common type of all elements, or `dyn` if there is none. `literals.ts` may report that. */
   #common(types: readonly CelType[]): CelType {
     const join = (a: CelType, b: CelType): CelType => (this.#unifier.fits(a, b) ? moreGeneral(a, b) : dyn);
     return types.length === 0 ? this.#unifier.fresh() : types.reduce(join);
@@ -302,7 +300,7 @@ class Checker {
     if (!this.#unifier.fits(wanted, type)) this.#mismatch(node, wanted, type);
   }
 
-  /** The types of a macro's variables, for a macro over the range. */
+  /** The types of the iteration variables of a comprehension over this range. */
   #rangeTypes(range: Expression, isPair: boolean): readonly [CelType, CelType] {
     const type = this.#unifier.resolve(this.types.get(range) ?? dyn, { isFinal: false });
     if (type.kind === 'list') return isPair ? [int, type.item] : [type.item, type.item];
@@ -317,7 +315,7 @@ class Checker {
   }
 }
 
-/** The expression with its types, or its errors. */
+/** Returns the typed expression, or its errors. */
 export function checkExpression(expression: Expression, scope: Scope): Checked | { readonly issues: readonly Issue[] } {
   const checker = new Checker(scope);
   checker.check(expression, []);

@@ -1,6 +1,6 @@
 /**
- * Estimates the lowest and the highest cost of an expression from the sizes that its declared types allow. Kubernetes refuses a rule by
- * this figure when the rule is written, so the figure must be the same here.
+ * Static cost estimation, from the sizes that an expression's declared types allow. Kubernetes accepts or rejects a
+ * rule by this estimate, so ours must match it exactly.
  */
 import { accumulatorName, type Expression, type Fold, type MapLiteral, operators } from '../syntax/expression.ts';
 import type { Checked, CheckedCall } from './check.ts';
@@ -9,7 +9,7 @@ import { sizeOf } from '../values/value.ts';
 import { type Estimate, listCost, mapCost, objectCost, type Sized } from '../cost/model.ts';
 import { either, exactly, nothing, product, type Range, sum, unbounded, unknown } from '../cost/range.ts';
 
-/** The largest size of a value of a declared type, and of the values inside it. */
+/** Maximum size of a value of a declared type, and of the values nested in it. */
 export interface DeclaredSize {
   /** Characters, elements or entries. */
   readonly max: number;
@@ -18,7 +18,7 @@ export interface DeclaredSize {
   readonly fields?: ReadonlyMap<string, DeclaredSize>;
 }
 
-/** The names that lead to a value in the declared object. */
+/** The path to a value in the declared object. */
 type Path = readonly string[];
 
 /** The sizes of the keys (indexes) and values of a map or list. */
@@ -94,7 +94,7 @@ class Estimator {
     return local?.path ?? this.#paths.get(node) ?? [];
   }
 
-  /** The first name is that of a variable; all variables have the declared type. */
+  /** The path begins with a variable name. All variables have the declared type. */
   #declared([variable, ...names]: Path): Range | undefined {
     let declared: DeclaredSize | undefined = variable === undefined ? undefined : this.#root;
     for (const name of names) {
@@ -155,7 +155,7 @@ class Estimator {
 
   #call(node: Expression, locals: Locals): Range {
     const call = this.#checked.calls.get(node);
-    // An optional field is a call by its syntax only.
+    // An optional field selection is a call only syntactically.
     if (!call) return node.kind === 'call' ? this.#optionalField(node.args, locals) : nothing;
     const { name, args, overloads } = call;
     const costs = args.map((arg) => this.cost(arg, locals));
@@ -179,7 +179,7 @@ class Estimator {
     return sum(...args.map((arg) => this.cost(arg, locals)), exactly(1));
   }
 
-  /** `node` is as large as `source`. */
+  /** Gives `node` the size of `source`. */
   #passOn(node: Expression, source: Expression | undefined, cost: Range, locals: Locals): Range {
     const size = source && this.#sizeOf(source, locals);
     const entries = source && this.#entriesOf(source, locals);
@@ -212,7 +212,7 @@ class Estimator {
     this.#paths.set(node, [...this.#pathOf(operand, locals), step]);
   }
 
-  /** The variables of a macro that walks over the range. */
+  /** The iteration variables of a comprehension over this range. */
   #items({ range, item, second }: Fold, locals: Locals): readonly (readonly [string, Local])[] {
     const entries = this.#entriesOf(range, locals);
     const path = this.#pathOf(range, locals);

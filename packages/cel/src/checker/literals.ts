@@ -1,4 +1,4 @@
-/** Finds errors of literals that types don't show: an invalid duration, an invalid pattern, a list with elements of several types. */
+/** Validates literals beyond their types: durations, regular expressions, format strings and heterogeneous lists. */
 import { piecesOf, wrongType } from '../functions/format-clauses.ts';
 import { compilePattern } from '../functions/pattern.ts';
 import { type Expression, type ListLiteral, type MapLiteral, partsOf } from '../syntax/expression.ts';
@@ -8,7 +8,7 @@ import { is } from '../values/value.ts';
 import type { Checked } from './check.ts';
 import { type CelType, dyn, optionalValue, sameType, typeText } from '../types/type.ts';
 
-/** Function → whether a literal is a valid first argument. */
+/** Function name → validator for a literal first argument. */
 const literalTests = new Map<string, (text: string) => boolean>([
   ['duration', (text) => parseDuration(text) !== undefined],
   ['timestamp', (text) => is(parseTimestamp(text), 'timestamp')],
@@ -24,7 +24,7 @@ function textIssue(node: Expression, { calls }: Checked): readonly Issue[] {
   return isRight ? [] : [{ at: text.at, message: `invalid ${name} argument` }];
 }
 
-/** The first element that is of another type than the first one. */
+/** The first element whose type differs from the first element's. */
 function oddOne(nodes: readonly (readonly [Expression, CelType])[]): readonly Issue[] {
   const [, expected] = nodes[0] ?? [];
   const odd = expected && nodes.find(([, type]) => !sameType(expected, type));
@@ -43,7 +43,7 @@ function mixtureIssues(node: ListLiteral | MapLiteral, { types }: Checked): read
   return [...oddOne(keys), ...oddOne(node.entries.map(({ value, isOptional }) => typeOf(value, isOptional)))];
 }
 
-/** Clause of a format text → the types that it can write. A value of type `dyn` is checked when the expression runs. */
+/** Formatting clause → the types that it accepts. A `dyn` value is checked at run time. */
 const writable: Readonly<Record<string, readonly CelType['kind'][]>> = {
   s: ['string', 'bool', 'bytes', 'int', 'uint', 'double', 'null', 'type', 'duration', 'timestamp', 'list', 'map'],
   d: ['int', 'uint'],
@@ -55,7 +55,7 @@ const writable: Readonly<Record<string, readonly CelType['kind'][]>> = {
   o: ['int', 'uint'],
 };
 
-/** The part of a literal that the clause can't write. `s` also writes the elements of lists and maps. */
+/** The part of a literal that the clause cannot format. `s` also formats the elements of lists and maps. */
 function unwritable(letter: string, node: Expression, types: Checked['types']): Expression | undefined {
   const { kind } = types.get(node) ?? dyn;
   if (kind !== 'dyn' && !writable[letter]?.includes(kind)) return node;
@@ -63,7 +63,7 @@ function unwritable(letter: string, node: Expression, types: Checked['types']): 
   return partsOf(node).find((part) => unwritable(letter, part, types) !== undefined);
 }
 
-/** The errors of a call of `format` whose text and list are both literals. */
+/** Validates a call of `format` whose string and list are both literals. */
 function formatIssues(node: Expression, checked: Checked): readonly Issue[] {
   if (node.kind !== 'call' || checked.calls.get(node)?.name !== 'format') return [];
   const [args] = node.args;

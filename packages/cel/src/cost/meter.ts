@@ -1,17 +1,17 @@
 /**
- * Counts what an evaluation costs while it runs, and ends it at its limit. Costs are Kubernetes' own units. Some operations cost one
- * unit for any amount of data, such as the comparison of two objects. The elements that they read are counted separately, against the
- * same limit, so that an evaluation can't block the only thread for longer than its limit allows.
+ * Tracks the runtime cost of an evaluation in Kubernetes' cost units, and aborts it at the limit. Some operations cost
+ * one unit for any amount of data, such as comparing two objects. The elements that they read are counted separately
+ * against the same limit, so that an evaluation cannot block the event loop for long.
  */
 
-/** The highest cost of one expression, in Kubernetes' units. */
+/** Cost limit of one expression, in Kubernetes' units. */
 export const callLimit = 1_000_000;
-/** The most elements that all expressions about one object may read. An expression that costs little may read much. */
+/** Maximum number of elements that all expressions on one object may read. A cheap expression may read many. */
 export const objectTouchesMax = 2_000_000;
 /** This many characters count as one element, because characters are faster to read and copy. */
 const charactersPerElement = 50;
 
-/** Thrown by the meter, caught where the evaluation began. */
+/** Thrown by the meter, and caught by `Program.evaluate`. */
 export class LimitExceeded extends Error {
   constructor() {
     super('operation cancelled: actual cost limit exceeded');
@@ -22,7 +22,7 @@ export interface Meter {
   readonly cost: number;
   readonly touched: number;
   charge(cost: number): void;
-  /** Counts elements that an operation is about to look at. */
+  /** Counts elements that an operation is about to read. */
   touch(elements: number): void;
   /** Counts characters that an operation is about to read or write. */
   touchText(characters: number): void;

@@ -1,7 +1,6 @@
 /**
- * The cost of a call: estimated from sizes when the expression is written, and counted from values when it runs. Estimate and count stand
- * together, because a rule is accepted only if its estimate is low, and its count must then be low too. The figures are Kubernetes' own:
- * clients may write every expression that these figures allow.
+ * Cost models of calls: a static estimate from sizes, and the actual cost from values. They are defined together
+ * because a rule that is accepted for its low estimate must also have a low actual cost. The figures are Kubernetes'.
  */
 import { type CelType, sameType, typeText } from '../types/type.ts';
 import { elementsOf, is, sizeOf, type Value } from '../values/value.ts';
@@ -9,10 +8,10 @@ import { exactly, product, type Range, scaled, sum, unbounded } from './range.ts
 
 /** The cost of reading one character. */
 export const perCharacter = 0.1;
-/** The cost of one character of a pattern, as a factor of the cost of reading the text. */
+/** The cost of one character of a regular expression, as a multiplier of the cost of scanning the string. */
 const perPatternCharacter = 0.25;
 
-/** An argument, as far as it is known when the expression is written. */
+/** The compile-time facts about an argument. */
 export interface Sized {
   readonly type: CelType;
   readonly size: Range;
@@ -23,13 +22,13 @@ export interface Sized {
 }
 
 export interface Estimate {
-  /** The cost of the call without that of its arguments. */
+  /** The cost of the call, excluding its arguments. */
   readonly cost: Range;
   /** The size of the result. Default: the size that the result's type allows. */
   readonly size?: Range;
 }
 
-/** The target of a member call is the first argument. */
+/** The receiver of a member call is the first argument. */
 export interface CostModel {
   estimate(args: readonly Sized[]): Estimate;
   /** The cost that is charged before the call is made. */
@@ -57,7 +56,7 @@ interface Scan {
   readonly result?: (args: readonly Sized[]) => Range;
 }
 
-/** Reads a text from end to end. */
+/** The cost of scanning a string once. */
 export function scan({ of, times = 1, result }: Scan): CostModel {
   return {
     estimate(args) {
@@ -70,7 +69,7 @@ export function scan({ of, times = 1, result }: Scan): CostModel {
 
 export const sizeOfFirst = (args: readonly Sized[]): Range => sizeAt(args, 0);
 
-/** Runs the pattern in the second argument over the text in the first one. */
+/** The cost of matching the regular expression in the second argument against the string in the first. */
 export const matching: CostModel = {
   estimate(args) {
     const text = scaled(sum(sizeAt(args, 0), exactly(1)), perCharacter);
@@ -84,14 +83,14 @@ export const finding: CostModel = {
   estimate: (args) => ({ ...matching.estimate(args), size: { min: 0, max: sizeAt(args, 0).max } }),
 };
 
-/** Looks for one text in another. */
+/** The cost of a substring search. */
 export const searching: CostModel = {
   estimate: (args) => ({ cost: product(scaled(sizeAt(args, 0), perCharacter), scaled(sizeAt(args, 1), perCharacter)) }),
   actual: (args) => charactersCost(valueSize(args, 0)) * charactersCost(valueSize(args, 1)),
 };
 
 const cheapTypes = new Set(['net.IP', 'net.CIDR', 'kubernetes.Quantity', 'kubernetes.Semver']);
-/** Characters of the longest name of a format. */
+/** Length of the longest format name. */
 const formatNameLength = 64;
 
 /** The cost of comparing two values of one of Kubernetes' own types; undefined for other types. */
@@ -102,7 +101,7 @@ function estimateOpaque(name: string, other: Sized): Range | undefined {
   return scaled({ min: 1, max: other.size.max === unbounded ? 1 : other.size.max }, perCharacter);
 }
 
-/** Two values are compared up to the end of the shorter one. */
+/** A comparison ends with the shorter value. */
 export const comparing: CostModel = {
   estimate(args) {
     const [a, b] = args;
@@ -117,7 +116,7 @@ export const comparing: CostModel = {
   },
 };
 
-/** Both values are copied into a new one. */
+/** Concatenation copies both values. */
 export const joining: CostModel = {
   estimate(args) {
     const size = sum(sizeAt(args, 0), sizeAt(args, 1));
@@ -126,19 +125,19 @@ export const joining: CostModel = {
   actual: (args) => charactersCost(valueSize(args, 0) + valueSize(args, 1)),
 };
 
-/** In Kubernetes' figures, joining two lists copies nothing. */
+/** In Kubernetes' cost model, concatenating lists copies nothing. */
 export const joiningLists: CostModel = {
   estimate: (args) => ({ cost: exactly(1), size: sum(sizeAt(args, 0), sizeAt(args, 1)) }),
   actual: () => 1,
 };
 
-/** Looks at one element after the other. */
+/** The cost of a linear search. */
 export const lookingUp: CostModel = {
   estimate: (args) => ({ cost: sizeAt(args, 1) }),
   actual: (args) => valueSize(args, 1),
 };
 
-/** The cost of reading a value once, with everything inside it. */
+/** The cost of traversing a value once, recursively. */
 function wholeCost(value: Value): number {
   if (typeof value === 'string') return Math.trunc(Buffer.byteLength(value) * perCharacter);
   if (value instanceof Uint8Array) return Math.trunc(value.length * perCharacter);
@@ -149,7 +148,7 @@ function wholeCost(value: Value): number {
   return cost;
 }
 
-/** Reads a list with all its elements, or a text. */
+/** The cost of traversing a list or a string. */
 export const reading: CostModel = {
   estimate(args) {
     const [target] = args;
@@ -161,12 +160,12 @@ export const reading: CostModel = {
   actual: ([first = null]) => wholeCost(first),
 };
 
-/** The cost of a new list beyond its elements. */
+/** The base cost of creating a list. */
 export const listCost = 10;
 export const mapCost = 30;
 export const objectCost = 40;
 
-/** The value of an argument that is an integer literal, at least 0; `otherwise` for any other argument. */
+/** The value of an integer literal argument, clamped to 0 or more; `otherwise` for any other argument. */
 export function literalNumber(arg: Sized | undefined, otherwise: number): number {
   const value = arg?.literal;
   return typeof value === 'bigint' ? Math.max(0, Number(value)) : otherwise;
@@ -176,7 +175,7 @@ function newList(size: Range, factor: number): Estimate {
   return { cost: sum(scaled(size, factor), exactly(1 + listCost)), size };
 }
 
-/** Fills a list whose size follows from the arguments. */
+/** The cost of creating a list whose size depends on the arguments. */
 export function filling(size: (args: readonly Sized[]) => Range): CostModel {
   return {
     estimate: (args) => newList(size(args), 1),
@@ -190,7 +189,7 @@ export const flattening: CostModel = {
   actual: (args) => Math.trunc(valueSize(args, 0) * (typeof args[1] === 'bigint' ? Number(args[1]) : 1)) + 1 + listCost,
 };
 
-/** Compares each element with all others. `keys` is the index of the argument with the compared values. */
+/** The cost of comparing all pairs of elements. `keys` is the index of the argument with the compared values. */
 export function comparingAll(keys: number): CostModel {
   return {
     estimate(args) {
@@ -208,13 +207,13 @@ export function comparingAll(keys: number): CostModel {
   };
 }
 
-/** Finds the elements that a list holds twice. */
+/** The cost of finding duplicates in a list. */
 export const comparingDistinct: CostModel = {
   ...comparingAll(0),
   estimate: (args) => newList(product(sizeAt(args, 0), sizeAt(args, 0)), 2),
 };
 
-/** Compares each element of one list with all of another one. */
+/** The cost of comparing each element of one list with each element of another. */
 export function comparingSets(times: number): CostModel {
   return {
     estimate: (args) => ({ cost: sum(scaled(product(sizeAt(args, 0), sizeAt(args, 1)), times), exactly(1)) }),

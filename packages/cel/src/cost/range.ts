@@ -1,11 +1,11 @@
-/** The lowest and the highest value of a size or a cost. Nothing grows past `unbounded`, which means "not known". */
+/** Bounds of a size or a cost. Arithmetic saturates at `unbounded`, which means "unknown". */
 
 export interface Range {
   readonly min: number;
   readonly max: number;
 }
 
-/** Kubernetes computes costs as integers of 64 bits. */
+/** Kubernetes computes costs as 64-bit integers. */
 export const unbounded = 2 ** 64;
 
 export const exactly = (value: number): Range => ({ min: value, max: value });

@@ -21,7 +21,9 @@ import { dyn, int, listOf as listOfType, string } from './parameters.ts';
 
 const outOfRange = (index: bigint): Failure => failure(`index out of range: ${index}`);
 
-/** Go's Split: at most `limit` parts, of which the last one has the rest. All of them if the limit is negative. */
+/**
+ * Go's `strings.SplitN`: at most `limit` parts, the last of which is the remainder. A negative limit means no limit.
+ */
 function split(text: string, separator: string, limit: bigint): readonly string[] {
   const parts = separator === '' ? Array.from(text) : text.split(separator);
   const count = Number(limit);
@@ -29,7 +31,7 @@ function split(text: string, separator: string, limit: bigint): readonly string[
   return count === 0 ? [] : [...parts.slice(0, count - 1), parts.slice(count - 1).join(separator)];
 }
 
-/** Go's Replace: the empty text is found before each character, and at the end. */
+/** Go's `strings.Replace`: the empty string matches before each character, and at the end. */
 function replace([text, old, fresh, limit]: readonly [string, string, string, bigint], meter: Meter): string {
   const parts = old === '' ? ['', ...Array.from(text), ''] : text.split(old);
   const found = parts.length - 1;
@@ -44,10 +46,7 @@ function replace([text, old, fresh, limit]: readonly [string, string, string, bi
   );
 }
 
-/**
- * The size of the result. It is largest if the longest text replaces the shortest one, and smallest the other way
- * round.
- */
+/** The size of the result: largest if the longest string replaces the shortest, and smallest the other way round. */
 function replacedSize([text, old, fresh]: readonly Sized[]): Range {
   if (!text || !old || !fresh) return nothing;
   const bound = (size: number, found: number, isKept: boolean): readonly [count: number, kept: number] => {

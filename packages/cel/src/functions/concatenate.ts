@@ -1,10 +1,10 @@
-/** Joins lists. A list of an object that is a set, or has keys, keeps that property. */
+/** List concatenation. A list of type `set` or `map` keeps its semantics. */
 import type { Meter } from '../cost/meter.ts';
 import { identityOf } from './equality.ts';
 import { jsonList } from '../values/json.ts';
 import { elementsOf, type JsonList, type List, listOf, type Value } from '../values/value.ts';
 
-/** A list that a macro fills. Nothing else refers to it before it is complete. */
+/** The mutable accumulator of a comprehension. Nothing else refers to it until it is complete. */
 interface GrowingList extends List {
   readonly values: Value[];
 }
@@ -24,17 +24,17 @@ export function growingList(): List {
   return list;
 }
 
-/** The list, once nobody adds to it any more. */
+/** The finished list of an accumulator. */
 export const settledList = (list: List): List => (isGrowing(list) ? listOf(list.values) : list);
 
-/** An item that is already there is replaced by the other list's one. */
+/** An item of the second list replaces the item with the same identity. */
 function merged({ items, read, identity }: JsonList, others: readonly unknown[]): List {
   const byIdentity = new Map<string, unknown>();
   for (const item of [...items, ...others]) byIdentity.set(identityOf(item, identity), item);
   return jsonList(Array.from(byIdentity.values()), read, identity);
 }
 
-/** The JSON of a list of an object, or of any list of plain scalars; undefined for others. */
+/** The JSON of a list that belongs to an object, or of a list of plain scalars; otherwise undefined. */
 function jsonOf(list: List): readonly unknown[] | undefined {
   if (list.json) return list.json.items;
   const items = Array.from(elementsOf(list), (value) =>

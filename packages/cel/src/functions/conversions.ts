@@ -1,4 +1,4 @@
-/** `int(x)`, `string(x)` and the like: values of one type as those of another. */
+/** Type conversions: `int(x)`, `string(x)` and so on. */
 import { type CostModel, one, scan, sizeOfFirst } from '../cost/model.ts';
 import { scaled } from '../cost/range.ts';
 import { type Functions, type Overload, type Parameter, plain } from './declaration.ts';
@@ -35,7 +35,7 @@ function parseDouble(text: string): number | undefined {
   return isNumber && Number.isFinite(Number(text)) ? Number(text) : undefined;
 }
 
-/** Towards zero. Doubles of 2^63 and more are out of range, and those next to it. */
+/** Truncates towards zero. Undefined for NaN, and for a magnitude of `max` or more. */
 function wholeOf(value: number, max: number): bigint | undefined {
   return Number.isNaN(value) || Math.abs(value) >= max ? undefined : BigInt(Math.trunc(value));
 }

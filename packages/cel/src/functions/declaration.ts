@@ -1,23 +1,26 @@
-/** How functions are declared: one table says what the checker accepts, what the evaluator does and what it costs. */
+/** Function declarations. One table has each overload's signature, implementation and cost. */
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, one } from '../cost/model.ts';
 import { is, type Value } from '../values/value.ts';
 import type { CelType } from '../types/type.ts';
 
-/** A parameter as the checker sees it, and as the function gets it. */
+/** A parameter's static type, and a guard for its runtime value. */
 export interface Parameter<T extends Value = Value> {
   readonly type: CelType;
   accepts(value: Value): value is T;
 }
 
-/** One way to call a function. */
+/** One signature of a function. */
 export interface Overload {
-  /** `a.f(b)`; the target is the first parameter. */
+  /** True for `a.f(b)`. The receiver is the first parameter. */
   readonly isMember: boolean;
   readonly parameters: readonly CelType[];
   readonly result: CelType;
   readonly cost: CostModel;
-  /** Charges the meter. No argument is a `Failure`. @returns undefined for arguments that are not of the parameters' types. */
+  /**
+   * Charges the meter and runs the function. No argument is a `Failure`.
+   * @returns undefined if the argument types do not match.
+   */
   readonly call: (args: readonly Value[], meter: Meter) => Value | undefined;
 }
 
@@ -55,7 +58,7 @@ function declare<const P extends readonly Parameter[]>(
     call(args, meter) {
       if (!areAccepted(args, takes)) return undefined;
       meter.charge(cost.actual(args));
-      // Some functions cost one unit and read a whole text, such as `size`.
+      // Some functions, such as `size`, cost one unit but scan a whole string.
       for (const value of args) if (typeof value === 'string') meter.touchText(value.length);
       const result = run(args, meter);
       if (cost.ofResult && !is(result, 'failure')) meter.charge(cost.ofResult(result));
@@ -74,7 +77,7 @@ export function member<const P extends readonly Parameter[]>(declaration: Declar
   return declare(true, declaration);
 }
 
-/** A function of several libraries has the overloads of all. */
+/** Merges libraries. A function that several of them define gets all their overloads. */
 export function joinFunctions(...libraries: readonly Functions[]): Functions {
   const joined = new Map<string, readonly Overload[]>();
   for (const library of libraries) {

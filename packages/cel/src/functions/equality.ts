@@ -1,4 +1,4 @@
-/** Equality and order of values. */
+/** Equality and ordering of values. */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
@@ -16,7 +16,7 @@ import {
   type ValueMap,
 } from '../values/value.ts';
 
-/** The identity of a list's item: its value in a set, the values of its key fields in a list with keys. */
+/** The identity of a list item: its value in a list of type `set`, its key fields in a list of type `map`. */
 export function identityOf(item: unknown, identity: JsonList['identity']): string {
   if (typeof identity === 'string') return JSON.stringify(item);
   return JSON.stringify(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
@@ -24,7 +24,7 @@ export function identityOf(item: unknown, identity: JsonList['identity']): strin
 
 const itemsOf = (list: List): readonly unknown[] => list.json?.items ?? [];
 
-/** A set, or a list with keys, equals one with the same items in another order. */
+/** Lists of type `set` and `map` are equal regardless of order. */
 function equalInAnyOrder({ items, read, identity }: JsonList, other: List, meter: Meter): boolean {
   const own = new Map(items.map((item) => [identityOf(item, identity), item]));
   if (!other.json) {
@@ -49,7 +49,7 @@ function equalLists(a: List, b: List, meter: Meter): boolean {
   return true;
 }
 
-/** Compares the JSON of fields that expressions can't see. */
+/** Compares the JSON of fields that are not accessible to expressions. */
 function equalHidden(a: ValueMap, b: ValueMap, seen: ReadonlySet<Value>): boolean {
   if (!a.json || !b.json) return true;
   const other = b.json;
@@ -77,7 +77,7 @@ function equalMade(a: Made, b: Made, meter: Meter): boolean {
   });
 }
 
-/** Values of different kinds are different, except numbers. */
+/** Values of different kinds are unequal, except for numbers. */
 export function equal(a: Value, b: Value, meter: Meter): boolean {
   if (a === b) return true;
   if (typeof a === 'string' || a === null || b === null) return false;

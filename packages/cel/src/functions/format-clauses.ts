@@ -1,4 +1,4 @@
-/** The clauses that a text to be formatted may hold, and the types of what each of them can write. */
+/** The clauses of a format string, and the error for an argument of the wrong type. */
 
 const kinds = {
   s: 'string clause can only be used on strings, bools, bytes, ints, doubles, maps, lists, types, durations, and timestamps',
@@ -14,14 +14,14 @@ type Letter = keyof typeof kinds;
 
 export interface Clause {
   readonly letter: Letter;
-  /** Digits behind the point. */
+  /** Number of decimal places. */
   readonly precision: number;
 }
 
 const isLetter = (text: string): text is Letter => Object.hasOwn(kinds, text);
 const defaultPrecision = 6;
 
-/** Plain text, a clause, or what is wrong with one. */
+/** Literal text, a clause, or a syntax error. */
 export type Piece = string | Clause | { readonly problem: string };
 
 export function* piecesOf(text: string): Generator<Piece> {

@@ -1,6 +1,6 @@
 /**
- * `'%s of %d'.format([name, 3])`: the clauses of cel-go's strings in their second version, with numbers as English
- * writes them. Errors that follow from the arguments' types are reported before the expression runs.
+ * `'%s of %d'.format([name, 3])`, as in version 2 of cel-go's strings extension with the locale en-US. Errors that
+ * follow from the argument types are reported at compile time.
  */
 import type { Meter } from '../cost/meter.ts';
 import { compare } from './equality.ts';
@@ -14,7 +14,7 @@ function bytesText(value: Uint8Array): string | undefined {
   return Buffer.compare(Buffer.from(text), value) === 0 ? text : undefined;
 }
 
-/** A value within a list or a map. */
+/** Formats an element of a list or a map. */
 function innerText(value: Value, meter: Meter): string | Failure {
   const text = stringText(value, meter);
   if (typeof text !== 'string') return text;
@@ -25,7 +25,7 @@ function innerText(value: Value, meter: Meter): string | Failure {
   return text;
 }
 
-/** Joins texts, or returns the first failure. */
+/** Joins strings, or returns the first failure. */
 function joined(texts: readonly (string | Failure)[]): string | Failure {
   const written: string[] = [];
   for (const text of texts) {
@@ -79,7 +79,7 @@ function stringText(value: Value, meter: Meter): string | Failure {
   }
 }
 
-/** Texts stand for the doubles that can't be written as literals. */
+/** Strings that stand for the doubles without a literal. */
 const namedDoubles = new Map([
   ['NaN', NaN],
   ['Infinity', Infinity],
@@ -89,7 +89,7 @@ const doubleOf = (value: Value): number | undefined =>
   typeof value === 'number' ? value : namedDoubles.get(typeof value === 'string' ? value : '');
 const endless = (value: number): string => (Number.isNaN(value) ? 'NaN' : `${value < 0 ? '-' : ''}∞`);
 
-/** A double has no more digits; further ones are zeros. */
+/** A double has no more significant digits; the rest are zeros. */
 const maxDigits = 60;
 
 function groupedText(value: number, precision: number): string {
@@ -126,7 +126,7 @@ function hexText(value: Value): string | undefined {
   return wholeOf(value)?.toString(16);
 }
 
-/** @returns undefined for a value that the clause can't write. */
+/** @returns undefined for a value that the clause cannot format. */
 function clauseText({ letter, precision }: Clause, value: Value, meter: Meter): string | Failure | undefined {
   switch (letter) {
     case 's':
@@ -150,7 +150,7 @@ function clauseText({ letter, precision }: Clause, value: Value, meter: Meter): 
   }
 }
 
-/** Writes the values in the order in which the text asks for them. */
+/** Formats the values in the order of the clauses. */
 export function formatText(text: string, args: List, meter: Meter): string | Failure {
   let next = 0;
   let written = '';

@@ -1,4 +1,4 @@
-/** Functions of lists and sets: Kubernetes' own, and those of cel-go's extensions that Kubernetes takes in. */
+/** List and set functions: Kubernetes' own, and the cel-go extensions that Kubernetes enables. */
 import type { Meter } from '../cost/meter.ts';
 import {
   comparingAll,
@@ -45,7 +45,7 @@ import {
   uint,
 } from './parameters.ts';
 
-/** The element that stands first, or last, in the order of all. */
+/** The minimum or maximum element. */
 function extreme(name: 'min' | 'max', elements: List): Value {
   let found: Value | undefined;
   for (const element of elementsOf(elements)) {
@@ -83,7 +83,7 @@ function summing<T extends Value>(item: Parameter<T>, zero: T, add: (a: T, b: T)
   });
 }
 
-/** The same for lists of each type that has an order. */
+/** One overload for each comparable element type. */
 const forOrdered = (declare: (item: Parameter) => Overload): readonly Overload[] => ordered.map(declare);
 
 const extremes = (name: 'min' | 'max'): readonly Overload[] =>
@@ -135,7 +135,7 @@ function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
   return flat;
 }
 
-/** The elements in the order of their keys. */
+/** Sorts the elements by their keys. */
 function sortBy(elements: List, keys: List): Value {
   if (elements.size !== keys.size) return failure('lists of elements and keys differ in size');
   const names = new Set(Array.from(elementsOf(keys), typeNameOf));
@@ -153,7 +153,7 @@ function distinct(elements: List, meter: Meter): List {
   return listOf(kept);
 }
 
-/** Longer ranges are refused. */
+/** Longer ranges are rejected. */
 const maxRange = 1_000_000n;
 
 function range(size: bigint, meter: Meter): Value {
@@ -186,7 +186,7 @@ function* pairsOf(entries: ValueMap): Generator<readonly [Value, Value]> {
   for (const key of entries.keys()) yield [key, entries.get(key) ?? null];
 }
 
-/** Elements that are no lists stay as they are, where the type of the list allows them. */
+/** Elements that are not lists are kept as they are, if the list's type allows them. */
 const nested: Parameter<List> = { ...list, type: types.list(list.type) };
 
 const sliced = filling(([elements, start, end]) => {

@@ -1,4 +1,4 @@
-/** Operators, `size`, and the forms that the evaluator implements itself because they may skip operands. */
+/** Operators, `size`, and the short-circuiting forms that the interpreter implements itself. */
 import { comparing, type CostModel, joining, joiningLists, lookingUp, one } from '../cost/model.ts';
 import { operators } from '../syntax/expression.ts';
 import { type Functions, member, type Overload, type Parameter, plain } from './declaration.ts';
@@ -24,7 +24,7 @@ import {
   uint,
 } from './parameters.ts';
 
-/** Known to the checker only: the evaluator has these built in. */
+/** Declared only for the checker: the interpreter has these built in. */
 function form(parameters: readonly types.CelType[], result: types.CelType): Overload {
   return { isMember: false, parameters, result, cost: one, call: () => undefined };
 }
@@ -205,7 +205,7 @@ const size: Functions = new Map([
   ],
 ]);
 
-/** An optional value, or another one where there is none. */
+/** An optional value, or a fallback if it is empty. */
 const alternatives: Functions = new Map([
   ['or', [{ ...form([optional.type, optional.type], optional.type), isMember: true }]],
   ['orValue', [{ ...form([optional.type, a], a), isMember: true }]],

@@ -1,4 +1,4 @@
-/** Values that may be missing. `or` and `orValue` are the evaluator's own. */
+/** Optional values. `or` and `orValue` are built into the interpreter. */
 import { type Functions, member, plain } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { elementsOf, failure, is, type List, listOf, none, optionalOf, sizeOf, type Value } from '../values/value.ts';

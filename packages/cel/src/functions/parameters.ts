@@ -26,7 +26,7 @@ export const duration: Parameter<Duration> = { type: types.duration, accepts: (v
 const typeA = types.parameter('A');
 const typeB = types.parameter('B');
 
-/** A value of any type; all parameters `any` of one function have the same type. */
+/** A value of any type. All `any` parameters of one overload have the same type. */
 export const any: Parameter = { type: typeA, accepts: (value): value is Value => value !== undefined };
 export const other: Parameter = { type: typeB, accepts: (value): value is Value => value !== undefined };
 export const dyn: Parameter = { type: types.dyn, accepts: (value): value is Value => value !== undefined };
@@ -38,7 +38,7 @@ export const optional: Parameter<Optional> = {
   accepts: (value) => is(value, 'optional'),
 };
 
-/** Only the first element is looked at, as in cel-go; functions look at the others themselves. */
+/** Only the first element is checked, as in cel-go. Functions check the others themselves. */
 export function listOf(item: Parameter): Parameter<List> {
   return {
     type: types.list(item.type),
@@ -46,19 +46,19 @@ export function listOf(item: Parameter): Parameter<List> {
   };
 }
 
-/** Types whose values have an order. */
+/** The comparable types. */
 export const ordered: readonly Parameter[] = [int, uint, double, bool, duration, timestamp, string, bytes];
 
-/** A type of Kubernetes' own libraries, whose values hold a `T`. */
+/** An opaque type of a library, whose values wrap a `T`. */
 export interface OpaqueType<T> extends Parameter<Opaque> {
   readonly name: string;
   make(content: T, identity: unknown, size?: number): Opaque;
-  /** The `T` that a value holds. @param value one that the parameter accepts. */
+  /** Unwraps a value. @param value one that the parameter accepts. */
   contentOf(value: Opaque): T;
 }
 
 export function opaqueType<T>(name: string): OpaqueType<T> {
-  // The map from values to contents gives a content its type without a cast.
+  // The map keeps the contents typed without a cast.
   const contents = new WeakMap<Opaque, T>();
   return {
     name,

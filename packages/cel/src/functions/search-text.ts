@@ -1,4 +1,4 @@
-/** Looks for texts and patterns in texts. Places count code points. */
+/** Substring and regular expression search. Offsets count code points. */
 import { stopsNearMatch } from '../regex/weight.ts';
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, finding, matching, reading, scan, searching } from '../cost/model.ts';
@@ -9,7 +9,7 @@ import { failure, type Failure, is, type List, listOf, textSize, type Value } fr
 import { int, string } from './parameters.ts';
 import { patternFor } from './pattern.ts';
 
-/** From which unit on, and in which direction. */
+/** The code unit at which a search begins, and its direction. */
 type Find = (text: string, part: string, unit: number) => number;
 const forwards: Find = (text, part, unit) => text.indexOf(part, unit);
 const backwards: Find = (text, part, unit) => text.lastIndexOf(part, unit);
@@ -40,7 +40,7 @@ function matches([text, pattern]: readonly [string, string], meter: Meter): Valu
   return 'message' in ready ? ready : ready.test(text);
 }
 
-/** The first `limit` places where the pattern fits; all of them, if that is negative. */
+/** The first `limit` matches, or all of them if `limit` is negative. */
 function findAll([text, pattern, limit]: readonly [string, string, bigint], meter: Meter): List | Failure {
   const ready = patternFor(pattern, text, meter);
   if ('message' in ready) return failure(`Illegal regex: ${ready.message}`);
@@ -51,10 +51,10 @@ function findAll([text, pattern, limit]: readonly [string, string, bigint], mete
   const readAheadMax = limit !== 1n && stopsNearMatch(pattern) ? size : Infinity;
   let lastEnd = -1;
   while ((limit < 0n || BigInt(found.length) < limit) && matcher.find()) {
-    // The text is counted once. The characters that a search has read behind its match are read again by the next search.
+    // The string was charged once. What a search read beyond its match is read again by the next search.
     if (found.length > 0) meter.touchText(Math.min(text.length - matcher.start(), readAheadMax) * size);
     meter.touch(1);
-    // As in Go, an empty match right behind another match does not count.
+    // As in Go, an empty match directly after another match is ignored.
     if (matcher.end() !== lastEnd) found.push(matcher.group() ?? '');
     lastEnd = matcher.end();
   }

@@ -1,11 +1,11 @@
-/** The parts of times and durations. */
+/** Accessors of timestamps and durations. */
 import { type Functions, member, type Overload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { localMs } from '../values/time.ts';
 import { failure, type Failure, type Timestamp, type Value } from '../values/value.ts';
 import { duration, string, timestamp } from './parameters.ts';
 
-/** The formatters of recently used time zones: to make one takes longer than to use it. */
+/** Formatters of recently used time zones, which are expensive to create. */
 const zones = new Map<string, Intl.DateTimeFormat>();
 const maxZones = 100;
 /** The cost of finding the offset of a time zone, counted in touched elements. */
@@ -18,7 +18,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   return known;
 }
 
-/** Minutes east of UTC at that time, for a time zone (`Europe/Berlin`) or an offset (`-08:00`, `2:30`). */
+/** The UTC offset in minutes at that time, for a time zone (`Europe/Berlin`) or an offset (`-08:00`, `2:30`). */
 function offsetOf(zone: string, { nanos }: Timestamp): number | Failure {
   const [, sign = '', hours = '', minutes = ''] = /^([+-]?)(\d+):(\d+)$/u.exec(zone) ?? [];
   if (Number(minutes) > 59) return failure(`timezone offset minutes out of range [0, 59]: ${zone}`);
@@ -45,7 +45,7 @@ function dayOfYear(date: Date): number {
   return Math.round((date.getTime() - start.getTime()) / dayMs);
 }
 
-/** A part of the local time, in UTC or in the time zone of the second argument. */
+/** An accessor that works in UTC, or in the time zone of the second argument. */
 function part(read: (date: Date) => number): readonly Overload[] {
   const at = (time: Timestamp, offset: number | Failure): Value =>
     typeof offset === 'number' ? BigInt(read(new Date(localMs(time, offset)))) : offset;

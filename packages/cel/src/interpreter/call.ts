@@ -20,7 +20,7 @@ import {
   type Step,
 } from './step.ts';
 
-/** Functions of one constant are worked out when the expression is planned. */
+/** Calls of these functions with a constant argument are folded at plan time. */
 const foldable = new Set(['bool', 'bytes', 'double', 'dyn', 'duration', 'int', 'string', 'timestamp', 'type', 'uint']);
 
 /** `true` decides an `or`, and `false` an `and`, even if the other operand fails. */
@@ -48,7 +48,7 @@ function planConditional([condition, isTrue, isFalse]: readonly Step[]): Step {
   }, 0);
 }
 
-/** `a.or(b)` and `a.orValue(b)`: the second one is asked for only if the first one has nothing. */
+/** `a.or(b)` and `a.orValue(b)`: `b` is evaluated only if `a` is empty. */
 function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step {
   return {
     run(frame) {

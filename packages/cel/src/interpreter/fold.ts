@@ -1,11 +1,11 @@
-/** Macros that walk over a list or a map, and names that are bound to a value. */
+/** Comprehensions over a list or a map, and bindings of a name to a value. */
 import { growingList, settledList } from '../functions/concatenate.ts';
 import { accumulatorName, type Fold } from '../syntax/expression.ts';
 import { growingMap } from '../values/map.ts';
 import { elementsOf, failure, is, type List, typeNameOf, type Value, type ValueMap } from '../values/value.ts';
 import type { Locals, Planner, Run, Step } from './step.ts';
 
-/** The values of the two variables, one pair for each turn of the loop. */
+/** The values of the two iteration variables, one pair per iteration. */
 function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [Value, Value]> {
   if (range.kind === 'map') {
     for (const key of range.keys()) yield [key, isPair ? (range.get(key) ?? null) : null];
@@ -15,8 +15,8 @@ function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [
   for (const element of elementsOf(range)) yield isPair ? [index++, element] : [element, null];
 }
 
-/** Makes the list or map of a macro's result grow in place: nothing else reads it before it is complete. */
-function gathering(initial: Run): Run {
+/** Lets the accumulator grow in place: nothing else reads it until it is complete. */
+function accumulation(initial: Run): Run {
   return (frame) => {
     const value = initial(frame);
     if (is(value, 'list') && value.size === 0) return growingList();
@@ -28,7 +28,7 @@ export function planFold(node: Fold, planner: Planner, locals: Locals): Step {
   const [gathered, first, second] = [planner.newSlot(), planner.newSlot(), planner.newSlot()];
   const range = planner.plan(node.range, locals).run;
   const start = planner.plan(node.initial, locals).run;
-  const initial = node.accumulator === accumulatorName ? gathering(start) : start;
+  const initial = node.accumulator === accumulatorName ? accumulation(start) : start;
   const outer: Locals = new Map([...locals, [node.accumulator, { slot: gathered, initial }]]);
   const isPair = node.second !== undefined;
   const inner: Locals = new Map([

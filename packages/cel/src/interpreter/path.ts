@@ -1,4 +1,4 @@
-/** Fields and elements: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs a unit. */
+/** Field selection and indexing: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs one unit. */
 import { failure, type Failure, is, none, optionalOf, shortText, typeNameOf, type Value } from '../values/value.ts';
 import type { Select } from '../syntax/expression.ts';
 import { type Frame, pathStep, resolveOf, type Run, type Step } from './step.ts';
@@ -10,7 +10,7 @@ function indexOf(key: Value): number | Failure {
   return Number.isInteger(key) ? key : failure(`unsupported index value ${key} in list`);
 }
 
-/** @returns undefined where nothing has that name or index. */
+/** @returns undefined if there is no such field or index. */
 function find(container: Value, key: Value): Value | undefined {
   if (is(container, 'map')) return container.get(key);
   if (is(container, 'made')) return container.fields.get(shortText(key));
@@ -24,7 +24,7 @@ function missing(container: Value, key: Value): Failure {
   return failure(`${is(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
 }
 
-/** A step below an optional value is optional too. */
+/** Optional chaining: a step on an optional value is optional too. */
 function step(
   container: Value,
   key: Value,

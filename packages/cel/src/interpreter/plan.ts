@@ -1,6 +1,5 @@
 /**
- * Turns a checked expression into functions that run. Constant parts are evaluated once, here, so their errors are
- * reported before the expression ever runs.
+ * Turns a checked expression into closures. Constants are folded here, so their errors are reported at compile time.
  */
 import { listCost, mapCost, objectCost } from '../cost/model.ts';
 import type {
@@ -21,7 +20,7 @@ import { planFold } from './fold.ts';
 import { planSelect } from './path.ts';
 import { constantStep, type Frame, type Locals, pathStep, type Planner, type Run, type Step } from './step.ts';
 
-/** Reads the value of an element; `undefined` for an optional one that is missing. */
+/** Evaluates an element; `undefined` for an empty optional element. */
 function readElement({ isOptional }: Element, run: Run, frame: Frame): Value | undefined {
   const value = run(frame);
   if (!isOptional || is(value, 'failure')) return value;
@@ -108,7 +107,7 @@ function planName(node: Identifier | Select, name: string, checked: Checked, loc
   });
 }
 
-/** Throws `PlanProblem` for a constant part that fails. */
+/** @throws PlanProblem if constant folding fails. */
 export function planExpression(checked: Checked): Run {
   let slots = 0;
   const planner: Planner = {

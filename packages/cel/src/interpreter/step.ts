@@ -1,13 +1,13 @@
-/** The parts of a planned expression: functions that run in a frame, and charge its meter as Kubernetes counts. */
+/** The steps of a planned expression: closures that run in a frame and charge its meter as Kubernetes does. */
 import type { Meter } from '../cost/meter.ts';
 import type { Expression } from '../syntax/expression.ts';
 import type { Checked } from '../checker/check.ts';
 import type { Value } from '../values/value.ts';
 
 export interface Frame {
-  /** @returns undefined for a variable that has no value this time. */
+  /** @returns undefined for an unbound variable. */
   readonly variable: (name: string) => Value | undefined;
-  /** The values of the macros' variables; the plan gives each variable its index. */
+  /** The values of comprehension variables. The planner assigns each variable a slot. */
   readonly slots: (Value | undefined)[];
   readonly meter: Meter;
 }
@@ -17,21 +17,21 @@ export type Run = (frame: Frame) => Value;
 export interface Step {
   readonly run: Run;
   /**
-   * The same without the last unit of cost, for a path of names: cel-go charges that unit where the path is an operand of its own, and
-   * not where it is an index or a branch of a ternary.
+   * Like `run` without the last unit of cost. cel-go charges that unit when an attribute is an operand, but not when it
+   * is an index or a branch of a ternary.
    */
   readonly resolve?: Run;
-  /** The value of a step that is the same in every frame. It costs nothing. */
+  /** The value of a constant step. It costs nothing. */
   readonly constant?: Value;
 }
 
 interface Local {
   readonly slot: number;
-  /** Computes the value at its first use. */
+  /** Computes the value lazily. */
   readonly initial?: Run;
 }
 
-/** The variables of the macros around an expression. */
+/** The variables of the enclosing comprehensions. */
 export type Locals = ReadonlyMap<string, Local>;
 
 export interface Planner {
@@ -40,14 +40,14 @@ export interface Planner {
   plan(node: Expression, locals: Locals): Step;
 }
 
-/** Thrown when the evaluation of a constant part of an expression fails. */
+/** Thrown when constant folding fails. */
 export class PlanProblem extends Error {}
 
 export function constantStep(value: Value): Step {
   return { run: () => value, constant: value };
 }
 
-/** @param cost of the path as an operand of its own */
+/** @param cost of the path as an operand */
 export function pathStep(resolve: Run, cost = 1): Step {
   return {
     resolve,

@@ -1,12 +1,12 @@
 /**
- * Patterns from untrusted users. They run on an engine that takes linear time: with JavaScript's own, one bad pattern
- * would stop the thread that all requests share. Syntax and meaning are those of Go's `regexp`.
+ * Regular expressions from untrusted users. They run on a linear-time engine: JavaScript's backtracking engine would
+ * let one bad pattern block the event loop. Syntax and semantics are those of Go's `regexp`.
  */
 import { messageOf } from '@flotilla/base';
 import { RE2JS } from 're2js';
 import { patternWeight } from './weight.ts';
 
-/** The pattern, or what is wrong with it. */
+/** The compiled pattern, or the error message. */
 type Compiled = { readonly pattern: RE2JS } | { readonly problem: string };
 
 /** The heaviest pattern compiles in a few tenths of a second. */
@@ -14,7 +14,7 @@ const weightMax = 100_000;
 const tooLarge: Compiled = { problem: 'error parsing regexp: expression too large' };
 
 const compiled = new Map<string, Compiled>();
-/** Definitions in use have some thousands of light patterns; the oldest patterns make room. */
+/** Common CRDs have a few thousand light patterns. Beyond this total weight, the oldest patterns are evicted. */
 const keptWeightMax = 1_000_000;
 /** A pattern takes memory even when it is empty. */
 const keptWeightOf = (source: string): number => patternWeight(source) + 50;
@@ -46,19 +46,19 @@ export function compiledPattern(source: string, charge?: (weight: number) => voi
   return made;
 }
 
-/** Undefined for a pattern that can be used. */
+/** The error message for an invalid pattern; undefined for a valid one. */
 export function patternProblem(source: string): string | undefined {
   const made = compiledPattern(source);
   return 'problem' in made ? made.problem : undefined;
 }
 
-/** Whether the pattern matches somewhere in the text. One that can't be used matches nothing. */
+/** Whether the pattern matches anywhere in the string. An invalid pattern matches nothing. */
 export function matchesPattern(source: string, text: string): boolean {
   const made = compiledPattern(source);
   return 'pattern' in made && made.pattern.test(text);
 }
 
-/** The most steps that a match can take: one for each character and each instruction of the pattern. */
+/** The worst-case number of steps of a match: the string's length times the pattern's instructions. */
 export function matchSteps(source: string, text: string): number {
   const made = compiledPattern(source);
   return 'pattern' in made ? text.length * made.pattern.programSize() : 0;

@@ -1,26 +1,29 @@
 /**
- * The weight of a pattern tells from its text what compiling will cost. A short pattern can be heavy: `a{1000}` becomes a thousand instructions, and each
- * takes some microseconds and some hundred bytes.
+ * Estimates the cost of compiling a regular expression, its weight, from its source. A short pattern can be heavy:
+ * `a{1000}` becomes a thousand instructions, each of which takes a few microseconds and a few hundred bytes.
  */
 
-/** Flags, quoted text, an escape, a class, a count, or one character. A part that is not closed reaches to the end, so no text is read twice. */
+/**
+ * Flags, quoted text, an escape, a class, a repetition count, or one character. An unclosed token extends to the end,
+ * so nothing is scanned twice.
+ */
 const token =
   /\(\?[imsU-]*\)|\\Q.*?(?:\\E|$)|\\[pPx]\{[^}]*\}?|\\[pP]?.|\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]])*\]?|\{(\d+)(?:,(\d*))?\}|./gsu;
 const isEmpty = /^(?:\(\?|\\Q\\E|[*+?])/u;
-/** A class of Unicode, such as `\pL`, has hundreds of ranges. */
+/** A Unicode class, such as `\pL`, has hundreds of ranges. */
 const unicodeClassWeight = 40;
 /** The engine copies a class for each repetition only in a pattern of fewer instructions. In a larger pattern the repetitions share the class. */
 const classCopiesMax = 1000;
 /** The engine visits each character of a range if the pattern ignores case. */
 const foldedRangeWeight = 3000;
-/** The engine refuses a larger count. */
+/** The engine rejects a larger repetition count. */
 const countMax = 1000;
 
 const occurrences = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0;
 
 const unicodeClasses = (text: string): number => occurrences(text, /\\p/giu);
 
-/** The weight of all parts, each as often as its counts repeat it. */
+/** The total weight of all tokens, multiplied by their repetition counts. */
 function repeatedWeight(source: string, classWeight: number): number {
   /** The weight so far at the start of each open group. */
   const starts: number[] = [];
@@ -28,7 +31,7 @@ function repeatedWeight(source: string, classWeight: number): number {
   /** The weight of the part that a count would repeat. */
   let last = 0;
   for (const [text, least, most] of source.matchAll(token)) {
-    // A count behind flags, an empty quotation or `*` repeats the part before.
+    // A count after flags, an empty quotation or `*` applies to the preceding token.
     if (isEmpty.test(text)) continue;
     if (least === undefined) {
       if (text === '(') starts.push(weight);
@@ -45,7 +48,7 @@ function repeatedWeight(source: string, classWeight: number): number {
   return weight;
 }
 
-/** The weight is about the number of instructions, and at least the length of the text. */
+/** Roughly the number of instructions, and at least the length of the source. */
 export function patternWeight(source: string): number {
   const weight = Math.min(
     repeatedWeight(source, unicodeClassWeight),
@@ -56,8 +59,9 @@ export function patternWeight(source: string): number {
 }
 
 /**
- * Whether a search ends soon behind its match, at most as many characters later as the pattern has instructions. That is so for a pattern
- * without alternatives in which only the last part repeats without limit, such as `[a-z][a-z0-9]*`. In `aaaa`, `a*b|a` reads to the end for each `a`.
+ * Whether a search stops soon after its match, at most as many characters later as the pattern has instructions. That
+ * holds for a pattern without alternation in which only the last token repeats without limit, such as `[a-z][a-z0-9]*`.
+ * In `aaaa`, `a*b|a` scans to the end for each `a`.
  */
 export function stopsNearMatch(source: string): boolean {
   const tokens = Array.from(source.matchAll(token), ([text]) => text);

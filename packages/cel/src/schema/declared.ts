@@ -1,11 +1,11 @@
 /**
- * The declaration that expressions get from a schema: the type of a value, its largest size, and how its JSON is read. Where the schema
- * sets no bound, the size follows from the largest request.
+ * Derives a CEL declaration from an OpenAPI schema: the type of a value and its maximum size. Where the schema has no
+ * bound, the size follows from the maximum request size.
  */
 import type { DeclaredSize } from '../checker/estimate.ts';
 import * as types from '../types/type.ts';
 import { namesInExpressions } from '../values/field-name.ts';
-import { entryWords, isObjectOfItsOwn, type SchemaWords, withObjectFields } from './keywords.ts';
+import { mapValueSchema, isObjectOfItsOwn, type SchemaKeywords, withObjectFields } from './keywords.ts';
 
 const maxRequestBytes = 3 * 1024 * 1024;
 const maxTextSize = maxRequestBytes - 2;
@@ -13,11 +13,11 @@ const maxTextSize = maxRequestBytes - 2;
 export interface Declared {
   readonly type: types.CelType;
   readonly size: DeclaredSize;
-  /** The length of the shortest JSON of a value. */
+  /** The length of the value's shortest JSON encoding. */
   readonly minBytes: number;
   /** The declaration of a list's elements or a map's values. */
   readonly items?: Declared;
-  /** The field's name in expressions → its declaration. */
+  /** Escaped field name → its declaration. */
   readonly fields?: ReadonlyMap<string, Declared>;
 }
 
@@ -26,7 +26,7 @@ const scalar = (type: types.CelType, minBytes: number, max = 0): Declared => ({ 
 const longestOf = (values: readonly unknown[]): number =>
   Math.max(0, ...values.map((value) => (typeof value === 'string' ? Buffer.byteLength(value) : 0)));
 
-function declaredText(schema: SchemaWords): Declared {
+function declaredText(schema: SchemaKeywords): Declared {
   const { format, maxLength, enum: values = [] } = schema;
   switch (format) {
     case 'byte':
@@ -45,15 +45,15 @@ function declaredText(schema: SchemaWords): Declared {
   }
 }
 
-/** @param name of the type, if it is an object: types within it are named after their place */
-function declaredList(schema: SchemaWords, name: string): Declared | undefined {
+/** @param name the name of an object type. Nested types are named by their path. */
+function declaredList(schema: SchemaKeywords, name: string): Declared | undefined {
   const items = schema.items && declaredIn(schema.items, `${name}.@idx`);
   if (!items) return undefined;
   const max = schema.maxItems ?? Math.trunc(maxTextSize / (items.minBytes + 1));
   return { type: types.list(items.type), size: { max, items: items.size }, minBytes: 2, items };
 }
 
-function declaredMap(schema: SchemaWords, values: SchemaWords, name: string): Declared | undefined {
+function declaredMap(schema: SchemaKeywords, values: SchemaKeywords, name: string): Declared | undefined {
   const items = declaredIn(values, `${name}.@elem`);
   if (!items) return undefined;
   const max = schema.maxProperties ?? Math.trunc(maxTextSize / (items.minBytes + 6));
@@ -61,7 +61,7 @@ function declaredMap(schema: SchemaWords, values: SchemaWords, name: string): De
   return { type: types.map(types.string, items.type), size, minBytes: 2, items };
 }
 
-function declaredObject({ properties = {}, required = [] }: SchemaWords, name: string): Declared {
+function declaredObject({ properties = {}, required = [] }: SchemaKeywords, name: string): Declared {
   const fields = new Map<string, Declared>();
   let minBytes = 2;
   for (const [key, schema] of Object.entries(properties)) {
@@ -77,19 +77,19 @@ function declaredObject({ properties = {}, required = [] }: SchemaWords, name: s
   return { type: types.object(name, typesOfFields), size: { max: 0, fields: sizes }, minBytes, fields };
 }
 
-function declaredIn(schema: SchemaWords, name: string): Declared | undefined {
+function declaredIn(schema: SchemaKeywords, name: string): Declared | undefined {
   return declaredSchema(schema, { name, isObjectOfItsOwn: isObjectOfItsOwn(schema) });
 }
 
-/** @returns undefined for a value that expressions can't see, such as one of no declared type */
+/** @returns undefined for a value that is not accessible to expressions, such as an untyped one. */
 export function declaredSchema(
-  schema: SchemaWords,
+  schema: SchemaKeywords,
   { name, isObjectOfItsOwn: isWhole }: { readonly name: string; readonly isObjectOfItsOwn: boolean },
 ): Declared | undefined {
   if (schema['x-kubernetes-int-or-string'] === true) {
     return scalar(types.dyn, 1, schema.maxLength === undefined ? maxTextSize : schema.maxLength * 4);
   }
-  const values = entryWords(schema);
+  const values = mapValueSchema(schema);
   switch (schema.type) {
     case 'array':
       return declaredList(schema, name);

@@ -1,6 +1,6 @@
-/** The keywords of an OpenAPI schema that decide how an expression sees a value. */
+/** The keywords of an OpenAPI schema that determine a value's CEL type. */
 
-export interface SchemaWords {
+export interface SchemaKeywords {
   readonly type?: string | undefined;
   readonly format?: string | undefined;
   readonly nullable?: boolean | undefined;
@@ -10,9 +10,9 @@ export interface SchemaWords {
   readonly maxLength?: number | undefined;
   readonly maxItems?: number | undefined;
   readonly maxProperties?: number | undefined;
-  readonly items?: SchemaWords | undefined;
-  readonly properties?: Readonly<Record<string, SchemaWords>> | undefined;
-  readonly additionalProperties?: SchemaWords | boolean | undefined;
+  readonly items?: SchemaKeywords | undefined;
+  readonly properties?: Readonly<Record<string, SchemaKeywords>> | undefined;
+  readonly additionalProperties?: SchemaKeywords | boolean | undefined;
   readonly 'x-kubernetes-int-or-string'?: boolean | undefined;
   readonly 'x-kubernetes-embedded-resource'?: boolean | undefined;
   readonly 'x-kubernetes-preserve-unknown-fields'?: boolean | undefined;
@@ -20,21 +20,24 @@ export interface SchemaWords {
   readonly 'x-kubernetes-list-map-keys'?: readonly string[] | undefined;
 }
 
-const text: SchemaWords = { type: 'string' };
-const objectFields: Readonly<Record<string, SchemaWords>> = {
+const text: SchemaKeywords = { type: 'string' };
+const objectFields: Readonly<Record<string, SchemaKeywords>> = {
   kind: text,
   apiVersion: text,
   metadata: { type: 'object', properties: { name: text, generateName: text } },
 };
 
-/** The schema of an object with its own type and name: expressions always see these two, whatever the schema says about them. */
-export function withObjectFields(schema: SchemaWords): SchemaWords {
+/**
+ * Adds `apiVersion`, `kind`, `metadata.name` and `metadata.generateName`, which expressions can always access on a
+ * resource.
+ */
+export function withObjectFields(schema: SchemaKeywords): SchemaKeywords {
   return { ...schema, properties: { ...schema.properties, ...objectFields } };
 }
 
-/** The schema of a map's values, where the object is a map. */
-export function entryWords({ additionalProperties }: SchemaWords): SchemaWords | undefined {
+/** The schema of a map's values; undefined if the object is not a map. */
+export function mapValueSchema({ additionalProperties }: SchemaKeywords): SchemaKeywords | undefined {
   return typeof additionalProperties === 'object' ? additionalProperties : undefined;
 }
 
-export const isObjectOfItsOwn = (schema: SchemaWords): boolean => schema['x-kubernetes-embedded-resource'] === true;
+export const isObjectOfItsOwn = (schema: SchemaKeywords): boolean => schema['x-kubernetes-embedded-resource'] === true;

@@ -1,9 +1,9 @@
-/** Reads JSON as the values that its schema declares. */
+/** Converts JSON to the CEL values that its schema declares. */
 import { isRecord } from '@flotilla/base';
 import { jsonList, jsonMap, jsonObject, type Read } from '../values/json.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
 import { type Duration, failure, type Failure, type JsonList, type Value } from '../values/value.ts';
-import { entryWords, isObjectOfItsOwn, type SchemaWords, withObjectFields } from './keywords.ts';
+import { mapValueSchema, isObjectOfItsOwn, type SchemaKeywords, withObjectFields } from './keywords.ts';
 
 const unlike = (expected: string): Failure => failure(`invalid data, expected ${expected}`);
 
@@ -27,7 +27,7 @@ function parseFreeDuration(text: string): Duration | undefined {
   return parts.length === 0 ? undefined : { kind: 'duration', nanos: parts.reduce((sum, nanos) => sum + nanos, 0n) };
 }
 
-/** Times without a zone count as UTC. */
+/** A time without a zone is UTC. */
 const readTime = (text: string): Value =>
   parseTimestamp(text) ?? parseTimestamp(`${text}Z`) ?? failure(`Invalid date-time formatted string ${text}`);
 
@@ -38,12 +38,12 @@ const formats: Readonly<Record<string, (text: string) => Value>> = {
   duration: (text) => parseDuration(text) ?? parseFreeDuration(text) ?? failure(`Invalid duration ${text}`),
 };
 
-function readerOfText({ format = '' }: SchemaWords): Read {
+function readerOfText({ format = '' }: SchemaKeywords): Read {
   const read = Object.hasOwn(formats, format) ? formats[format] : undefined;
   return (json) => (typeof json === 'string' ? (read?.(json) ?? json) : unlike('string'));
 }
 
-function readerOfList(schema: SchemaWords): Read {
+function readerOfList(schema: SchemaKeywords): Read {
   const read = schema.items ? readerOf(schema.items) : () => unlike('Items with a non-empty Schema');
   const keys = schema['x-kubernetes-list-map-keys'];
   const identities: Readonly<Record<string, JsonList['identity']>> = { set: 'set', map: keys ?? [] };
@@ -51,8 +51,8 @@ function readerOfList(schema: SchemaWords): Read {
   return (json) => (Array.isArray(json) ? jsonList(json, read, identity) : unlike('an array'));
 }
 
-function readerOfObject(schema: SchemaWords): Read {
-  const values = entryWords(schema);
+function readerOfObject(schema: SchemaKeywords): Read {
+  const values = mapValueSchema(schema);
   if (values && !schema.properties) {
     const read = readerOf(values);
     return (json) => (isRecord(json) ? jsonMap(json, read) : unlike('a map'));
@@ -70,7 +70,7 @@ function readerOfInteger(json: unknown): Value {
   return typeof json === 'number' && Number.isInteger(json) ? BigInt(json) : unlike('int');
 }
 
-function readerOfType(schema: SchemaWords): Read {
+function readerOfType(schema: SchemaKeywords): Read {
   if (schema['x-kubernetes-int-or-string'] === true) {
     return (json) => (typeof json === 'string' ? json : readerOfInteger(json));
   }
@@ -92,8 +92,8 @@ function readerOfType(schema: SchemaWords): Read {
   }
 }
 
-/** The reader of a whole object is that of its schema `withObjectFields`. */
-export function readerOf(schema: SchemaWords): Read {
+/** Returns the converter for a schema. For a whole resource, pass its schema through `withObjectFields` first. */
+export function readerOf(schema: SchemaKeywords): Read {
   const read = readerOfType(schema);
   const ofNull = schema.nullable === true ? null : failure('invalid data, got null for schema with nullable=false');
   return (json) => (json === null || json === undefined ? ofNull : read(json));

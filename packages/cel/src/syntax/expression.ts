@@ -1,11 +1,11 @@
 /**
- * The syntax tree of an expression. Macros are already written out in it, so that the checker, the estimate and the evaluator know
- * eight forms and no more. No two places of a tree share a node: what is found out about a node is kept beside it, in maps.
+ * The abstract syntax tree. Macros are already expanded, so the checker, the estimator and the interpreter handle only
+ * eight node kinds. Nodes are never shared: what is derived about a node is kept in maps keyed by it.
  */
 import type { Value } from '../values/value.ts';
 
 interface Node {
-  /** Code points before the token that names the node in messages, such as the operator of a sum. */
+  /** Offset in code points of the token that errors point at, such as the operator of a sum. */
   readonly at: number;
 }
 
@@ -16,7 +16,7 @@ export interface Literal extends Node {
 
 export interface Identifier extends Node {
   readonly kind: 'identifier';
-  /** The name; it may begin with a dot, and then never means a variable of a macro. */
+  /** A name with a leading dot never refers to a comprehension variable. */
   readonly name: string;
 }
 
@@ -24,22 +24,22 @@ export interface Select extends Node {
   readonly kind: 'select';
   readonly operand: Expression;
   readonly field: string;
-  /** Whether the node comes from `has(operand.field)`, which tests if the field exists. */
+  /** True for `has(operand.field)`, a presence test. */
   readonly isTest: boolean;
 }
 
-/** Operators are calls too, under the names of `operators`. */
+/** Operators are calls too, with the names in `operators`. */
 export interface Call extends Node {
   readonly kind: 'call';
   readonly name: string;
-  /** The expression before the dot. */
+  /** The receiver of a member call. */
   readonly target?: Expression;
   readonly args: readonly Expression[];
 }
 
 export interface Element {
   readonly value: Expression;
-  /** `?x`: the value of an optional, or nothing. */
+  /** `?x`: the element is omitted if the optional is empty. */
   readonly isOptional: boolean;
 }
 
@@ -70,8 +70,8 @@ export interface ObjectLiteral extends Node {
 }
 
 /**
- * The loop that replaces a macro over a list or a map: `accumulator = initial; for (item of range) { if (!condition) break;
- * accumulator = step } return result`. With an empty range it binds a name to a value.
+ * A comprehension, which a macro over a list or a map expands to: `accumulator = initial; for (item of range) { if
+ * (!condition) break; accumulator = step } return result`. With an empty range it binds a name to a value.
  */
 export interface Fold extends Node {
   readonly kind: 'fold';
@@ -89,7 +89,7 @@ export interface Fold extends Node {
 
 export type Expression = Literal | Identifier | Select | Call | ListLiteral | MapLiteral | ObjectLiteral | Fold;
 
-/** Names of the calls that operators become; messages show them. */
+/** The function names of the operators, as error messages show them. */
 export const operators = {
   conditional: '_?_:_',
   and: '_&&_',
@@ -114,10 +114,10 @@ export const operators = {
   optionalSelect: '_?._',
 } as const;
 
-/** The variable in which a macro collects its result: no expression can name it. */
+/** The accumulator of a comprehension. The name is not a valid identifier. */
 export const accumulatorName = '@result';
 
-/** The parts of an expression, in the order in which they are written. */
+/** The children of a node, in source order. */
 export function partsOf(expression: Expression): readonly Expression[] {
   switch (expression.kind) {
     case 'literal':
@@ -140,13 +140,13 @@ export function partsOf(expression: Expression): readonly Expression[] {
   }
 }
 
-/** The expression and all below it. */
+/** The node and all its descendants. */
 export function* walk(expression: Expression): Generator<Expression> {
   yield expression;
   for (const part of partsOf(expression)) yield* walk(part);
 }
 
-/** `a.b.c` for a chain of names, which may be the name of one thing. */
+/** `a.b.c` for a chain of selections, which may be one qualified name. */
 export function qualifiedName(expression: Expression): string | undefined {
   if (expression.kind === 'identifier') return expression.name;
   if (expression.kind !== 'select' || expression.isTest) return undefined;

@@ -1,16 +1,16 @@
-/** Errors in the text of an expression, and their messages: with the line, and a mark below the place of the error. */
+/** Compile errors, and their messages with the source line and a caret. */
 
 export interface Issue {
-  /** Code points before the place of the error; `nowhere` for an error of the whole text. */
+  /** Offset of the error in code points; `nowhere` for an error without a position. */
   readonly at: number;
   readonly message: string;
 }
 
 export const nowhere = -1;
 
-/** The most errors that a message shows; it only counts the others. */
+/** Maximum number of errors in a message. The rest are only counted. */
 const maxShown = 100;
-/** Longer lines are not repeated in a message. */
+/** Longer source lines are not quoted in a message. */
 const maxLine = 16_384;
 
 interface Place {
@@ -31,7 +31,7 @@ function placeOf(points: readonly string[], at: number): Place {
   return { line, column: at - start, text: points.slice(start, end === -1 ? points.length : end) };
 }
 
-/** Wide characters get a wide mark, so that the marks stand below the text. */
+/** Wide characters get full-width padding, so that the caret lines up. */
 function mark(char: string | undefined, narrow: string, wide: string): string {
   return char !== undefined && char > '\u007F' ? wide : narrow;
 }
@@ -46,7 +46,7 @@ function issueText(points: readonly string[], { at, message }: Issue): string {
   return `${head}\n | ${shown.join('')}\n | ${dots.join('')}${mark(shown[column], '^', '＾')}`;
 }
 
-/** The text of all issues, in the order of their places. */
+/** Formats all issues, sorted by position. */
 export function issuesText(source: string, issues: readonly Issue[]): string {
   const points = Array.from(source);
   const shown = issues.slice(0, maxShown).toSorted((a, b) => a.at - b.at);

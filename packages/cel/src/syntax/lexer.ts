@@ -1,4 +1,4 @@
-/** Cuts the text of an expression into tokens. Positions count code points, as messages do. */
+/** The lexer. Positions count code points, as in error messages. */
 import type { Issue } from './issue.ts';
 
 export type TokenKind =
@@ -9,7 +9,7 @@ export type TokenKind =
   | 'float'
   | 'string'
   | 'bytes'
-  /** Operators, brackets, and the words `true`, `false`, `null` and `in`. */
+  /** Operators, brackets, and the keywords `true`, `false`, `null` and `in`. */
   | 'mark'
   | 'end';
 
@@ -51,7 +51,7 @@ const patterns: readonly (readonly [TokenKind | 'space', string])[] = [
 const token = new RegExp(patterns.map(([, pattern]) => `(${pattern})`).join('|'), 'uy');
 
 const partOfEscape = String.raw`\\(?:[xX][0-9a-fA-F]?|u[0-9a-fA-F]{0,3}|U[0-9a-fA-F]{0,7}|[0-3][0-7]?)?`;
-/** The text that the lexer skips where no token begins: up to and including the first character that can't stand there. */
+/** The text that the lexer skips where no token begins: up to and including the first invalid character. */
 const unreadable = new RegExp(
   String.raw`[bB]?(?:"(?:${escape}|[^\\"\n\r])*|'(?:${escape}|[^\\'\n\r])*)(?:${partOfEscape})?[^]?|[=&|][^]?|[^]`,
   'uy',
@@ -63,7 +63,7 @@ export interface Tokens {
   readonly issues: readonly Issue[];
 }
 
-/** Code points of a text. */
+/** Length in code points. */
 function lengthOf(part: string): number {
   let length = part.length;
   for (let i = 1; i < part.length; i++) {

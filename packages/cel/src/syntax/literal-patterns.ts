@@ -1,12 +1,14 @@
-/** Finds the patterns that are compiled together with an expression, so that their cost can be checked first. */
+/** Finds the regular expressions that are compiled with an expression, so that their cost can be checked first. */
 import { type Expression, partsOf } from './expression.ts';
 import { parseExpression } from './parser.ts';
 
 /** The functions that take a pattern. */
 export const patternFunctions: readonly string[] = ['matches', 'find', 'findAll'];
 
-/** The literals in the arguments of those functions. A literal further down counts too: `string(b'a+')` becomes a constant. */
-export function writtenPatterns(source: string): readonly string[] {
+/**
+ * The literals in the arguments of those functions. Nested literals count too: `string(b'a+')` is folded to a constant.
+ */
+export function literalPatterns(source: string): readonly string[] {
   if (!patternFunctions.some((name) => source.includes(name))) return [];
   const found: string[] = [];
   const visit = (node: Expression, isInArgument: boolean): void => {

@@ -1,4 +1,4 @@
-/** The value of a literal's token. */
+/** Parses literal tokens. */
 import { inInt64, inUint64 } from '../values/number.ts';
 import type { Value } from '../values/value.ts';
 import type { Token } from './lexer.ts';

@@ -1,19 +1,19 @@
 /**
- * Macros: calls that the parser replaces by loops and tests. The place of each new node is that of the call's opening bracket, as in the
- * messages of cel-go.
+ * Macros: calls that the parser expands to comprehensions and presence tests. Each new node has the position of the
+ * call's opening parenthesis, as in cel-go's messages.
  */
 import { accumulatorName, type Call, type Expression, type Fold, operators } from './expression.ts';
 import type { Issue } from './issue.ts';
 
 export interface MacroCall {
   readonly name: string;
-  /** Place of the opening bracket. */
+  /** Position of the opening parenthesis. */
   readonly at: number;
   readonly target?: Expression;
   readonly args: readonly Expression[];
 }
 
-/** Makes the nodes of one call. */
+/** Node constructors for one call. */
 function nodesAt(at: number) {
   const call = (name: string, ...args: readonly Expression[]): Call => ({ kind: 'call', at, name, args });
   return {
@@ -34,10 +34,10 @@ function nodesAt(at: number) {
 }
 type Nodes = ReturnType<typeof nodesAt>;
 
-/** How a macro over a list or map collects its result. */
-type Gathering = Pick<Fold, 'initial' | 'condition' | 'step' | 'result'>;
+/** How a comprehension accumulates its result. */
+type Accumulation = Pick<Fold, 'initial' | 'condition' | 'step' | 'result'>;
 
-function all(nodes: Nodes, [predicate]: readonly Expression[]): Gathering {
+function all(nodes: Nodes, [predicate]: readonly Expression[]): Accumulation {
   return {
     initial: nodes.literal(true),
     condition: nodes.call(operators.notStrictlyFalse, nodes.accumulated()),
@@ -46,7 +46,7 @@ function all(nodes: Nodes, [predicate]: readonly Expression[]): Gathering {
   };
 }
 
-function exists(nodes: Nodes, [predicate]: readonly Expression[]): Gathering {
+function exists(nodes: Nodes, [predicate]: readonly Expression[]): Accumulation {
   return {
     initial: nodes.literal(false),
     condition: nodes.call(operators.notStrictlyFalse, nodes.call(operators.not, nodes.accumulated())),
@@ -55,7 +55,7 @@ function exists(nodes: Nodes, [predicate]: readonly Expression[]): Gathering {
   };
 }
 
-function existsOne(nodes: Nodes, [predicate]: readonly Expression[]): Gathering {
+function existsOne(nodes: Nodes, [predicate]: readonly Expression[]): Accumulation {
   const more = nodes.call(operators.add, nodes.accumulated(), nodes.literal(1n));
   return {
     initial: nodes.literal(0n),
@@ -71,7 +71,7 @@ function filtered(nodes: Nodes, filter: Expression | undefined, step: Expression
 }
 
 /** With two arguments the first one is a filter. */
-function toList(nodes: Nodes, args: readonly Expression[]): Gathering {
+function toList(nodes: Nodes, args: readonly Expression[]): Accumulation {
   const more = nodes.call(operators.add, nodes.accumulated(), nodes.list(...args.slice(-1)));
   return {
     initial: nodes.list(),
@@ -81,10 +81,10 @@ function toList(nodes: Nodes, args: readonly Expression[]): Gathering {
   };
 }
 
-/** Name of the function that puts an entry, or all entries of a map, into the map that a macro gathers. */
+/** The function that inserts an entry, or all entries of a map, into the accumulator. */
 export const mapInsert = 'cel.@mapInsert';
 
-function toMap(nodes: Nodes, args: readonly Expression[], key: readonly Expression[]): Gathering {
+function toMap(nodes: Nodes, args: readonly Expression[], key: readonly Expression[]): Accumulation {
   const more = nodes.call(mapInsert, nodes.accumulated(), ...key, ...args.slice(-1));
   return {
     initial: { kind: 'map', at: nodes.accumulated().at, entries: [] },
@@ -107,20 +107,20 @@ type Expand = (call: MacroCall, target: Expression) => Expression | Issue;
 
 /** A macro with one variable. */
 function overItems(
-  gather: (nodes: Nodes, args: readonly Expression[], item: Expression) => Gathering,
+  gather: (nodes: Nodes, args: readonly Expression[], item: Expression) => Accumulation,
   problem: string,
 ): Expand {
   return ({ at, args: [variable, ...rest] }, range) => {
     const item = nameOf(variable, problem);
     if (typeof item !== 'string') return item;
     const nodes = nodesAt(at);
-    const gathering = gather(nodes, rest, { ...nodes.variable(item), at: variable?.at ?? at });
-    return { kind: 'fold', at, range, item, accumulator: accumulatorName, ...gathering };
+    const accumulation = gather(nodes, rest, { ...nodes.variable(item), at: variable?.at ?? at });
+    return { kind: 'fold', at, range, item, accumulator: accumulatorName, ...accumulation };
   };
 }
 
 /** A macro with two variables: index and element, or key and value. */
-function overPairs(gather: (nodes: Nodes, args: readonly Expression[], key: Expression) => Gathering): Expand {
+function overPairs(gather: (nodes: Nodes, args: readonly Expression[], key: Expression) => Accumulation): Expand {
   return ({ at, args: [first, other, ...rest] }, range) => {
     const item = nameOf(first, simpleName);
     const second = nameOf(other, simpleName);
@@ -128,12 +128,12 @@ function overPairs(gather: (nodes: Nodes, args: readonly Expression[], key: Expr
     if (typeof second !== 'string') return second;
     if (item === second) return { at: other?.at ?? at, message: `duplicate variable name: ${item}` };
     const nodes = nodesAt(at);
-    const gathering = gather(nodes, rest, nodes.variable(item));
-    return { kind: 'fold', at, range, item, second, accumulator: accumulatorName, ...gathering };
+    const accumulation = gather(nodes, rest, nodes.variable(item));
+    return { kind: 'fold', at, range, item, second, accumulator: accumulatorName, ...accumulation };
   };
 }
 
-/** Gives `value` the name `name` in `result`: a loop over an empty range. */
+/** Binds `name` to `value` in `result`, as a comprehension over an empty range. */
 function binding(nodes: Nodes, name: string, value: Expression, result: Expression): Fold {
   return {
     kind: 'fold',
@@ -179,7 +179,7 @@ const sortBy: Expand = ({ at, args }, target) => {
   return { ...binding(nodes, sortInput, target, sorted), at };
 };
 
-/** Name and number of arguments → macro. Each macro has a target. */
+/** Name and arity → macro. All of them are called on a receiver. */
 const macros = new Map<string, Expand>([
   ['all 2', overItems(all, simpleName)],
   ['exists 2', overItems(exists, simpleName)],
@@ -208,7 +208,7 @@ function has({ at, args: [field] }: MacroCall): Expression | Issue {
   return { ...field, at, isTest: true };
 }
 
-/** @returns undefined for a call that is no macro, an issue for a macro whose arguments don't fit. */
+/** @returns undefined if the call is not a macro, or an issue if a macro's arguments are invalid. */
 export function expandMacro(call: MacroCall): Expression | Issue | undefined {
   const { name, target, args } = call;
   if (!target) return name === 'has' && args.length === 1 ? has(call) : undefined;

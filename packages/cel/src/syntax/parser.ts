@@ -1,6 +1,6 @@
 /**
- * Text to syntax tree. Precedence, from loose to tight: `? :`, `||`, `&&`, comparisons and `in`, `+ -`, `* / %`, `! -`, members.
- * Messages are those of cel-go, whose parser is generated: it tries to go on after a wrong token, ours stops at the first one.
+ * The parser. Precedence, from lowest to highest: `? :`, `||`, `&&`, comparisons and `in`, `+ -`, `* / %`, `! -`,
+ * member access. Error messages are cel-go's. Its generated parser recovers from errors; ours stops at the first one.
  */
 import type { Value } from '../values/value.ts';
 import { type Element, type Entry, type Expression, type Field, operators } from './expression.ts';
@@ -9,16 +9,16 @@ import { type Token, tokenize } from './lexer.ts';
 import { parseLiteral } from './literal.ts';
 import { expandMacro, type MacroCall } from './macros.ts';
 
-/** Longer texts are refused. */
+/** Longer expressions are rejected. */
 const maxLength = 100_000;
-/** The deepest nesting of brackets, operators and members: a function that walks a deeper tree could exhaust the stack. */
+/** Maximum nesting depth. Walking a deeper tree could overflow the stack. */
 const maxDepth = 250;
 
 const reserved = new Set(
   'as break const continue else for function if import let loop package namespace return var void while'.split(' '),
 );
 
-/** Whether the language keeps a word for itself, so that no variable may have the word as its name. */
+/** Whether the word is reserved, and so cannot be a variable name. */
 export function isKeyword(word: string): boolean {
   return reserved.has(word) || ['true', 'false', 'null', 'in'].includes(word);
 }
@@ -37,13 +37,13 @@ const products: Readonly<Record<string, string>> = {
   '/': operators.divide,
   '%': operators.modulo,
 };
-/** Binary operators that join from the left, from loose to tight. */
+/** Left-associative binary operators, from lowest to highest precedence. */
 const levels = [comparisons, sums, products] as const;
 
-/** The marks that a message can list as expected, in the order of the list. */
+/** The punctuation that a message can list as expected, in the order in which it is listed. */
 const allMarks = ['[', ']', '{', '}', '(', ')', '.', ',', '-', '!', '?', 'true', 'false', 'null'];
 const startMarks = new Set(['[', '{', '(', '.', '-', '!', 'true', 'false', 'null']);
-/** The list of expected tokens in a message: those that begin an expression, and the marks in `others`. */
+/** The expected tokens for a message: those that begin an expression, and `others`. */
 function startText(...others: readonly string[]): string {
   const marks = allMarks.filter((mark) => startMarks.has(mark) || others.includes(mark)).map((mark) => `'${mark}'`);
   return `{${marks.join(', ')}, NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}`;
@@ -51,7 +51,7 @@ function startText(...others: readonly string[]): string {
 const canStart = ({ kind, text }: Token): boolean =>
   kind === 'mark' ? startMarks.has(text) : kind !== 'end' && kind !== 'escaped';
 
-/** Ends the parser at the first wrong token. */
+/** Aborts the parser at the first unexpected token. */
 class Unreadable extends Error {}
 
 class Parser {
@@ -107,7 +107,7 @@ class Parser {
     return `${isExtra ? 'extraneous' : 'mismatched'} input '${this.#token.text}' expecting ${expected}`;
   }
 
-  /** @param other another mark that the message lists as expected */
+  /** @param other another token that the message lists as expected */
   #expect(mark: string, other?: string): Token {
     const token = this.#takeIf(mark);
     if (token) return token;
@@ -253,7 +253,7 @@ class Parser {
     return this.#built(expanded ?? { kind: 'call', at, name, args, ...(target && { target }) }, parts);
   }
 
-  /** The items between commas, up to the closing mark. */
+  /** Comma-separated items, up to the closing token. */
   #list<T>(end: ')' | ']' | '}', item: () => T): readonly T[] {
     const items: T[] = [];
     const others = end === ')' ? [end] : [end, ',', '?'];
@@ -321,7 +321,7 @@ class Parser {
     return { name, at, value: this.#expression(), isOptional };
   }
 
-  /** A variable, a call, or the name of a type before its fields. */
+  /** A variable, a call, or the type name of an object literal. */
   #named(): Expression {
     const start = this.#token;
     const dot = this.#takeIf('.') ? '.' : '';
@@ -339,7 +339,7 @@ class Parser {
     return this.#callOrMacro({ name: dot + name.text, at: open.at, args });
   }
 
-  /** Reads the rest of `Object.spec{…}` after its first name. It reads nothing if no brace follows the names. */
+  /** Parses the rest of `Object.spec{…}` after its first name. Consumes nothing if no brace follows the names. */
   #object(first: string): Expression | undefined {
     let typeName = first;
     let ahead = 0;
@@ -358,9 +358,9 @@ class Parser {
 }
 
 export interface Parsed {
-  /** Undefined where the text can't be read at all. */
+  /** Undefined after a syntax error. */
   readonly expression?: Expression;
-  /** None, when the expression can be checked. */
+  /** Empty if the expression is ready for type checking. */
   readonly issues: readonly Issue[];
 }
 

@@ -1,4 +1,4 @@
-/** The value of a string or bytes literal: its text with the escapes replaced. */
+/** Unescapes string and bytes literals. */
 
 const letters: Readonly<Record<string, string>> = {
   a: '\u0007',
@@ -33,7 +33,7 @@ function* piecesOf(token: string): Generator<Piece> {
 
 const isCharacter = (code: number): boolean => code <= 0x10ffff && !(code >= 0xd800 && code < 0xe000);
 
-/** @returns undefined for an escape that names no character. */
+/** @returns undefined for an escape that is not a valid code point. */
 export function unescapeString(token: string): string | undefined {
   let text = '';
   for (const piece of piecesOf(token)) {
@@ -43,7 +43,7 @@ export function unescapeString(token: string): string | undefined {
   return text;
 }
 
-/** Text outside of escapes becomes UTF-8. @returns undefined for an escape that names a character, which bytes can't have. */
+/** Unescaped text is encoded as UTF-8. @returns undefined for a Unicode escape, which bytes literals do not allow. */
 export function unescapeBytes(token: string): Uint8Array | undefined {
   const parts: Buffer[] = [];
   for (const piece of piecesOf(token)) {

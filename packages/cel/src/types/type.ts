@@ -1,4 +1,4 @@
-/** The types of expressions, and how messages name them. */
+/** CEL types, and their names in error messages. */
 
 const simpleKinds = [
   'bool',
@@ -10,7 +10,7 @@ const simpleKinds = [
   'null',
   'timestamp',
   'duration',
-  /** Any type: checked while the expression runs. */
+  /** Any type; checked at run time. */
   'dyn',
   /** The type of an expression whose error is already reported. */
   'error',
@@ -21,13 +21,13 @@ export type CelType =
   | { readonly kind: SimpleKind }
   | { readonly kind: 'list'; readonly item: CelType }
   | { readonly kind: 'map'; readonly key: CelType; readonly value: CelType }
-  /** An object with declared fields. The name alone says whether two are the same type. */
+  /** An object with declared fields. Object types are compared by name. */
   | { readonly kind: 'object'; readonly name: string; readonly fields: Fields }
-  /** A type without fields: an optional, an address. */
+  /** A type without fields, such as an optional or an IP address. */
   | { readonly kind: 'opaque'; readonly name: string; readonly parameters: readonly CelType[] }
   /** The type of a type: `type(1)` is a `type(int)`. */
   | { readonly kind: 'type'; readonly of: CelType }
-  /** A type that is not known yet, such as that of the elements of `[]`. */
+  /** A type parameter, such as the element type of `[]`. */
   | { readonly kind: 'parameter'; readonly name: string };
 
 export type Fields = Pick<ReadonlyMap<string, CelType>, 'get'>;
@@ -63,12 +63,12 @@ export const object = (name: string, fields: Fields = new Map()): CelType & { re
 export const parameter = (name: string): CelType => ({ kind: 'parameter', name });
 export const optional = (value: CelType): CelType => opaque('optional_type', value);
 
-/** The type within an optional one. */
+/** The value type of an optional. */
 export function optionalValue(type: CelType): CelType | undefined {
   return type.kind === 'opaque' && type.name === 'optional_type' ? type.parameters[0] : undefined;
 }
 
-/** Types within a type. */
+/** The type arguments of a type. */
 export function partsOfType(type: CelType): readonly CelType[] {
   switch (type.kind) {
     case 'list':
@@ -84,7 +84,7 @@ export function partsOfType(type: CelType): readonly CelType[] {
   }
 }
 
-/** The type with other parts, in the order of `partsOfType`. */
+/** The type with other type arguments, in the order of `partsOfType`. */
 export function withParts(type: CelType, [first = dyn, second = dyn, ...rest]: readonly CelType[]): CelType {
   switch (type.kind) {
     case 'list':

@@ -1,14 +1,11 @@
-/**
- * Whether a value of one type may stand where another is wanted, and what that says about types that are still open. A
- * failed attempt changes no binding.
- */
+/** Assignability and unification of types. A failed attempt leaves the bindings of type parameters unchanged. */
 import { type CelType, dyn, partsOfType, sameType, withParts } from './type.ts';
 
 const isOpen = (type: CelType): type is CelType & { readonly kind: 'parameter' } => type.kind === 'parameter';
 const isAny = (type: CelType): boolean => type.kind === 'dyn' || type.kind === 'error';
 const nullable = new Set<CelType['kind']>(['null', 'opaque', 'object', 'timestamp', 'duration']);
 
-/** The more general of two types that fit each other. */
+/** The more general of two compatible types. */
 export function moreGeneral(a: CelType, b: CelType): CelType {
   return isAsGeneral(a, b) ? a : b;
 }
@@ -25,11 +22,11 @@ function isAsGeneral(a: CelType, b: CelType): boolean {
 
 export class Unifier {
   readonly #bound = new Map<string, CelType>();
-  /** The earlier values of changed bindings, newest last: they are restored when an attempt fails. */
+  /** The previous values of changed bindings, newest last. They are restored when an attempt fails. */
   readonly #undo: (readonly [name: string, before: CelType | undefined])[] = [];
   #count = 0;
 
-  /** A type about which nothing is known yet. */
+  /** A fresh type parameter. */
   fresh(): CelType {
     return { kind: 'parameter', name: `_var${this.#count++}` };
   }
@@ -48,7 +45,7 @@ export class Unifier {
     return false;
   }
 
-  /** The type with its known parameters filled in. If `isFinal`, an unknown parameter becomes `dyn`. */
+  /** Substitutes the bound type parameters. If `isFinal`, an unbound one becomes `dyn`. */
   resolve(type: CelType, { isFinal }: { readonly isFinal: boolean }): CelType {
     if (isOpen(type)) {
       const bound = this.#bound.get(type.name);
@@ -89,7 +86,7 @@ export class Unifier {
     return sameName && this.#eachFits(partsOfType(a), partsOfType(b));
   }
 
-  /** Whether the parameter can be bound to the type; if so, it is bound from then on. */
+  /** Binds the parameter to the type if possible, and returns whether it did. */
   #mayBe(open: CelType & { readonly kind: 'parameter' }, type: CelType): boolean {
     if (sameType(open, type)) return true;
     const bound = this.#bound.get(open.name);
@@ -105,7 +102,7 @@ export class Unifier {
     return true;
   }
 
-  /** Whether the type contains the parameter: bound to it, the type would be infinite. */
+  /** The occurs check: binding a parameter to a type that contains it would make an infinite type. */
   #holds(type: CelType, open: CelType & { readonly kind: 'parameter' }): boolean {
     if (!isOpen(type)) return partsOfType(type).some((part) => this.#holds(part, open));
     if (type.name === open.name) return true;

@@ -1,9 +1,9 @@
-/** Texts by code points, which is how expressions count them. JavaScript counts a character of two units twice. */
+/** CEL indexes strings by code points, JavaScript by UTF-16 code units. */
 
-/** Whether the text has no surrogates. Code units and code points are then the same. */
+/** Whether the string has no surrogates, so that code units and code points coincide. */
 const isPlain = (text: string): boolean => !/[\ud800-\udfff\u{10000}-\u{10ffff}]/u.test(text);
 
-/** @returns undefined when the range does not lie in the text. */
+/** @returns undefined if the range is out of bounds. */
 export function cut(text: string, start: bigint, end?: bigint): string | undefined {
   const points = isPlain(text) ? text : Array.from(text);
   const last = end ?? BigInt(points.length);
@@ -12,13 +12,13 @@ export function cut(text: string, start: bigint, end?: bigint): string | undefin
   return typeof part === 'string' ? part : part.join('');
 }
 
-/** The index of a unit as the one of its code point; -1 stays. */
+/** Converts a code unit index to a code point index. -1 is kept. */
 export function pointOf(text: string, unit: number): bigint {
   if (unit < 0 || isPlain(text)) return BigInt(unit);
   return BigInt(Array.from(text.slice(0, unit)).length);
 }
 
-/** The index of the unit at which a code point begins. */
+/** Converts a code point index to a code unit index. */
 export function unitOf(text: string, point: bigint): number {
   return isPlain(text) ? Number(point) : Array.from(text).slice(0, Number(point)).join('').length;
 }

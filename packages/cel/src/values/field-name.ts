@@ -1,4 +1,4 @@
-/** How fields whose names are no identifiers, or words of the language, are called in expressions: `self.__namespace__`, `self.a__dash__b`. */
+/** Escapes field names that are reserved words or not identifiers: `self.__namespace__`, `self.a__dash__b`. */
 
 const words = new Set(
   (
@@ -14,14 +14,14 @@ const signs = new Map([
 ]);
 const bySign = new Map(Array.from(signs, ([sign, name]) => [name, sign]));
 
-/** @returns undefined for a name that expressions can't reach. */
+/** @returns undefined for a name that cannot be escaped. */
 export function escapeName(name: string): string | undefined {
   if (!/^[A-Za-z_./-][A-Za-z0-9_./-]*$/u.test(name)) return undefined;
   if (words.has(name)) return `__${name}__`;
   return name.replaceAll(/__|[-./]/gu, (sign) => `__${signs.get(sign)}__`);
 }
 
-/** The names by which expressions reach a field. A word of the language needs no escape behind a dot: `request.namespace`. */
+/** The names under which a field is accessible. A reserved word needs no escape after a dot: `request.namespace`. */
 export function namesInExpressions(name: string): readonly string[] {
   const escaped = escapeName(name);
   if (escaped === undefined) return [];

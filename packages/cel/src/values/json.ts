@@ -1,4 +1,4 @@
-/** Lists and maps that read an object's JSON on demand. Without a declared type, whole numbers are `int`. */
+/** Lists and maps that convert JSON lazily. Without a declared type, integral numbers are `int`. */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { escapeName, unescapeName } from './field-name.ts';
 import { type JsonList, type List, type Value, type ValueMap } from './value.ts';
@@ -11,14 +11,14 @@ export function jsonList(items: readonly unknown[], read: Read, identity: JsonLi
 
 const knownNames = new WeakMap<JsonObject, readonly string[]>();
 
-/** The keys are listed once: an expression may ask for the size of a large map in each round of a loop. */
+/** The keys are cached: an expression may ask for the size of a large map in each iteration. */
 function namesOf(json: JsonObject): readonly string[] {
   const names = knownNames.get(json) ?? Object.keys(json).filter((key) => json[key] !== undefined);
   knownNames.set(json, names);
   return names;
 }
 
-/** A map whose keys are data: all values are of one type. */
+/** A map whose values all have one type. */
 export function jsonMap(json: JsonObject, read: Read): ValueMap {
   const isThere = (key: string): boolean => Object.hasOwn(json, key) && json[key] !== undefined;
   return {
@@ -33,8 +33,8 @@ export function jsonMap(json: JsonObject, read: Read): ValueMap {
 }
 
 /**
- * An object with declared fields. Names that are no identifiers are escaped. A field that is null counts as missing.
- * @param fields by the name that JSON has
+ * An object with declared fields. Field names are escaped, and a null field counts as absent.
+ * @param fields by JSON name
  */
 export function jsonObject(json: JsonObject, fields: ReadonlyMap<string, Read>): ValueMap {
   const isThere = (name: string): boolean => fields.has(name) && Object.hasOwn(json, name) && json[name] !== null;
@@ -53,7 +53,7 @@ export function jsonObject(json: JsonObject, fields: ReadonlyMap<string, Read>):
   };
 }
 
-/** Reads JSON of no declared type. */
+/** Converts untyped JSON. */
 export function readAny(json: unknown): Value {
   if (typeof json === 'number') return Number.isSafeInteger(json) ? BigInt(json) : json;
   if (Array.isArray(json)) return jsonList(json, readAny);

@@ -1,4 +1,4 @@
-/** Maps that expressions make. Keys are texts, booleans and numbers; 1, 1u and 1.0 are the same key. */
+/** Maps that expressions create. Keys are strings, booleans and numbers; 1, 1u and 1.0 are the same key. */
 import { failure, type Failure, is, shortText, type Value, type ValueMap } from './value.ts';
 
 /** @returns undefined for a value that can't be a key. */
@@ -11,7 +11,7 @@ function keyText(key: Value): string | undefined {
 
 type Entries = Map<string, readonly [key: Value, value: Value]>;
 
-/** A map that a macro fills: nothing else reads it before it is complete. */
+/** The mutable accumulator of a comprehension. Nothing else reads it until it is complete. */
 export interface GrowingMap extends ValueMap {
   /** @returns a failure when the key is not valid. */
   insert(key: Value, value: Value): Failure | undefined;
@@ -38,7 +38,7 @@ export function growingMap(): GrowingMap {
 
 export const isGrowingMap = (map: ValueMap): map is GrowingMap => 'insert' in map;
 
-/** The map of the pairs. If two pairs have equal keys, the map has the later one. */
+/** Builds a map from entries. Of two equal keys, the later one wins. */
 export function mapOf(pairs: Iterable<readonly [key: Value, value: Value]>): ValueMap {
   const entries: Entries = new Map();
   for (const [key, value] of pairs) entries.set(keyText(key) ?? '', [key, value]);

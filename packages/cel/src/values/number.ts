@@ -1,4 +1,4 @@
-/** Arithmetic and order of whole numbers of 64 bits, of doubles, and between them. */
+/** Arithmetic and ordering of 64-bit integers and doubles. */
 import { failure, type Failure, is, type Uint, type Value } from './value.ts';
 
 const minInt64 = -(2n ** 63n);
@@ -25,13 +25,16 @@ export function signOf(value: number | bigint): Sign {
 
 type Numeric = bigint | number;
 
-/** @returns undefined for what is no number. */
+/** @returns undefined if the value is not a number. */
 export function numeric(value: Value): Numeric | undefined {
   if (typeof value === 'bigint' || typeof value === 'number') return value;
   return is(value, 'uint') ? value.value : undefined;
 }
 
-/** Next to a double, a whole number counts as the double that is nearest. @returns undefined where one is not a number (NaN). */
+/**
+ * An integer that is compared with a double is converted to the nearest double.
+ * @returns undefined if either is NaN.
+ */
 export function compareNumbers(a: Numeric, b: Numeric): Sign | undefined {
   if (typeof a !== typeof b) return compareNumbers(Number(a), Number(b));
   if (a < b) return -1;
@@ -39,7 +42,7 @@ export function compareNumbers(a: Numeric, b: Numeric): Sign | undefined {
   return Number.isNaN(a) || Number.isNaN(b) ? undefined : 0;
 }
 
-/** A double as Go's `%g` writes it. */
+/** Formats a double like Go's `%g`. */
 export function doubleText(value: number): string {
   if (Number.isNaN(value)) return 'NaN';
   if (!Number.isFinite(value)) return value > 0 ? '+Inf' : '-Inf';
@@ -52,7 +55,7 @@ export function doubleText(value: number): string {
   return plainText(value);
 }
 
-/** Formats a number with that many decimal digits. A tie is rounded to the even neighbour, as in Go. */
+/** Formats a number with a fixed number of decimal places. Rounds half to even, as Go does. */
 export function fixedText(value: number, digits: number): string {
   const text = value.toFixed(digits);
   // In a tie, the next digit is 5 and all further digits are 0. Thirty digits are enough to tell.
@@ -66,7 +69,7 @@ export function fixedText(value: number, digits: number): string {
   return `${value < 0 ? '-' : ''}${whole}${digits === 0 ? '' : `.${units.slice(-digits)}`}`;
 }
 
-/** All digits, and no exponent: Go's `%f` at the precision that the number needs. */
+/** Formats without an exponent, like Go's `%f` with the shortest precision. */
 export function plainText(value: number): string {
   const text = String(value);
   if (!text.includes('e')) return text;

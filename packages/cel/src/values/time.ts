@@ -1,4 +1,4 @@
-/** Times (RFC 3339) and durations (as Go writes them), exact to the nanosecond. */
+/** Timestamps (RFC 3339) and durations (Go's syntax), with nanosecond precision. */
 import { inInt64, plainText } from './number.ts';
 import { type Duration, failure, type Failure, type Timestamp } from './value.ts';
 
@@ -28,7 +28,7 @@ export function durationOf(nanos: bigint): Duration | Failure {
   return inInt64(nanos) ? { kind: 'duration', nanos } : failure('duration overflow');
 }
 
-/** From the second time to the first one. */
+/** The first timestamp minus the second. */
 export function between(a: Timestamp, b: Timestamp): Duration | Failure {
   const nanos = a.nanos - b.nanos;
   return inInt64(nanos) ? { kind: 'duration', nanos } : failure('integer overflow');
@@ -42,14 +42,14 @@ export function secondsOf(nanos: bigint): bigint {
 
 const timePattern = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/u;
 
-/** @returns undefined for what is no time. */
+/** @returns undefined for an invalid timestamp. */
 export function parseTimestamp(text: string): Timestamp | Failure | undefined {
   const match = timePattern.exec(text);
   if (!match) return undefined;
   const [, year, month, day, hour, minute, second, fraction = '', sign, hours = '0', minutes = '0'] = match;
   const date = `${year}-${month}-${day}`;
   const ms = Date.parse(`${date}T${hour}:${minute}:${second}Z`);
-  // `Date` takes the 31st of February, and 24:00, as a day later.
+  // `Date` would roll February 31 and 24:00 over to a later day.
   const isDate = Number.isFinite(ms) && hour !== '24' && new Date(ms).toISOString().startsWith(date);
   if (!isDate || Number(hours) > 24 || Number(minutes) > 60) return undefined;
   const offsetMinutes = (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
@@ -57,7 +57,7 @@ export function parseTimestamp(text: string): Timestamp | Failure | undefined {
   return timestampOf(nanos - BigInt(offsetMinutes) * 60n * nanosPerSecond, offsetMinutes);
 }
 
-/** Milliseconds since 1970 on a clock that many minutes east of Greenwich. */
+/** Local time in milliseconds since the epoch, at this UTC offset in minutes. */
 export function localMs({ nanos }: Timestamp, offsetMinutes: number): number {
   const ms = nanos / 1_000_000n - (nanos % 1_000_000n < 0n ? 1n : 0n);
   return Number(ms) + offsetMinutes * 60_000;
@@ -80,7 +80,7 @@ export function timestampText(timestamp: Timestamp): string {
   return `${text}${fraction === '' ? '' : `.${fraction}`}${offsetText(offsetMinutes)}`;
 }
 
-/** `1h30m`, `-1.5s`. @returns undefined for what is no duration, or a longer one than 290 years. */
+/** Parses `1h30m` or `-1.5s`. @returns undefined for an invalid duration, or one of more than 290 years. */
 export function parseDuration(text: string): Duration | undefined {
   const [, sign, rest = ''] = /^([+-]?)(.*)$/su.exec(text) ?? [];
   if (rest === '0') return { kind: 'duration', nanos: 0n };
@@ -94,7 +94,7 @@ export function parseDuration(text: string): Duration | undefined {
   return inInt64(signed) ? { kind: 'duration', nanos: signed } : undefined;
 }
 
-/** Seconds, with as many digits as it takes: `5400s`. */
+/** Formats a duration in seconds: `5400s`. */
 export function durationText({ nanos }: Duration): string {
   return `${plainText(Number(nanos / nanosPerSecond) + Number(nanos % nanosPerSecond) / 1e9)}s`;
 }

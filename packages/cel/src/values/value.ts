@@ -1,6 +1,6 @@
 /**
- * The values of expressions. An integer is a `bigint` of 64 bits; a `number` is a double. Lists and maps are interfaces, so that the
- * elements of an object's JSON are converted only when an expression reads them.
+ * Runtime values. An int is a 64-bit `bigint`; a double is a `number`. Lists and maps are interfaces, so that an
+ * object's JSON is converted lazily.
  */
 
 export interface Uint {
@@ -16,11 +16,11 @@ export interface List {
   readonly json?: JsonList;
 }
 
-/** The JSON of a list that belongs to an object, and how its elements are identified. */
+/** The JSON of a list that belongs to an object, and how its items are identified. */
 export interface JsonList {
   readonly items: readonly unknown[];
   readonly read: (item: unknown) => Value;
-  /** `set`: lists are equal in any order. An array: the names of the fields that identify an element. */
+  /** `set`: order does not matter. An array: the key fields of a list of type `map`. */
   readonly identity: 'order' | 'set' | readonly string[];
 }
 
@@ -29,15 +29,15 @@ export interface ValueMap {
   readonly size: number;
   get(key: Value): Value | undefined;
   keys(): readonly Value[];
-  /** The object as it stands in JSON, with fields that expressions can't see. */
+  /** The object's JSON, including fields that are not accessible to expressions. */
   readonly json?: Readonly<Record<string, unknown>>;
 }
 
 export interface Timestamp {
   readonly kind: 'timestamp';
-  /** Nanoseconds since 1970. */
+  /** Nanoseconds since the epoch. */
   readonly nanos: bigint;
-  /** Minutes east of Greenwich in which the time was written. */
+  /** The UTC offset with which the timestamp was written. */
   readonly offsetMinutes: number;
 }
 
@@ -48,7 +48,7 @@ export interface Duration {
 
 export interface Optional {
   readonly kind: 'optional';
-  /** Undefined: there is none. */
+  /** Undefined for an empty optional. */
   readonly value: Value | undefined;
 }
 
@@ -57,20 +57,20 @@ export interface TypeValue {
   readonly name: string;
 }
 
-/** Outcome of an operation that failed. `&&` and `||` may ignore it. */
+/** A runtime error as a value. `&&` and `||` may absorb it. */
 export interface Failure {
   readonly kind: 'failure';
   readonly message: string;
 }
 
-/** An object that an expression made, as `Object.spec{}` does, for patches. */
+/** An object that an expression constructed, such as `Object.spec{}` in a mutation. */
 export interface Made {
   readonly kind: 'made';
   readonly typeName: string;
   readonly fields: ReadonlyMap<string, Value>;
 }
 
-/** A value of Kubernetes' own libraries: an address, a quantity, a right that is asked for. Its library knows what it holds. */
+/** A value of a library's own type, such as an IP address or a quantity. Only that library can unwrap it. */
 export interface Opaque {
   readonly kind: 'opaque';
   readonly typeName: string;
@@ -100,7 +100,7 @@ export function kindOf(value: Value): ValueKind {
   }
 }
 
-/** Narrows to one of the tagged kinds. */
+/** Type guard for one of the tagged kinds. */
 export function is<K extends Tagged['kind']>(value: Value | undefined, kind: K): value is Extract<Tagged, { kind: K }> {
   return typeof value === 'object' && value !== null && !(value instanceof Uint8Array) && value.kind === kind;
 }
@@ -119,7 +119,7 @@ export function typeNameOf(value: Value): string {
   return typeNames[kind] ?? kind;
 }
 
-/** The text of a key or an element in messages. */
+/** Formats a key or an element for an error message. */
 export function shortText(value: Value): string {
   if (is(value, 'uint')) return String(value.value);
   return typeof value === 'object' && value !== null ? typeNameOf(value) : String(value);
@@ -129,7 +129,7 @@ export function failure(message: string): Failure {
   return { kind: 'failure', message };
 }
 
-/** The failure of an operation whose overloads don't accept the operands. */
+/** The error for operands that match no overload. */
 export const noOverload = failure('no such overload');
 
 export function listOf(values: readonly Value[]): List {
@@ -146,7 +146,7 @@ export function optionalOf(value: Value | undefined): Optional {
 
 export const none = optionalOf(undefined);
 
-/** Code points: what CEL calls the size of a text. */
+/** The size of a string in CEL: its number of code points. */
 export function textSize(text: string): number {
   let size = text.length;
   for (let index = 0; index < text.length; index++) {

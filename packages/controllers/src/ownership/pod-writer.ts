@@ -68,7 +68,7 @@ export function createPodWriter(
   texts: PodEventTexts = defaultTexts,
 ): PodWriter {
   // The creates of a batch, and those of other owners at the same moment, are sent in one call.
-  const resource = client.withGatheredCreations().resource(pods);
+  const resource = client.withBatchedCreates().resource(pods);
   const written = createOwnWrites();
   /** Uid of the owner → name → the pod whose create may have been lost. */
   const open = new Map<string, Map<string, Pod>>();

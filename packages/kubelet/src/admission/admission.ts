@@ -7,13 +7,13 @@ import {
   nodes,
   podResources,
   requiredNodeMatcher,
-  roomRefusalOf,
+  fitRejection,
   shortageOf,
   tolerates,
   type Node,
   type Pod,
   type ResourceList,
-  type RoomQuestion,
+  type FitCheck,
 } from '@flotilla/api';
 import { isNotFound, type ApiClient } from '@flotilla/api-client';
 import { nodeOperatingSystem } from '@flotilla/linux';
@@ -140,14 +140,14 @@ function mismatchOf(pod: Pod, node: Node): PodFailure | undefined {
   };
 }
 
-function fitRejectionOf(question: RoomQuestion): PodFailure | undefined {
-  return wasAdmitted(question.pod) ? undefined : roomRefusalOf(question);
+function fitRejectionOf(question: FitCheck): PodFailure | undefined {
+  return wasAdmitted(question.pod) ? undefined : fitRejection(question);
 }
 
-function resizeRejectionOf(question: RoomQuestion): PodFailure | undefined {
+function resizeRejectionOf(question: FitCheck): PodFailure | undefined {
   const [shared] = sharedLimits(question.pod);
   if (shared !== undefined)
     return { reason: 'Infeasible', message: `Containers can't share the pod's limit of ${shared}` };
   const shortage = shortageOf('cpu', question) ?? shortageOf('memory', question);
-  return shortage && { reason: shortage.isTooLarge ? 'Infeasible' : 'Deferred', message: shortage.refusal.message };
+  return shortage && { reason: shortage.isTooLarge ? 'Infeasible' : 'Deferred', message: shortage.rejection.message };
 }

@@ -18,7 +18,7 @@ import {
   type CallStream,
   type EncodedHead,
   type KeepaliveOptions,
-  greetingTimeoutMs,
+  handshakeTimeoutMs,
 } from '../grpc/call-connection.ts';
 import { timeoutText } from '../grpc/deadlines.ts';
 import type { ConnectionUser } from '../http2/client-connection.ts';
@@ -40,7 +40,7 @@ const flowControlWindowBytes = 1024 * 1024;
 
 export class GrpcJsConnection implements CallConnection {
   /** Node's `http2` queues the calls that exceed the server's limit. */
-  readonly hasRoom = true;
+  readonly hasCapacity = true;
   readonly #grpc = library();
   readonly #channel: grpcjs.Channel;
   readonly #user: ConnectionUser;
@@ -69,7 +69,7 @@ export class GrpcJsConnection implements CallConnection {
       'grpc-node.flow_control_window': flowControlWindowBytes,
     });
     // grpc-js has no connect timeout of its own.
-    this.#connectTimer = startTimer(greetingTimeoutMs, () => this.destroy(new Error('timed out while connecting')));
+    this.#connectTimer = startTimer(handshakeTimeoutMs, () => this.destroy(new Error('timed out while connecting')));
     this.#watch(this.#channel.getConnectivityState(true));
   }
 
@@ -134,7 +134,7 @@ export class GrpcJsConnection implements CallConnection {
       this.#watch(state);
       if (state !== READY) return;
       this.#connectTimer.cancel();
-      this.#user.onGreeted();
+      this.#user.onReady();
     });
   }
 

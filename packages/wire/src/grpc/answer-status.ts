@@ -17,9 +17,9 @@ export function statusOfTrailers(fields: readonly HeaderField[], httpStatus: str
 
 /** An answer that ended without a gRPC status, for example from a proxy that knows only HTTP. */
 export function withoutStatus(httpStatus: string): RpcError {
-  if (httpStatus === '200') return new RpcError(StatusCode.INTERNAL, 'grpc: the answer ended without a status');
+  if (httpStatus === '200') return new RpcError(StatusCode.INTERNAL, 'grpc: the response ended without a status');
   const status = statusesOfHttp[httpStatus] ?? StatusCode.UNKNOWN;
-  return new RpcError(status, `grpc: the server answered with HTTP status ${httpStatus}`);
+  return new RpcError(status, `grpc: unexpected HTTP status ${httpStatus}`);
 }
 
 /** The server gave up the stream with an error code of HTTP/2. */

@@ -57,7 +57,7 @@ class Answer implements AnswerReceiver {
   onHeaders(fields: readonly HeaderField[], { ends }: { readonly ends: boolean }): void {
     const taker = this.#taker;
     if (this.#encoding) {
-      if (!ends) return taker.ended(new RpcError(StatusCode.INTERNAL, 'grpc: trailers that do not end the answer'));
+      if (!ends) return taker.ended(new RpcError(StatusCode.INTERNAL, 'grpc: received trailers without END_STREAM'));
       return this.#endWith(fields);
     }
     const status = valueOf(fields, ':status') ?? '';
@@ -77,7 +77,8 @@ class Answer implements AnswerReceiver {
 
   onData(bytes: Buffer, start: number, end: number): void {
     const taker = this.#taker;
-    if (!this.#encoding) return taker.ended(new RpcError(StatusCode.INTERNAL, 'grpc: an answer without a head'));
+    if (!this.#encoding)
+      return taker.ended(new RpcError(StatusCode.INTERNAL, 'grpc: received data before the response headers'));
     try {
       const whole = this.#reader ? undefined : wholeMessage(bytes, start, end, taker.maxReceiveBytes);
       if (whole) taker.take(whole, end - start);
@@ -114,14 +115,16 @@ class Answer implements AnswerReceiver {
   #endWith(trailers: readonly HeaderField[]): void {
     const status = statusOfTrailers(trailers, this.#httpStatus);
     const isCut = !status && this.#reader?.within === true;
-    this.#taker.ended(isCut ? new RpcError(StatusCode.INTERNAL, 'grpc: the answer ends within a message') : status);
+    this.#taker.ended(
+      isCut ? new RpcError(StatusCode.INTERNAL, 'grpc: the response ended in the middle of a message') : status,
+    );
   }
 }
 
 function errorOf(ending: Ending): RpcError {
   switch (ending.kind) {
     case 'refused':
-      return new RpcError(StatusCode.UNAVAILABLE, `the server refuses the call: ${ending.reason}`, {
+      return new RpcError(StatusCode.UNAVAILABLE, `the server refused the stream: ${ending.reason}`, {
         wasNeverSent: true,
       });
     case 'reset':

@@ -27,7 +27,7 @@ export function failureBlock(error: RpcError, { alone }: { readonly alone: boole
 }
 
 /** The answer to a request that is not a gRPC call. */
-export function httpRefusal(httpStatus: number, error: RpcError): Buffer {
+export function httpRejection(httpStatus: number, error: RpcError): Buffer {
   return encodeHeaderBlock([[':status', String(httpStatus)], contentType, ...statusFields(error)]);
 }
 

@@ -11,7 +11,7 @@ import { type AnswerTaker, openCall } from './answer.ts';
 import type { CallHead } from './call-head.ts';
 
 /** The connection must be established, and the server's first SETTINGS received, within this time. */
-export const greetingTimeoutMs = 20_000;
+export const handshakeTimeoutMs = 20_000;
 
 export interface KeepaliveOptions {
   readonly keepaliveMs: number;
@@ -38,7 +38,7 @@ export interface CallStream {
 /** It keeps the process alive while it connects or carries a call. */
 export interface CallConnection {
   /** Whether the server's limit on concurrent streams allows another call. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   startCall(head: EncodedHead, taker: AnswerTaker): CallStream;
   /** Closes the connection once its calls have finished. */
   closeWhenIdle(): void;
@@ -55,14 +55,14 @@ export class BuiltinConnection implements CallConnection {
     this.#socket = socket;
     this.#http2 = new ClientConnection({
       socket,
-      limits: { ...defaultLimits, ...keepalive, greetingTimeoutMs },
+      limits: { ...defaultLimits, ...keepalive, handshakeTimeoutMs },
       user: {
-        onGreeted: () => {
-          user.onGreeted();
+        onReady: () => {
+          user.onReady();
           this.#unrefIfIdle();
         },
-        onRoom: () => {
-          user.onRoom();
+        onCapacity: () => {
+          user.onCapacity();
           this.#unrefIfIdle();
         },
         onLeaving: (reason) => user.onLeaving(reason),
@@ -70,8 +70,8 @@ export class BuiltinConnection implements CallConnection {
     });
   }
 
-  get hasRoom(): boolean {
-    return this.#http2.hasRoom;
+  get hasCapacity(): boolean {
+    return this.#http2.hasCapacity;
   }
 
   startCall({ block }: EncodedHead, taker: AnswerTaker): CallStream {

@@ -60,7 +60,7 @@ export class CallChannel {
   /** Begins the call, now or once there is room for it. */
   submit(call: WaitingCall): void {
     const state = this.#state;
-    if (state.kind === 'ready' && this.#waiting.size === 0 && state.connection.hasRoom) {
+    if (state.kind === 'ready' && this.#waiting.size === 0 && state.connection.hasCapacity) {
       return call.begin(state.connection);
     }
     if (state.kind === 'closed') return call.refuse(neverSent('the channel is closed'));
@@ -121,26 +121,26 @@ export class CallChannel {
 
   #open(): void {
     const connection: CallConnection = this.options.open({
-      onGreeted: () => this.#greeted(connection),
-      onRoom: () => this.#useRoom(connection),
+      onReady: () => this.#connected(connection),
+      onCapacity: () => this.#useCapacity(connection),
       onLeaving: (reason) => this.#left(connection, reason),
     });
     this.#state = { kind: 'connecting', connection };
   }
 
-  #greeted(connection: CallConnection): void {
+  #connected(connection: CallConnection): void {
     if (!this.#isCurrent(connection)) return;
     this.#state = { kind: 'ready', connection };
     this.#backoff.reset();
     this.#settle();
-    this.#useRoom(connection);
+    this.#useCapacity(connection);
   }
 
-  #useRoom(connection: CallConnection): void {
+  #useCapacity(connection: CallConnection): void {
     const state = this.#state;
     if (state.kind !== 'ready' || state.connection !== connection) return;
     for (const call of this.#waiting) {
-      if (!connection.hasRoom) break;
+      if (!connection.hasCapacity) break;
       this.#waiting.delete(call);
       call.begin(connection);
     }

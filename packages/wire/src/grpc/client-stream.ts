@@ -11,15 +11,15 @@ import { defaultLimits } from '../http2/limits.ts';
 import type { BidiMethod } from '../rpc/service.ts';
 import { isTlsSocket } from '../sockets/tls-socket.ts';
 import { type AnswerTaker, cancelledByCaller, openCall } from './answer.ts';
-import { greetingTimeoutMs } from './call-connection.ts';
+import { handshakeTimeoutMs } from './call-connection.ts';
 import { callHead } from './call-head.ts';
 
 export interface StreamOptions<ReqIn, Res> {
   readonly host: string;
   readonly port: number;
   /**
-   * An existing connection to the target, such as one over TLS. It ends with the stream. Absent: a clear-text
-   * connection is opened.
+   * An existing connection to the target, such as one over TLS. It is closed with the stream. Default: a new plaintext
+   * connection.
    */
   readonly socket?: Duplex;
   readonly method: BidiMethod<ReqIn, unknown, unknown, Res>;
@@ -28,11 +28,11 @@ export interface StreamOptions<ReqIn, Res> {
   readonly signal?: AbortSignal;
   /** Largest message accepted, bytes. Default: unlimited. */
   readonly maxReceiveBytes?: number;
-  /** A server that is silent for this long is pinged, milliseconds. Default: 10,000. */
+  /** Idle time before the server is pinged, in milliseconds. Default: 10,000. */
   readonly keepaliveMs?: number;
-  /** The answer to a ping is due within this time. Default: 10,000. */
+  /** Timeout of a ping, in milliseconds. Default: 10,000. */
   readonly keepaliveTimeoutMs?: number;
-  /** Takes a response. What it throws ends the stream. */
+  /** Handles a response. An exception ends the stream. */
   readonly onMessage: (message: Res) => void;
   /**
    * The stream is over: called once, never before {@link openStream} returns, and not after {@link ClientStream.close}. Without
@@ -43,7 +43,7 @@ export interface StreamOptions<ReqIn, Res> {
 
 /** After the stream is over, these methods do nothing and do not throw. */
 export interface ClientStream<ReqIn> {
-  /** Bytes that were written and that the system has not taken yet. */
+  /** Bytes that were written and not yet flushed to the kernel. */
   readonly waitingBytes: number;
   /**
    * Sends a message at the end of the turn. Returns false when the server is not reading fast enough. The caller must
@@ -59,9 +59,9 @@ export interface ClientStream<ReqIn> {
    * in flight, only the last one is called back.
    */
   ping(onAnswer: () => void): void;
-  /** No more messages; responses may go on. */
+  /** Half-closes the stream. Responses may still arrive. */
   end(): void;
-  /** Gives up the stream and its connection. */
+  /** Cancels the stream and closes its connection. */
   close(): void;
 }
 
@@ -76,14 +76,14 @@ class StreamCaller<ReqIn, Res> implements ClientStream<ReqIn>, AnswerTaker {
   readonly #stream: OpenRequest;
   #requestsEnded = false;
   #over = false;
-  #roomWaiters: (() => void)[] = [];
+  #capacityWaiters: (() => void)[] = [];
 
   constructor(options: StreamOptions<ReqIn, Res>) {
     this.#options = options;
     const { host, port, method, metadata, signal, keepaliveMs = 10_000, keepaliveTimeoutMs = 10_000 } = options;
     this.maxReceiveBytes = options.maxReceiveBytes ?? Infinity;
     const socket = options.socket ?? net.connect({ host, port, noDelay: true });
-    const limits = { ...defaultLimits, keepaliveMs, keepaliveTimeoutMs, greetingTimeoutMs };
+    const limits = { ...defaultLimits, keepaliveMs, keepaliveTimeoutMs, handshakeTimeoutMs };
     const scheme = isTlsSocket(socket) ? 'https' : 'http';
     const authority = `${host.includes(':') ? `[${host}]` : host}:${port}`;
     const head = callHead({ scheme, authority, path: method.path, ...(metadata && { metadata }) });
@@ -112,7 +112,7 @@ class StreamCaller<ReqIn, Res> implements ClientStream<ReqIn>, AnswerTaker {
   drained(): Promise<void> {
     if (this.#over || this.#stream.writable) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#roomWaiters.push(resolve);
+      this.#capacityWaiters.push(resolve);
     });
   }
 
@@ -150,8 +150,8 @@ class StreamCaller<ReqIn, Res> implements ClientStream<ReqIn>, AnswerTaker {
   }
 
   onWritable(): void {
-    const waiters = this.#roomWaiters;
-    this.#roomWaiters = [];
+    const waiters = this.#capacityWaiters;
+    this.#capacityWaiters = [];
     for (const resolve of waiters) resolve();
   }
 

@@ -61,7 +61,7 @@ class UnaryCall implements WaitingCall, AnswerTaker {
 
   take(message: Buffer): void {
     if (this.#response !== undefined)
-      throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one response of a unary call');
+      throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one response for a unary call');
     this.#response = this.#request.decode(message);
   }
 
@@ -79,7 +79,7 @@ class UnaryCall implements WaitingCall, AnswerTaker {
       return this.#caller.reject(error);
     }
     if (this.#response !== undefined) this.#caller.resolve(this.#response);
-    else this.#caller.reject(new RpcError(StatusCode.INTERNAL, 'grpc: the answer ended without a response'));
+    else this.#caller.reject(new RpcError(StatusCode.INTERNAL, 'grpc: no response message for a unary call'));
   }
 
   onWritable(): void {}

@@ -65,13 +65,13 @@ export class MessageReader {
       return start + length;
     }
     const wanted = Math.min(end - start, length - this.#filled);
-    this.#makeRoom(this.#filled + wanted, length);
+    this.#ensureCapacity(this.#filled + wanted, length);
     bytes.copy(this.#message, this.#filled, start, start + wanted);
     this.#filled += wanted;
     return start + wanted;
   }
 
-  #makeRoom(size: number, most: number): void {
+  #ensureCapacity(size: number, most: number): void {
     if (this.#filled > 0 && this.#message.length >= size) return;
     const larger = Buffer.allocUnsafeSlow(
       Math.min(most, Math.max(size, firstBufferBytes, growthFactor * this.#filled)),

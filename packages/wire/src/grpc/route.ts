@@ -2,7 +2,7 @@
 import type { RequestHead } from '../http2/request-head.ts';
 import type { HeaderField } from '../http2/static-table.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
-import { failureBlock, httpRefusal } from './answers.ts';
+import { failureBlock, httpRejection } from './answers.ts';
 import { type Encoding, isEncoding } from './compression.ts';
 import type { MethodTable, MountedMethod } from './methods.ts';
 import { parseTimeoutMs } from './deadlines.ts';
@@ -36,17 +36,17 @@ export function readRoute(head: RequestHead, methods: MethodTable): Route {
   });
   if (head.method !== 'POST') {
     const text = `http: method ${JSON.stringify(head.method)} is not allowed, it should be POST`;
-    return refused(httpRefusal(405, new RpcError(StatusCode.INTERNAL, text)));
+    return refused(httpRejection(405, new RpcError(StatusCode.INTERNAL, text)));
   }
   const contentType = valueOf(fields, 'content-type') ?? '';
   if (!isGrpc(contentType)) {
     const text = `invalid gRPC request content-type ${JSON.stringify(contentType)}`;
-    return refused(httpRefusal(415, new RpcError(StatusCode.INVALID_ARGUMENT, text)));
+    return refused(httpRejection(415, new RpcError(StatusCode.INVALID_ARGUMENT, text)));
   }
   const timeout = valueOf(fields, 'grpc-timeout');
   const timeoutMs = timeout === undefined ? Infinity : parseTimeoutMs(timeout);
   if (Number.isNaN(timeoutMs)) {
-    return refused(httpRefusal(400, new RpcError(StatusCode.INTERNAL, `malformed grpc-timeout: ${timeout}`)));
+    return refused(httpRejection(400, new RpcError(StatusCode.INTERNAL, `malformed grpc-timeout: ${timeout}`)));
   }
   const mounted = methods.find(head.path);
   if (mounted instanceof RpcError) return refused(failureBlock(mounted, { alone: true }));

@@ -34,7 +34,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   #ended = false;
   /** Why the call ended before its handler did: the client left, or the deadline passed. */
   #cutBy: RpcError | undefined;
-  #roomWaiters: (() => void)[] = [];
+  #capacityWaiters: (() => void)[] = [];
 
   constructor(
     host: CallHost,
@@ -100,8 +100,8 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   }
 
   onWritable(): void {
-    const waiters = this.#roomWaiters;
-    this.#roomWaiters = [];
+    const waiters = this.#capacityWaiters;
+    this.#capacityWaiters = [];
     for (const resolve of waiters) resolve();
   }
 
@@ -139,7 +139,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   drained(): Promise<void> {
     if (this.#ended || !this.#stream.open || this.#stream.writable) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#roomWaiters.push(resolve);
+      this.#capacityWaiters.push(resolve);
     });
   }
 
@@ -167,7 +167,8 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
       this.#requests.push(decodeRequest(this.#mounted, message), bodyBytes);
       return;
     }
-    if (this.#request) throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one request of a server stream');
+    if (this.#request)
+      throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one request for a server-streaming call');
     this.#request = message;
     this.#stream.released(bodyBytes);
   }
@@ -215,5 +216,5 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
 }
 
 function incomplete(): RpcError {
-  return new RpcError(StatusCode.INTERNAL, 'grpc: the requests end within a message');
+  return new RpcError(StatusCode.INTERNAL, 'grpc: the request stream ended in the middle of a message');
 }

@@ -57,7 +57,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
 
   onEnd(): void {
     if (!this.#message || this.#reader?.within === true) {
-      return this.#fail(new RpcError(StatusCode.INTERNAL, 'grpc: the request is not one whole message'));
+      return this.#fail(new RpcError(StatusCode.INTERNAL, 'grpc: the request is not exactly one complete message'));
     }
     this.#run(this.#message);
   }
@@ -82,7 +82,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
       encoding: this.#route.encoding,
       maxBytes: maxReceiveBytes,
       deliver: (message) => {
-        if (this.#message) throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one request of a unary call');
+        if (this.#message) throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one request for a unary call');
         this.#message = message;
       },
     });

@@ -15,7 +15,7 @@ export function openHttpCall(stream: Http2Stream, head: HttpHead, handler: HttpH
       if (!request.complete) request.destroy();
       response.destroy();
     },
-    onWritable: () => response.makeRoom(),
+    onWritable: () => response.ensureCapacity(),
   };
   stream.receiver = receiver;
   handler(request, response);

@@ -15,7 +15,7 @@ export class Http2Response extends Writable implements HttpResponse {
   /** The header block; undefined once it was sent. */
   #head: Buffer | undefined = encodeHeaderBlock([[':status', '200']]);
   /** The callback that waits for room to write. */
-  #onRoom: Done | undefined;
+  #onCapacity: Done | undefined;
   /** The callback that waits until everything was sent. */
   #onLeft: Done | undefined;
 
@@ -44,10 +44,10 @@ export class Http2Response extends Writable implements HttpResponse {
     this.#stream.sendHeaders(goOn);
   }
 
-  makeRoom(): void {
-    const onRoom = this.#onRoom;
-    this.#onRoom = undefined;
-    onRoom?.();
+  ensureCapacity(): void {
+    const onCapacity = this.#onCapacity;
+    this.#onCapacity = undefined;
+    onCapacity?.();
   }
 
   /** Called when everything was sent, or the client has gone. */
@@ -81,6 +81,6 @@ export class Http2Response extends Writable implements HttpResponse {
     this.flushHeaders();
     if (this.#hasBody) this.#stream.sendBody(pieces);
     if (this.#stream.writable) done();
-    else this.#onRoom = done;
+    else this.#onCapacity = done;
   }
 }

@@ -10,8 +10,8 @@ import type { Duplex } from 'node:stream';
 export type UpgradeListener = (request: IncomingMessage, socket: Duplex, head: Buffer) => boolean;
 
 /**
- * Gives upgrades to `listener`. A request that it declines is served as if it had asked for no upgrade. @param serve serves a connection
- * from its first byte.
+ * Passes upgrade requests to `listener`. A declined request is served as if it had no Upgrade header.
+ * @param serve serves a connection from its first byte.
  */
 export function listenForUpgrades(
   server: Server | Http2SecureServer,

@@ -53,9 +53,9 @@ export type OpenRequest = Http2Stream<AnswerReceiver>;
 /** The connection's user: it opens requests on the connection. */
 export interface ConnectionUser {
   /** Called when the server's first SETTINGS have arrived. */
-  onGreeted(): void;
+  onReady(): void;
   /** A request has come to its end: there is room for another. */
-  onRoom(): void;
+  onCapacity(): void;
   /** Called when no more requests can be opened. Running ones continue, unless the connection is lost. */
   onLeaving(reason: Error): void;
 }
@@ -105,14 +105,14 @@ export class ClientConnection implements FrameTaker, StreamOwner {
       // Keep reading: if both ends stopped reading, they would wait for each other.
       onCongested: () => undefined,
       onDrained: () => {
-        for (const stream of this.#paused) this.offerRoom(stream);
+        for (const stream of this.#paused) this.offerCapacity(stream);
       },
     });
     this.#sender = sender;
     this.#inbound = new Inbound({
       sender,
       limits,
-      giveUp: () => this.#lose(new Error('the server does not answer')),
+      giveUp: () => this.#lose(new Error('the server is not responding')),
       isIdle: () => this.isIdle,
     });
     socket.write(clientPreface);
@@ -130,7 +130,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   }
 
   /** Whether one more request can be opened now. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#state === 'open' && this.#streams.size < this.#maxStreams;
   }
 
@@ -146,7 +146,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     stream.receiver = receiver;
     this.#streams.set(stream.id, stream);
     stream.sendHeaders(head);
-    if (this.#nextStreamId > maxStreamId) this.#leave(new Error('the connection has no numbers left'));
+    if (this.#nextStreamId > maxStreamId) this.#leave(new Error('stream IDs are exhausted'));
     return stream;
   }
 
@@ -199,7 +199,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
       case FrameType.SETTINGS:
         return this.#settings(header, bytes.subarray(start, end));
       case FrameType.PUSH_PROMISE:
-        throw protocolError('a promise, which we refused');
+        throw protocolError('PUSH_PROMISE although push is disabled');
       case FrameType.PING:
         return this.#ping(header, bytes.subarray(start, end));
       case FrameType.GOAWAY:
@@ -217,18 +217,18 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     this.#paused.delete(stream);
     stream.close();
     if (this.#state !== 'open' && this.#streams.size === 0) this.close();
-    else this.#user?.onRoom();
+    else this.#user?.onCapacity();
   }
 
   /** The connection ignores frames that still arrive for a stream that is over, whichever side ended the stream. */
   endedEarly(): void {}
 
-  waitForRoom(stream: Http2Stream): void {
+  waitForCapacity(stream: Http2Stream): void {
     this.#paused.add(stream);
   }
 
-  offerRoom(stream: Http2Stream): void {
-    if (this.#paused.has(stream) && stream.resumeIfRoom()) this.#paused.delete(stream);
+  offerCapacity(stream: Http2Stream): void {
+    if (this.#paused.has(stream) && stream.resumeIfWritable()) this.#paused.delete(stream);
   }
 
   #listen(): void {
@@ -258,7 +258,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   #streamOf(streamId: number): OpenRequest | undefined {
     const stream = this.#streams.get(streamId);
     if (stream || (streamId < this.#nextStreamId && streamId % 2 === 1)) return stream;
-    throw protocolError(`a frame of stream ${streamId}, which was never opened`);
+    throw protocolError(`frame on idle stream ${streamId}`);
   }
 
   #paddedData({ flags, streamId }: FrameHeader, bytes: Buffer, start: number, end: number): void {
@@ -283,7 +283,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   #arrived(stream: OpenRequest, length: number): void {
     this.heldBytes += length;
     if (stream.arrived(length)) return;
-    throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'more than the window of the stream');
+    throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'stream flow-control window exceeded');
   }
 
   /** @param whole undefined while the block is incomplete. */
@@ -293,8 +293,8 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     const stream = this.#streamOf(streamId);
     // Decode the block even if its stream is over, to keep the HPACK table in step.
     const { fields, tooLarge } = this.#blocks.read(bytes, start, end);
-    if (tooLarge) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'a header list that is too large');
-    if (!fields.every(({ sound }) => sound)) throw protocolError('a header field that is not allowed');
+    if (tooLarge) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'header list too large');
+    if (!fields.every(({ sound }) => sound)) throw protocolError('invalid header field');
     if (!stream) return;
     if (endStream) this.#answered(stream);
     stream.receiver?.onHeaders(fields, { ends: endStream });
@@ -318,7 +318,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     const stream = this.#streamOf(streamId);
     if (!stream) return;
     const isRefused = code === ErrorCode.REFUSED_STREAM;
-    this.#fail(stream, isRefused ? { kind: 'refused', reason: 'it has enough to do' } : { kind: 'reset', code });
+    this.#fail(stream, isRefused ? { kind: 'refused', reason: 'REFUSED_STREAM' } : { kind: 'reset', code });
   }
 
   /** A request will not be answered. */
@@ -341,9 +341,9 @@ export class ClientConnection implements FrameTaker, StreamOwner {
       sender.initialWindowBytes = initialWindowBytes;
       for (const stream of this.#streams.values()) widenStream(stream, change);
     }
-    if (this.#inbound.isGreeted) return this.#user?.onRoom();
-    this.#inbound.greeted();
-    this.#user?.onGreeted();
+    if (this.#inbound.hasPeerSettings) return this.#user?.onCapacity();
+    this.#inbound.connected();
+    this.#user?.onReady();
   }
 
   #ping(header: FrameHeader, payload: Buffer): void {
@@ -357,7 +357,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     const { lastStreamId, code, text } = takeGoAway(header, payload);
     this.#inbound.flood.count();
     this.#farewell = ` (GOAWAY ${code}${text === '' ? '' : `: ${text}`})`;
-    this.#leave(new Error(`the server goes${this.#farewell}`));
+    this.#leave(new Error(`the server sent GOAWAY${this.#farewell}`));
     const ending: Ending = { kind: 'refused', reason: `it goes${this.#farewell}` };
     for (const stream of this.#streams.values()) if (stream.id > lastStreamId) this.#fail(stream, ending);
   }
@@ -366,7 +366,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     const increment = takeWindowUpdate(header, bytes, start, end);
     if (header.streamId === 0) return this.#sender.widen(increment);
     const stream = this.#streamOf(header.streamId);
-    if (increment === 0) throw protocolError('WINDOW_UPDATE by nothing');
+    if (increment === 0) throw protocolError('WINDOW_UPDATE with a zero increment');
     if (stream) widenStream(stream, increment);
   }
 
@@ -396,5 +396,5 @@ export class ClientConnection implements FrameTaker, StreamOwner {
 
 function widenStream(stream: OpenRequest, change: number): void {
   if (stream.widen(change)) return;
-  throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, `a stream window above ${maxWindowBytes}`);
+  throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, `stream window exceeds ${maxWindowBytes}`);
 }

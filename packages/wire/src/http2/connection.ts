@@ -19,7 +19,7 @@ import {
 import { type FrameHeader, FrameReader, type FrameTaker } from './frame-reader.ts';
 import type { Flusher } from './flusher.ts';
 import { Inbound } from './inbound.ts';
-import { type ConnectionLimits, Standstill } from './limits.ts';
+import { type ConnectionLimits, StallCounter } from './limits.ts';
 import type { SlabPool } from './output.ts';
 import {
   ConnectionError,
@@ -64,8 +64,8 @@ export class ServerConnection<Route> implements FrameTaker {
   readonly #requests: Requests<Route>;
   readonly #reader = new FrameReader(this);
   /** Measures how long there have been no requests, and how long the socket has taken nothing. */
-  readonly #idleness = new Standstill();
-  readonly #unread = new Standstill();
+  readonly #idleness = new StallCounter();
+  readonly #unread = new StallCounter();
   #state: State = 'open';
   #prefaceBytes = 0;
 
@@ -83,7 +83,7 @@ export class ServerConnection<Route> implements FrameTaker {
       onCongested: () => socket.pause(),
       onDrained: () => {
         socket.resume();
-        this.#requests.offerRoomToAll();
+        this.#requests.offerCapacityToAll();
       },
     });
     this.#sender = sender;
@@ -157,7 +157,7 @@ export class ServerConnection<Route> implements FrameTaker {
       case FrameType.SETTINGS:
         return this.#settings(header, bytes.subarray(start, end));
       case FrameType.PUSH_PROMISE:
-        throw protocolError('a promise from a client');
+        throw protocolError('PUSH_PROMISE from a client');
       case FrameType.PING:
         return this.#ping(header, bytes.subarray(start, end));
       case FrameType.GOAWAY:
@@ -186,7 +186,8 @@ export class ServerConnection<Route> implements FrameTaker {
   #readPreface(chunk: Buffer): number {
     const from = this.#prefaceBytes;
     const length = Math.min(chunk.length, clientPreface.length - from);
-    if (clientPreface.compare(chunk, 0, length, from, from + length) !== 0) throw protocolError('no preface of HTTP/2');
+    if (clientPreface.compare(chunk, 0, length, from, from + length) !== 0)
+      throw protocolError('invalid connection preface');
     this.#prefaceBytes += length;
     return length;
   }
@@ -198,7 +199,7 @@ export class ServerConnection<Route> implements FrameTaker {
   }
 
   #takeHeaders(header: FrameHeader, bytes: Buffer, start: number, end: number): void {
-    if (header.streamId % 2 === 0) throw protocolError('HEADERS on a stream that is none of a client');
+    if (header.streamId % 2 === 0) throw protocolError('HEADERS with an even stream ID');
     const block = this.#inbound.headers.headers(header, bytes, start, end);
     if (block) this.#requests.block(block);
   }
@@ -211,7 +212,7 @@ export class ServerConnection<Route> implements FrameTaker {
   #settings(header: FrameHeader, payload: Buffer): void {
     const settings = takeSettings(header, payload);
     if (!settings) return;
-    this.#inbound.greeted();
+    this.#inbound.connected();
     this.#inbound.flood.count();
     if (settings.initialWindowBytes !== undefined) this.#requests.changeWindows(settings.initialWindowBytes);
     obeySettings(this.#sender, settings);

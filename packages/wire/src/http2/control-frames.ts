@@ -19,7 +19,7 @@ export function writeSettings(sender: Sender, settings: readonly (readonly [id: 
 
 /** The settings of the peer, or undefined for its acknowledgement of ours. */
 export function takeSettings({ flags, streamId }: FrameHeader, payload: Buffer): PeerSettings | undefined {
-  if (streamId !== 0) throw protocolError('SETTINGS of a stream');
+  if (streamId !== 0) throw protocolError('SETTINGS with a nonzero stream ID');
   const isAck = (flags & Flag.ACK) !== 0;
   if (isAck ? payload.length > 0 : payload.length % 6 !== 0) throw frameSizeError('SETTINGS');
   return isAck ? undefined : readSettings(payload);
@@ -34,7 +34,7 @@ export function obeySettings(sender: Sender, { tableBytes, maxFrameBytes }: Peer
 
 /** Reads a PING: either the answer to our PING with that number, or the peer's own PING. */
 export function takePing({ flags, streamId }: FrameHeader, payload: Buffer): { readonly answerTo: number | undefined } {
-  if (streamId !== 0) throw protocolError('PING of a stream');
+  if (streamId !== 0) throw protocolError('PING with a nonzero stream ID');
   if (payload.length !== 8) throw frameSizeError('PING');
   return { answerTo: (flags & Flag.ACK) === 0 ? undefined : payload.readUInt32BE(4) };
 }
@@ -60,7 +60,7 @@ export function writeGoAway(sender: Sender, { lastStreamId, code, text }: GoAway
 }
 
 export function takeGoAway({ streamId }: FrameHeader, payload: Buffer): GoAway {
-  if (streamId !== 0) throw protocolError('GOAWAY of a stream');
+  if (streamId !== 0) throw protocolError('GOAWAY with a nonzero stream ID');
   if (payload.length < 8) throw frameSizeError('GOAWAY');
   return { lastStreamId: readWord(payload, 0), code: payload.readUInt32BE(4), text: payload.toString('utf8', 8) };
 }
@@ -69,7 +69,7 @@ export function takeGoAway({ streamId }: FrameHeader, payload: Buffer): GoAway {
 export function takeWindowUpdate({ streamId }: FrameHeader, bytes: Buffer, start: number, end: number): number {
   if (end - start !== 4) throw frameSizeError('WINDOW_UPDATE');
   const increment = readWord(bytes, start);
-  if (streamId === 0 && increment === 0) throw protocolError('WINDOW_UPDATE by nothing');
+  if (streamId === 0 && increment === 0) throw protocolError('WINDOW_UPDATE with a zero increment');
   return increment;
 }
 
@@ -77,7 +77,7 @@ export function takeWindowUpdate({ streamId }: FrameHeader, bytes: Buffer, start
 export function paddingOf(bytes: Buffer, start: number, end: number): number {
   if (end === start) throw frameSizeError('padded DATA');
   const padding = bytes[start] ?? 0;
-  if (padding >= end - start) throw protocolError('more padding than frame');
+  if (padding >= end - start) throw protocolError('padding exceeds the frame payload');
   return padding;
 }
 
@@ -87,5 +87,5 @@ export function takeReset(payload: Buffer): number {
 }
 
 function frameSizeError(what: string): ConnectionError {
-  return new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, `${what} of a wrong size`);
+  return new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, `invalid ${what} size`);
 }

@@ -55,8 +55,7 @@ export class FrameReader {
 
   #readHeader(bytes: Buffer, at: number): number {
     const length = ((bytes[at] ?? 0) << 16) | ((bytes[at + 1] ?? 0) << 8) | (bytes[at + 2] ?? 0);
-    if (length > defaultMaxFrameBytes)
-      throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'a frame that is too large');
+    if (length > defaultMaxFrameBytes) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'frame too large');
     const header = this.#header;
     header.type = bytes[at + 3] ?? 0;
     header.flags = bytes[at + 4] ?? 0;

@@ -38,11 +38,11 @@ export class HeaderAssembly {
     let padding = 0;
     if ((flags & Flag.PADDED) !== 0) padding = bytes[from++] ?? 0;
     if ((flags & Flag.PRIORITY) !== 0) {
-      if (from + 5 > end) throw protocolError('HEADERS without room for their priority');
-      if (readWord(bytes, from) === streamId) throw protocolError('a stream that depends on itself');
+      if (from + 5 > end) throw protocolError('HEADERS too short for the priority fields');
+      if (readWord(bytes, from) === streamId) throw protocolError('stream depends on itself');
       from += 5;
     }
-    if (from + padding > end) throw protocolError('more padding than frame');
+    if (from + padding > end) throw protocolError('padding exceeds the frame payload');
     const endStream = (flags & Flag.END_STREAM) !== 0;
     if ((flags & Flag.END_HEADERS) !== 0) return { streamId, endStream, bytes, start: from, end: end - padding };
     const piece = Buffer.from(bytes.subarray(from, end - padding));
@@ -53,12 +53,12 @@ export class HeaderAssembly {
   /** @returns undefined while the block is incomplete. */
   continuation({ flags }: FrameHeader, bytes: Buffer, start: number, end: number): WholeBlock | undefined {
     const unfinished = this.#unfinished;
-    if (!unfinished) throw protocolError('CONTINUATION of nothing');
+    if (!unfinished) throw protocolError('unexpected CONTINUATION');
     unfinished.pieces.push(Buffer.from(bytes.subarray(start, end)));
     unfinished.bytes += end - start;
     const { maxHeaderListBytes, maxContinuations } = this.#limits;
     if (unfinished.bytes > maxHeaderListBytes || unfinished.pieces.length > maxContinuations + 1) {
-      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'a header block without end');
+      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many CONTINUATION frames');
     }
     if ((flags & Flag.END_HEADERS) === 0) return undefined;
     this.#unfinished = undefined;

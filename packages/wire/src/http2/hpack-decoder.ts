@@ -46,7 +46,7 @@ export class HpackDecoder {
     while (this.#at < end) {
       const first = bytes[this.#at] ?? 0;
       if ((first & 0xe0) === 0x20) {
-        if (begun) throw broken('a table size in the middle of a block');
+        if (begun) throw broken('dynamic table size update after a header field');
         this.#resize(this.#integer(5));
         continue;
       }
@@ -75,7 +75,7 @@ export class HpackDecoder {
       index <= staticTable.length
         ? staticTable[index - 1]
         : this.#table[this.#table.length - (index - staticTable.length)];
-    if (!field) throw broken(`no entry ${index}`);
+    if (!field) throw broken(`invalid index ${index}`);
     return field;
   }
 
@@ -89,7 +89,7 @@ export class HpackDecoder {
   }
 
   #resize(capacityBytes: number): void {
-    if (capacityBytes > maxTableBytes) throw broken('a table larger than allowed');
+    if (capacityBytes > maxTableBytes) throw broken('dynamic table size too large');
     this.version++;
     this.#capacityBytes = capacityBytes;
     this.#evict(capacityBytes);
@@ -109,21 +109,21 @@ export class HpackDecoder {
     let value = (this.#bytes[this.#at++] ?? 0) & mask;
     if (value < mask) return value;
     for (let shift = 0; shift <= 21; shift += 7) {
-      if (this.#at >= this.#end) throw broken('a block that ends within an integer');
+      if (this.#at >= this.#end) throw broken('truncated integer');
       const byte = this.#bytes[this.#at++] ?? 0;
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    throw broken('an integer that is too large');
+    throw broken('integer overflow');
   }
 
   #string(): string {
-    if (this.#at >= this.#end) throw broken('a block that ends before a string');
+    if (this.#at >= this.#end) throw broken('missing string');
     const coded = (this.#bytes[this.#at] ?? 0) >= 0x80;
     const length = this.#integer(7);
     const start = this.#at;
     const end = start + length;
-    if (end > this.#end) throw broken('a string beyond the end of its block');
+    if (end > this.#end) throw broken('truncated string');
     this.#at = end;
     return coded ? decodeHuffman(this.#bytes, start, end) : this.#bytes.toString('latin1', start, end);
   }

@@ -105,7 +105,7 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
         page = -entry;
         bits -= 8;
       } else {
-        throw new ConnectionError(ErrorCode.COMPRESSION_ERROR, 'a Huffman code that does not exist');
+        throw new ConnectionError(ErrorCode.COMPRESSION_ERROR, 'invalid Huffman code');
       }
     }
   }
@@ -119,7 +119,7 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
   }
   const mask = (1 << bits) - 1;
   if (unused > 7 || (current & mask) !== mask) {
-    throw new ConnectionError(ErrorCode.COMPRESSION_ERROR, 'Huffman padding that is none');
+    throw new ConnectionError(ErrorCode.COMPRESSION_ERROR, 'invalid Huffman padding');
   }
   return scratch.toString('latin1', 0, length);
 }

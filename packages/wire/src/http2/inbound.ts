@@ -23,7 +23,7 @@ export class Inbound {
   readonly #sender: Sender;
   readonly #limits: ConnectionLimits;
   readonly #window: ReceiveWindow;
-  #isGreeted = false;
+  #hasPeerSettings = false;
 
   constructor({ sender, limits, ...liveness }: InboundOptions) {
     this.#sender = sender;
@@ -39,8 +39,8 @@ export class Inbound {
   }
 
   /** Whether the peer has sent its first SETTINGS. */
-  get isGreeted(): boolean {
-    return this.#isGreeted;
+  get hasPeerSettings(): boolean {
+    return this.#hasPeerSettings;
   }
 
   /** Tells the peer how much it may send. `own` is the setting that only this side has. */
@@ -54,18 +54,18 @@ export class Inbound {
   }
 
   /** Notes that the peer has sent SETTINGS. */
-  greeted(): void {
-    this.#isGreeted = true;
-    this.keepAlive.greeted();
+  connected(): void {
+    this.#hasPeerSettings = true;
+    this.keepAlive.connected();
   }
 
   /** SETTINGS come first, and nothing comes between the frames of a header block. */
   checkOrder(type: number, streamId: number): void {
-    if (!this.#isGreeted && type !== FrameType.SETTINGS) throw protocolError('no SETTINGS at the beginning');
+    if (!this.#hasPeerSettings && type !== FrameType.SETTINGS) throw protocolError('the first frame is not SETTINGS');
     const { unfinishedStreamId } = this.headers;
     if (unfinishedStreamId === undefined) return;
     if (type !== FrameType.CONTINUATION || streamId !== unfinishedStreamId) {
-      throw protocolError('a frame within a header block');
+      throw protocolError('expected CONTINUATION');
     }
   }
 
@@ -114,7 +114,7 @@ class ReceiveWindow {
   arrived(length: number): void {
     this.#owedBytes += length;
     if (this.#owedBytes > connectionWindowBytes) {
-      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'more than the window of the connection');
+      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'connection flow-control window exceeded');
     }
     if (this.#owedBytes < connectionWindowBytes >> 1) return;
     this.#sender.words(FrameType.WINDOW_UPDATE, 0, 0, this.#owedBytes);

@@ -7,7 +7,7 @@ import { startTimer, type Timer } from '@flotilla/base';
 export interface KeepAliveOptions {
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
-  readonly greetingTimeoutMs: number;
+  readonly handshakeTimeoutMs: number;
   readonly ping: (payload: number) => void;
   readonly giveUp: () => void;
   /** Whether no call is running. Silence is normal then, and servers object to pings. Default: never idle. */
@@ -17,7 +17,7 @@ export interface KeepAliveOptions {
 export class KeepAlive {
   readonly #options: KeepAliveOptions;
   #timer: Timer;
-  #greeted = false;
+  #connected = false;
   #heard = true;
   /** Whether a ping is waiting for the answer that shows that the peer is alive. */
   #doubting = false;
@@ -26,13 +26,13 @@ export class KeepAlive {
 
   constructor(options: KeepAliveOptions) {
     this.#options = options;
-    this.#timer = startTimer(options.greetingTimeoutMs, options.giveUp, { unref: true });
+    this.#timer = startTimer(options.handshakeTimeoutMs, options.giveUp, { unref: true });
   }
 
   /** Call this when the peer's first SETTINGS have arrived. */
-  greeted(): void {
-    if (this.#greeted) return;
-    this.#greeted = true;
+  connected(): void {
+    if (this.#connected) return;
+    this.#connected = true;
     this.#watch();
   }
 

@@ -42,7 +42,7 @@ export interface ConnectionLimits {
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
   /** The preface and the first SETTINGS are due within this time. */
-  readonly greetingTimeoutMs: number;
+  readonly handshakeTimeoutMs: number;
   /** How long the peer gets to read the reason when a connection is closed for an error. */
   readonly lingerMs: number;
 }
@@ -55,7 +55,7 @@ export const defaultLimits: ConnectionLimits = {
   minPingIntervalMs: 5000,
   keepaliveMs: 2 * 3600 * 1000,
   keepaliveTimeoutMs: 20_000,
-  greetingTimeoutMs: 10_000,
+  handshakeTimeoutMs: 10_000,
   lingerMs: 1000,
 };
 
@@ -121,7 +121,7 @@ export class FloodGuard {
  * Counts for how many checks a number has not changed. With checks at regular intervals, no timer is needed for each
  * item.
  */
-export class Standstill {
+export class StallCounter {
   #seen: number | undefined;
   #looks = 0;
 

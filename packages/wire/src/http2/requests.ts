@@ -6,7 +6,7 @@
 import type { Duplex } from 'node:stream';
 import { type WholeBlock, readWord } from './header-assembly.ts';
 import { type HeaderBlock, HeaderBlocks } from './header-blocks.ts';
-import { type ConnectionLimits, type FloodGuard, Standstill } from './limits.ts';
+import { type ConnectionLimits, type FloodGuard, StallCounter } from './limits.ts';
 import { ConnectionError, ErrorCode, FrameType, maxStreamId, protocolError } from './protocol.ts';
 import { type RequestHead, areTrailers, readRequestHead } from './request-head.ts';
 import type { Sender } from './sender.ts';
@@ -52,7 +52,7 @@ export class Requests<Route> implements StreamOwner {
   /** Streams whose writers wait. */
   readonly #waiting = new Set<Http2Stream>();
   /** The streams that made no progress at the last look. */
-  #standstills = new Map<Http2Stream, Standstill>();
+  #standstills = new Map<Http2Stream, StallCounter>();
   /** No stream above this is served. */
   #acceptedStreamId = maxStreamId;
 
@@ -83,16 +83,16 @@ export class Requests<Route> implements StreamOwner {
     this.#flood.rememberReset(stream.id);
   }
 
-  waitForRoom(stream: Http2Stream): void {
+  waitForCapacity(stream: Http2Stream): void {
     this.#waiting.add(stream);
   }
 
-  offerRoom(stream: Http2Stream): void {
-    if (this.#waiting.has(stream) && stream.resumeIfRoom()) this.#waiting.delete(stream);
+  offerCapacity(stream: Http2Stream): void {
+    if (this.#waiting.has(stream) && stream.resumeIfWritable()) this.#waiting.delete(stream);
   }
 
-  offerRoomToAll(): void {
-    for (const stream of this.#waiting) this.offerRoom(stream);
+  offerCapacityToAll(): void {
+    for (const stream of this.#waiting) this.offerCapacity(stream);
   }
 
   /** Streams that are opened from now on are ignored. */
@@ -105,11 +105,11 @@ export class Requests<Route> implements StreamOwner {
    * during that many checks.
    */
   endStale(maxLooks: number): void {
-    const standstills = new Map<Http2Stream, Standstill>();
+    const standstills = new Map<Http2Stream, StallCounter>();
     for (const stream of this.#streams.values()) {
       const isIncomplete = !stream.remoteEnded && stream.receiver?.takesStream !== true;
       if (!isIncomplete && stream.queuedBytes === 0) continue;
-      const standstill = this.#standstills.get(stream) ?? new Standstill();
+      const standstill = this.#standstills.get(stream) ?? new StallCounter();
       standstills.set(stream, standstill);
       // A request that trickles in does not count as progress: it must be complete in time.
       if (standstill.look(isIncomplete ? -1 : stream.sentFrames) >= maxLooks) this.#fail(stream, ErrorCode.CANCEL);
@@ -129,7 +129,7 @@ export class Requests<Route> implements StreamOwner {
     if (stream) return this.#trailers(stream, block, endStream);
     if (streamId <= this.lastStreamId) {
       if (this.#flood.wasReset(streamId)) return;
-      throw new ConnectionError(ErrorCode.STREAM_CLOSED, 'HEADERS of a stream that is closed');
+      throw new ConnectionError(ErrorCode.STREAM_CLOSED, 'HEADERS on a closed stream');
     }
     this.lastStreamId = streamId;
     if (streamId > this.#acceptedStreamId) return;
@@ -169,7 +169,7 @@ export class Requests<Route> implements StreamOwner {
   }
 
   priority(streamId: number, bytes: Buffer, start: number, end: number): void {
-    if (streamId === 0) throw protocolError('PRIORITY of the connection');
+    if (streamId === 0) throw protocolError('PRIORITY on stream 0');
     this.#flood.count();
     if (end - start !== 5) this.#resetById(streamId, ErrorCode.FRAME_SIZE_ERROR);
     else if (readWord(bytes, start) === streamId) this.#resetById(streamId, ErrorCode.PROTOCOL_ERROR);
@@ -177,7 +177,7 @@ export class Requests<Route> implements StreamOwner {
 
   /** The client gives up a stream. */
   reset(streamId: number): void {
-    if (this.#isIdle(streamId)) throw protocolError('RST_STREAM of a stream that was never opened');
+    if (this.#isIdle(streamId)) throw protocolError('RST_STREAM on an idle stream');
     const stream = this.#streams.get(streamId);
     if (!stream) return;
     // A client that has its answer and resets the stream gives up no work. Clients that renew a lease once do so.
@@ -188,7 +188,7 @@ export class Requests<Route> implements StreamOwner {
   widen(streamId: number, increment: number): void {
     const stream = this.#streams.get(streamId);
     if (!stream) {
-      if (this.#isIdle(streamId)) throw protocolError('WINDOW_UPDATE of a stream that was never opened');
+      if (this.#isIdle(streamId)) throw protocolError('WINDOW_UPDATE on an idle stream');
       return;
     }
     if (increment === 0) this.#fail(stream, ErrorCode.PROTOCOL_ERROR);
@@ -200,7 +200,7 @@ export class Requests<Route> implements StreamOwner {
     this.#sender.initialWindowBytes = initialWindowBytes;
     for (const stream of this.#streams.values()) {
       if (stream.widen(change)) continue;
-      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'a stream window that is too large');
+      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'stream window too large');
     }
   }
 
@@ -237,7 +237,7 @@ export class Requests<Route> implements StreamOwner {
   }
 
   #dataOfClosed(streamId: number): void {
-    if (this.#isIdle(streamId)) throw protocolError('DATA of a stream that was never opened');
+    if (this.#isIdle(streamId)) throw protocolError('DATA on an idle stream');
     this.#flood.count();
     // These frames were on their way when we ended the stream.
     if (this.#flood.wasReset(streamId)) return;

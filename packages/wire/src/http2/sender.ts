@@ -143,7 +143,7 @@ export class Sender {
   widen(bytes: number): void {
     this.windowBytes += bytes;
     if (this.windowBytes > maxWindowBytes) {
-      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'a connection window that is too large');
+      throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'connection window too large');
     }
     this.sendQueued();
   }

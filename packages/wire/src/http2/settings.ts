@@ -28,10 +28,10 @@ export function readSettings(payload: Buffer): PeerSettings {
 
 function check(id: number, value: number): void {
   if (id === SettingId.INITIAL_WINDOW_SIZE && value > maxWindowBytes) {
-    throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'an initial window that is too large');
+    throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'initial window size too large');
   }
   const refused =
     (id === SettingId.ENABLE_PUSH && value > 1) ||
     (id === SettingId.MAX_FRAME_SIZE && (value < defaultMaxFrameBytes || value > largestFrameBytes));
-  if (refused) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, `setting ${id} may not be ${value}`);
+  if (refused) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, `invalid value ${value} for setting ${id}`);
 }

@@ -67,9 +67,9 @@ export interface StreamOwner {
   /** We ended a stream that its client may still send on. */
   endedEarly(stream: Http2Stream): void;
   /** Registers a stream to be notified when it may write again. */
-  waitForRoom(stream: Http2Stream): void;
+  waitForCapacity(stream: Http2Stream): void;
   /** Notifies the stream if it may write again. */
-  offerRoom(stream: Http2Stream): void;
+  offerCapacity(stream: Http2Stream): void;
 }
 
 export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
@@ -283,13 +283,13 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   /** False when the writer is to pause until `onWritable`. */
   get writable(): boolean {
     if (this.#queuedBytes <= highWaterBytes && !this.#sender.congested) return true;
-    if (!this.#paused) this.connection.waitForRoom(this);
+    if (!this.#paused) this.connection.waitForCapacity(this);
     this.#paused = true;
     return false;
   }
 
   /** Notifies the receiver if it may write again. Returns whether it did. */
-  resumeIfRoom(): boolean {
+  resumeIfWritable(): boolean {
     if (this.#queuedBytes > lowWaterBytes || this.#sender.congested) return false;
     this.#paused = false;
     this.receiver?.onWritable();
@@ -310,7 +310,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.#appendQueued(length);
     sender.flushIfLarge(queuedWriteBytes);
     if (this.#queuedBytes === 0) this.#endQueue();
-    if (this.#paused) this.connection.offerRoom(this);
+    if (this.#paused) this.connection.offerCapacity(this);
     return true;
   }
 

@@ -1,9 +1,12 @@
-/** A request and its answer as handlers see them, whichever version of HTTP they came by: Node's own objects for HTTP/1.1 fit. */
+/**
+ * Requests and responses as handlers see them, for any HTTP version. Node's own HTTP/1.1 objects satisfy these
+ * interfaces.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 
-/** Its body comes as an iterable of buffers. */
+/** The body is an async iterable of buffers. */
 export interface HttpRequest extends AsyncIterable<unknown> {
   readonly method?: string | undefined;
   /** The path, with the query. */
@@ -12,14 +15,14 @@ export interface HttpRequest extends AsyncIterable<unknown> {
   /** The values of each header as they came, not joined. */
   readonly headersDistinct: Readonly<Record<string, string[] | undefined>>;
   readonly socket: Socket;
-  /** Whether the body has arrived whole. */
+  /** Whether the whole body has arrived. */
   readonly complete: boolean;
 }
 
-/** It emits `finish` when everything was sent, and `close` also when the client has gone. */
+/** Emits `finish` when everything was sent, and `close` also when the client disconnects. */
 export interface HttpResponse extends Writable {
   writeHead(code: number, headers: Readonly<Record<string, string | number | string[]>>): unknown;
-  /** Sends the head before there is a body. */
+  /** Sends the headers before the body. */
   flushHeaders(): void;
   /** Sends `100 Continue` to a client that waits for it before sending its body. */
   writeContinue(): void;

@@ -1,4 +1,4 @@
-/** The one form in which servers run a stream's handler: whatever it was registered as, it writes to a sink. */
+/** Servers run every streaming handler in the push form, in which it writes to a sink. */
 import {
   type BidiHandler,
   type PushHandler,
@@ -19,7 +19,7 @@ type IterableHandler = (
   context: Parameters<PushHandler<unknown, unknown>>[2],
 ) => AsyncIterable<unknown>;
 
-/** The push form of any stream's handler. */
+/** Adapts any streaming handler to the push form. */
 export function pushFormOf(handler: StreamHandler): PushHandler<unknown, unknown> {
   if (handler instanceof Pushed) return handler.handler as PushHandler<unknown, unknown>;
   const iterate = handler as IterableHandler;
@@ -32,7 +32,7 @@ export function pushFormOf(handler: StreamHandler): PushHandler<unknown, unknown
   };
 }
 
-/** Runs a handler; what it throws ends its call. */
+/** Runs a handler. An exception ends its call. */
 export function runPushed(
   handler: PushHandler<unknown, unknown>,
   call: {

@@ -1,7 +1,6 @@
 /**
- * The shape of a service table, and of what implements it. A service is data (paths and codecs); its
- * implementation is a table of plain functions that know no transport. `rpc-server.ts` mounts one,
- * `client.ts` calls one; another transport would be a third reader of the same tables.
+ * Service tables and their handlers. A service is data (paths and codecs); its implementation is a table of plain,
+ * transport-independent functions. `server.ts` mounts a table, and `client.ts` calls one.
  */
 
 /** Bytes ↔ message of one direction of a method. */
@@ -25,7 +24,7 @@ export interface ServerStreamMethod<ReqIn, Req, ResIn, Res> extends MethodBase<R
   readonly kind: 'serverStream';
 }
 
-/** A stream each way. */
+/** Bidirectional streaming. */
 export interface BidiMethod<ReqIn, Req, ResIn, Res> extends MethodBase<ReqIn, Req, ResIn, Res> {
   readonly kind: 'bidi';
 }
@@ -41,7 +40,7 @@ export type Method =
 /** Method name → method. */
 export type ServiceTable = Readonly<Record<string, Method>>;
 
-/** A response that was encoded already, for messages that go to many calls. */
+/** A pre-encoded response, for messages that are sent on many calls. */
 export class Encoded {
   /** The pieces of the response, in order. */
   readonly parts: readonly Uint8Array[];
@@ -50,17 +49,17 @@ export class Encoded {
     this.parts = parts;
   }
 
-  /** All of it: a copy where it has several parts. */
+  /** The whole response. Several parts are copied into one buffer. */
   get bytes(): Uint8Array {
     const [first] = this.parts;
     return first && this.parts.length === 1 ? first : Buffer.concat(this.parts);
   }
 }
 
-/** Responses one after the other that share a beginning and an end, encoded already. */
+/** Consecutive pre-encoded responses that share a prefix and a suffix. */
 export interface EncodedRun {
   readonly head: Uint8Array;
-  /** The bytes between the shared parts of each response: few. */
+  /** The few bytes that differ between the responses. */
   readonly middles: readonly Uint8Array[];
   readonly tail: Uint8Array;
 }
@@ -69,7 +68,7 @@ export interface EncodedRun {
 export interface ClientCertificate {
   readonly commonName: string;
   readonly organizations: readonly string[];
-  /** Milliseconds since the epoch. A connection may live longer than the certificate that its client has shown. */
+  /** Expiry in milliseconds since the epoch. A connection may outlive its client's certificate. */
   readonly validUntilMs: number;
 }
 
@@ -79,7 +78,7 @@ export interface CallContext {
   readonly signal: AbortSignal;
   /** The first value of a metadata key (lower case), or undefined. */
   metadata(key: string): string | undefined;
-  /** The request's own bytes; empty for a method whose requests stream. Valid for the whole call. */
+  /** The encoded request; empty for client-streaming methods. Valid for the whole call. */
   readonly requestBytes: Uint8Array;
   /** Remote address, for logs. */
   readonly peer: string;
@@ -109,7 +108,7 @@ export interface RequestStream<Req> extends AsyncIterable<Req> {
   forEach(take: (request: Req) => void): Promise<void>;
 }
 
-/** The handler of a pushed stream puts its responses here. Nothing here throws; after the end of the call nothing happens. */
+/** The sink for a push handler's responses. The methods never throw, and do nothing after the call has ended. */
 export interface ResponseSink<ResIn> {
   /**
    * Sends a response. Returns false when the client reads too slowly. The caller must then wait for {@link drained},
@@ -123,14 +122,13 @@ export interface ResponseSink<ResIn> {
   writeRun?(run: EncodedRun): boolean;
   /** Resolves when the backlog is small again, or when the call is over. */
   drained(): Promise<void>;
-  /** Ends the call after what was written: OK, or with the status of `error`. The first end counts. */
+  /** Ends the call after the pending writes, with OK or the status of `error`. Only the first call counts. */
   end(error?: Error): void;
 }
 
 /**
- * A stream's handler that writes to a sink, without a promise for each message. The call goes on until `sink.end`,
- * which is due soon after `context.signal` is aborted. An error that is thrown, or a promise that is rejected, ends it
- * as well.
+ * A streaming handler that writes to a sink, without a promise per message. The call lasts until `sink.end`, which must
+ * follow soon after `context.signal` is aborted. An exception or a rejected promise also ends it.
  */
 export type PushHandler<Input, ResIn> = (
   input: Input,

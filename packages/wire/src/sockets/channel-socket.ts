@@ -1,7 +1,4 @@
-/**
- * How a channel connects: to a port or a file, in clear text or over TLS, with which trusted CAs and which client
- * certificate.
- */
+/** Dials a channel's connection: over TCP or a Unix socket, in plaintext or with TLS. */
 import { type Socket, connect as connectPlain, isIP } from 'node:net';
 import {
   type ConnectionOptions,
@@ -20,10 +17,10 @@ export interface ChannelTls {
   readonly serverName?: string;
 }
 
-/** TLS material that is loaded already. */
+/** An existing TLS context. */
 export interface ChannelContext {
   readonly context: SecureContext;
-  /** Returns the problem with the server's certificate for `host`. Default: Node's own check that it is made for `host`. */
+  /** Returns an error if the server's certificate is not valid for `host`. Default: Node's own check. */
   readonly checkServerIdentity?: NonNullable<ConnectionOptions['checkServerIdentity']>;
   /** Whether a CA of the context must have signed the server's certificate. Default: true. */
   readonly verifies?: boolean;

@@ -17,8 +17,7 @@ export const oneHandshake: number = constants.SSL_OP_NO_TICKET | constants.SSL_O
 const known = new WeakMap<TLSSocket, ClientCertificate | undefined>();
 
 /**
- * The names that the client of a connection shows, signed by a trusted authority (`socket.authorized`) or not. They are
- * read once for each connection.
+ * The subject of the client's certificate, whether or not it was verified (`socket.authorized`). Cached per connection.
  */
 export function shownCertificate(socket: TLSSocket): ClientCertificate | undefined {
   if (!known.has(socket)) known.set(socket, clientCertificateOf(socket.getPeerCertificate()));
@@ -29,7 +28,7 @@ export function shownCertificate(socket: TLSSocket): ClientCertificate | undefin
 export function clientCertificateOf(
   certificate: ReturnType<TLSSocket['getPeerCertificate']>,
 ): ClientCertificate | undefined {
-  // Node answers an empty object when the client sent no certificate.
+  // Node returns an empty object if the client sent no certificate.
   const subject: Readonly<Record<string, string | string[] | undefined>> | undefined = certificate.subject as
     | Record<string, string | string[] | undefined>
     | undefined;
@@ -43,7 +42,7 @@ export function clientCertificateOf(
   };
 }
 
-/** Reads a property of the socket: `instanceof` would load `node:tls`, which a process in clear text does not need. */
+/** Checks a property, because `instanceof` would load `node:tls` in processes that use only plaintext. */
 export function isTlsSocket(socket: Duplex): socket is TLSSocket {
   return 'encrypted' in socket && socket.encrypted === true;
 }

@@ -1,4 +1,4 @@
-/** Defaults are values that clients could send: they have no unknown fields, and pass the schema that they stand in. */
+/** Validates the defaults in a schema: they must have no unknown fields, and must be valid against that schema. */
 import { messageOf } from '@flotilla/base';
 import { type FieldError, fieldErrorText, invalid } from '../../field-error.ts';
 import { deepEqual, inOrder } from '../../object-rules.ts';
@@ -8,12 +8,12 @@ import { embeddedErrors, withDecodedMetadata } from '../value/embedded.ts';
 import { pruned } from '../value/pruned.ts';
 import { type JsonSchema, isEmbedded, metaFields } from '../schema/json-schema.ts';
 
-/** The place of a schema within the nearest object that has its own type and metadata. */
+/** The position of a schema within the nearest enclosing resource. */
 interface Place {
   readonly path: string;
-  /** The schema of that object. */
+  /** The schema of that resource. */
   readonly root: JsonSchema;
-  /** That object with only one value, at this place. */
+  /** Builds that resource with only this value set. */
   around(value: unknown): unknown;
   readonly isInMeta: boolean;
 }

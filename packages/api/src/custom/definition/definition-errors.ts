@@ -1,5 +1,5 @@
 /** The rules of a definition as a whole: its names, its versions, and how objects are converted between them. */
-import { patternWeight, writtenPatterns } from '@flotilla/cel';
+import { patternWeight, literalPatterns } from '@flotilla/cel';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { clientErrors } from '../../validation/webhook-client.ts';
 import type {
@@ -95,7 +95,7 @@ const patternsWeightMax = 500_000;
 
 function patternsOf({ pattern = '', 'x-kubernetes-validations': rules = [] }: JsonSchema): readonly string[] {
   const expressions = rules.flatMap(({ rule, messageExpression = '' }) => [rule, messageExpression]);
-  return [pattern, ...expressions.flatMap(writtenPatterns)];
+  return [pattern, ...expressions.flatMap(literalPatterns)];
 }
 
 function hasTooHeavyPatterns({ versions }: CustomResourceDefinitionSpec): boolean {

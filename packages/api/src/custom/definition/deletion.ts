@@ -5,7 +5,7 @@
 import type { CustomResourceDefinition } from '../../object.ts';
 import { conditionOf, withCondition } from './conditions.ts';
 
-/** The finalizer that keeps a definition until none of its objects is left. */
+/** The finalizer that keeps a CustomResourceDefinition until all its custom resources are deleted. */
 export const cleanupFinalizer = 'customresourcecleanup.apiextensions.k8s.io';
 
 const steps = {
@@ -18,7 +18,7 @@ const steps = {
   NeverEstablished: ['False', 'resource was never established'],
 } as const;
 
-/** Returns the definition with the condition `Terminating` for one step of its deletion. */
+/** Sets the `Terminating` condition for one step of a CustomResourceDefinition's deletion. */
 export function atDeletionStep(
   definition: CustomResourceDefinition,
   reason: keyof typeof steps,

@@ -87,8 +87,9 @@ function establishedAfter(definition: CustomResourceDefinition, hasNames: boolea
 const noNames: CustomResourceDefinitionNames = { plural: '', kind: '' };
 
 /**
+ * Computes a CustomResourceDefinition's status.
  * @param others the other definitions of the group.
- * @returns undefined when the status is right as it is.
+ * @returns undefined if the status is up to date.
  */
 export function nextStatus(
   definition: CustomResourceDefinition,

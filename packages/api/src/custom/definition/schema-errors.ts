@@ -4,11 +4,11 @@ import type { DefaultCheck } from '../rules/check-rules.ts';
 import { ruleErrors } from '../rules/rule-errors.ts';
 import { defaultErrors } from './default-errors.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
-import { hasForeignWords, structuralErrors } from '../schema/structural-rules.ts';
+import { hasUnsupportedKeywords, structuralErrors } from '../schema/structural-rules.ts';
 import { wordErrors } from '../schema/keyword-rules.ts';
 
 /** Go's names of the keywords that are allowed at the root when `status` is validated separately. */
-const rootWords = [
+const rootKeywords = [
   'Description',
   'Type',
   'Format',
@@ -32,8 +32,8 @@ const rootWords = [
   'XPreserveUnknownFields',
   'XValidations',
 ] as const;
-const rootWordsOfJson: ReadonlySet<string> = new Set([
-  ...rootWords.slice(0, -2).map((word) => word.charAt(0).toLowerCase() + word.slice(1)),
+const rootKeywordsOfJson: ReadonlySet<string> = new Set([
+  ...rootKeywords.slice(0, -2).map((keyword) => keyword.charAt(0).toLowerCase() + keyword.slice(1)),
   'x-kubernetes-preserve-unknown-fields',
   'x-kubernetes-validations',
 ]);
@@ -46,12 +46,12 @@ export function schemaErrors(
   const errors = [
     ...(hasStatus ? rootErrors(schema, path) : []),
     ...(schema.nullable === true ? [forbidden(`${path}.nullable`, 'nullable cannot be true at the root')] : []),
-    ...(hasForeignWords(schema) ? [] : structureErrors(schema, path, checkDefault)),
+    ...(hasUnsupportedKeywords(schema) ? [] : structureErrors(schema, path, checkDefault)),
     ...wordErrors(schema, path),
   ];
-  const isSound = errors.length === 0 && !hasForeignWords(schema);
+  const isSound = errors.length === 0 && !hasUnsupportedKeywords(schema);
   errors.push(...ruleErrors(schema, path, { isSound }));
-  if (errors.length > 0 || !hasForeignWords(schema)) return errors;
+  if (errors.length > 0 || !hasUnsupportedKeywords(schema)) return errors;
   return [invalid(path, '', "OpenAPIV3Schema 'schema' is not supported")];
 }
 
@@ -67,7 +67,7 @@ function rootErrors(schema: JsonSchema, path: string): readonly FieldError[] {
       'only "object" is allowed as the type at the root of the schema if the status subresource is enabled';
     return [invalid(`${path}.type`, schema.type, detail)];
   }
-  if (Object.keys(schema).every((word) => rootWordsOfJson.has(word))) return [];
-  const detail = `only [${rootWords.join(' ')}] fields are allowed at the root of the schema if the status subresource is enabled`;
+  if (Object.keys(schema).every((keyword) => rootKeywordsOfJson.has(keyword))) return [];
+  const detail = `only [${rootKeywords.join(' ')}] fields are allowed at the root of the schema if the status subresource is enabled`;
   return [invalid(path, schema, detail)];
 }

@@ -4,7 +4,7 @@ import type { KubeObject } from '../../object.ts';
 import { isReason } from '../../status.ts';
 import type { CustomCodec } from './codec.ts';
 
-/** A stored object as the present definition knows it, in the version in which it lies there. */
+/** Prunes and defaults a stored object by the current definition, without converting it. */
 export function readStoredObject(object: KubeObject, versions: readonly Kind[]): KubeObject {
   const own = versions.find(({ apiVersion }) => apiVersion === object.apiVersion) ?? versions[0];
   if (!own) return object;
@@ -34,7 +34,7 @@ export function plainConversion(versions: readonly Kind[]): Conversion {
   };
 }
 
-/** An object without the fields that its version does not know. */
+/** Prunes the fields that the object's version does not define. */
 export function withoutUnknown(object: KubeObject, { codec }: Kind): KubeObject {
   return (codec as CustomCodec).known(object);
 }

@@ -27,7 +27,7 @@ import { customScale } from './scale.ts';
  * thousand definitions of 100 kB each.
  */
 export interface DefinitionSource {
-  /** Its versions may lack their schemas. */
+  /** Its versions may have no schemas. */
   readonly definition: CustomResourceDefinition;
   /** The schema of a version, by its name. */
   schemaOf(version: string): JsonSchema | undefined;
@@ -38,7 +38,7 @@ function schemaIn({ spec }: CustomResourceDefinition, version: string): JsonSche
   return found && schemaOfVersion(found);
 }
 
-/** @param read gives the whole definition again. */
+/** @param read reloads the full definition. */
 export function definitionSource(
   whole: CustomResourceDefinition,
   read: () => CustomResourceDefinition,
@@ -50,7 +50,7 @@ export function definitionSource(
 
 const verbs: readonly Verb[] = ['delete', 'deletecollection', 'get', 'list', 'patch', 'create', 'update', 'watch'];
 
-/** Whether requests for its objects are answered. */
+/** Whether the definition's custom resources are served. */
 export function isServed(definition: CustomResourceDefinition): boolean {
   return isTrue(conditionOf(definition, 'Established')) || isTrue(conditionOf(definition, 'NamesAccepted'));
 }
@@ -60,7 +60,7 @@ export type ConversionOf = (definition: CustomResourceDefinition, versions: read
 
 const plainly: ConversionOf = (_definition, versions) => plainConversion(versions);
 
-/** The kinds of all versions, the storage version first; some may not be offered to clients. */
+/** The kinds of all versions, served or not, with the storage version first. */
 export function versionsOf(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
   const { versions } = source.definition.spec;
   const inOrder = versions.toSorted((a, b) => Number(b.storage) - Number(a.storage) || byVersion(a.name, b.name));
@@ -70,7 +70,7 @@ export function versionsOf(source: DefinitionSource, conversionOf = plainly): re
   return kinds;
 }
 
-/** The kinds of the versions that are offered, the best version first. */
+/** The kinds of the served versions, by version priority. */
 export function customKinds(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
   const offered = new Set(source.definition.spec.versions.flatMap(({ name, served }) => (served ? [name] : [])));
   return versionsOf(source, conversionOf)

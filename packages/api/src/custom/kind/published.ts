@@ -3,7 +3,7 @@ import type { PublishedSchema } from '../../schema/schema.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { type JsonSchema, isEmbedded, keepsUnknownFields } from '../schema/json-schema.ts';
 
-type Words = Readonly<Record<string, unknown>>;
+type Keywords = Readonly<Record<string, unknown>>;
 
 const metadataName = modelOf('meta/v1', 'ObjectMeta').name;
 const texts = {
@@ -13,7 +13,7 @@ const texts = {
 } as const;
 
 /** The fields that no schema of a custom resource has to name. */
-function typeWords(reference: Words): Words {
+function typeProperties(reference: Keywords): Keywords {
   return {
     apiVersion: { description: texts.apiVersion, type: 'string' },
     kind: { description: texts.kind, type: 'string' },
@@ -22,7 +22,7 @@ function typeWords(reference: Words): Words {
 }
 
 /** The schema with a new version of each schema that describes a part of the value. */
-function withParts(schema: JsonSchema, write: (inner: JsonSchema) => Words): Words {
+function withParts(schema: JsonSchema, write: (inner: JsonSchema) => Keywords): Keywords {
   const { items, properties, additionalProperties } = schema;
   return {
     ...schema,
@@ -34,22 +34,26 @@ function withParts(schema: JsonSchema, write: (inner: JsonSchema) => Words): Wor
   };
 }
 
-function embeddedWords(schema: JsonSchema, words: Words, reference: Words): Words {
-  if (!isEmbedded(schema)) return words;
+function embeddedKeywords(schema: JsonSchema, keywords: Keywords, reference: Keywords): Keywords {
+  if (!isEmbedded(schema)) return keywords;
   const required = [...new Set([...(schema.required ?? []), 'kind', 'apiVersion'])];
-  return { ...words, properties: { ...(words['properties'] as Words), ...typeWords(reference) }, required };
+  return {
+    ...keywords,
+    properties: { ...(keywords['properties'] as Keywords), ...typeProperties(reference) },
+    required,
+  };
 }
 
 const intOrString = [{ type: 'integer' }, { type: 'string' }];
 
-function wordsV3(schema: JsonSchema): Words {
-  const words = embeddedWords(schema, withParts(schema, wordsV3), referenceV3);
-  if (schema['x-kubernetes-int-or-string'] !== true || schema.anyOf) return words;
-  return { ...words, anyOf: intOrString };
+function keywordsV3(schema: JsonSchema): Keywords {
+  const keywords = embeddedKeywords(schema, withParts(schema, keywordsV3), referenceV3);
+  if (schema['x-kubernetes-int-or-string'] !== true || schema.anyOf) return keywords;
+  return { ...keywords, anyOf: intOrString };
 }
 
 /** The schema for clients of OpenAPI v2. They refuse combinations, and values that they can't check, so the schema says less. */
-function wordsV2(schema: JsonSchema): Words {
+function keywordsV2(schema: JsonSchema): Keywords {
   const { allOf: _, anyOf: _any, oneOf: _one, not: _not, nullable, required = [], ...plain } = schema;
   const { type, items, properties = {}, ...rest } = plain;
   const isOpen = keepsUnknownFields(schema);
@@ -63,22 +67,22 @@ function wordsV2(schema: JsonSchema): Words {
     ...(hasParts && { items, properties: Object.keys(properties).length > 0 ? properties : undefined }),
     ...(needed.length > 0 && { required: needed }),
   };
-  const words = withParts(told, wordsV2);
-  return isOpen ? words : embeddedWords(schema, words, referenceV2);
+  const keywords = withParts(told, keywordsV2);
+  return isOpen ? keywords : embeddedKeywords(schema, keywords, referenceV2);
 }
 
-const referenceV3: Words = { allOf: [{ $ref: `#/components/schemas/${metadataName}` }] };
-const referenceV2: Words = { $ref: `#/definitions/${metadataName}` };
+const referenceV3: Keywords = { allOf: [{ $ref: `#/components/schemas/${metadataName}` }] };
+const referenceV2: Keywords = { $ref: `#/definitions/${metadataName}` };
 
 /** @param schema absent where nothing is known of the objects. */
 export function publishedSchema(schema: JsonSchema | undefined): PublishedSchema {
-  const whole = (words: Words, reference: Words): Words => ({
-    ...words,
+  const whole = (keywords: Keywords, reference: Keywords): Keywords => ({
+    ...keywords,
     type: 'object',
-    properties: { ...(words['properties'] as Words | undefined), ...typeWords(reference) },
+    properties: { ...(keywords['properties'] as Keywords | undefined), ...typeProperties(reference) },
   });
   return {
-    v2: () => (schema && !keepsUnknownFields(schema) ? whole(wordsV2(schema), referenceV2) : { type: 'object' }),
-    v3: () => (schema ? whole(wordsV3(schema), referenceV3) : { type: 'object' }),
+    v2: () => (schema && !keepsUnknownFields(schema) ? whole(keywordsV2(schema), referenceV2) : { type: 'object' }),
+    v3: () => (schema ? whole(keywordsV3(schema), referenceV3) : { type: 'object' }),
   };
 }

@@ -5,7 +5,7 @@
 import { isRecord } from '@flotilla/base';
 import type { JSONSchemaProps } from '../../object.ts';
 
-type OwnWords =
+type OwnKeywords =
   | 'items'
   | 'properties'
   | 'additionalProperties'
@@ -19,7 +19,7 @@ type OwnWords =
   | 'dependencies';
 type Schemas = Readonly<Record<string, JsonSchema>>;
 
-export interface JsonSchema extends Omit<JSONSchemaProps, OwnWords> {
+export interface JsonSchema extends Omit<JSONSchemaProps, OwnKeywords> {
   /** A list of schemas is read, and refused by the rules of definitions: no schema that is in use has one. */
   readonly items?: JsonSchema | undefined;
   readonly properties?: Schemas | undefined;

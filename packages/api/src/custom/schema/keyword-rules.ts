@@ -1,12 +1,12 @@
-/** Which keywords a definition's schema may use, and the rules for lists and maps. */
+/** Validates which keywords a CRD's schema uses, and its list and map types. */
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { type JsonSchema, isEmbedded, judgementsOf, metaFields, structureOf } from './json-schema.ts';
 
-/** The rules that a schema gets from its place. */
-interface Surroundings {
-  /** The reason why this place allows no default. */
+/** The constraints that a schema inherits from its position. */
+interface SchemaContext {
+  /** Why no default is allowed here. */
   readonly defaultsForbidden?: string;
-  /** Whether the place is within the type or the metadata of an object. */
+  /** Whether this is within `apiVersion`, `kind` or `metadata` of a resource. */
   readonly isInMeta?: boolean;
 }
 
@@ -19,20 +19,20 @@ export function wordErrors(schema: JsonSchema, path: string): readonly FieldErro
 function errorsOf(
   schema: JsonSchema,
   path: string,
-  around: Surroundings,
+  around: SchemaContext,
   { isRoot }: { readonly isRoot: boolean },
 ): readonly FieldError[] {
   const inner = [...structureOf(schema), ...judgementsOf(schema)].flatMap(({ step, schema: one }) =>
-    errorsOf(one, path + step, surroundingsOf(schema, step, { around, isRoot }), { isRoot: false }),
+    errorsOf(one, path + step, contextOf(schema, step, { around, isRoot }), { isRoot: false }),
   );
   return [...plainErrors(schema, path, around), ...inner, ...mapErrors(schema, path), ...listErrors(schema, path)];
 }
 
-function surroundingsOf(
+function contextOf(
   schema: JsonSchema,
   step: string,
-  { around, isRoot }: { readonly around: Surroundings; readonly isRoot: boolean },
-): Surroundings {
+  { around, isRoot }: { readonly around: SchemaContext; readonly isRoot: boolean },
+): SchemaContext {
   if (step === '.additionalProperties' && around.isInMeta === true) {
     return { ...around, defaultsForbidden: 'inside additionalProperties applying to object metadata' };
   }
@@ -41,7 +41,7 @@ function surroundingsOf(
   return { ...around, isInMeta: true, ...(isRoot && { defaultsForbidden: `in top-level ${name}` }) };
 }
 
-const foreignWords = [
+const unsupportedKeywords = [
   ['id', 'id is not supported'],
   ['additionalItems', 'additionalItems is not supported'],
   ['patternProperties', 'patternProperties is not supported'],
@@ -51,7 +51,7 @@ const foreignWords = [
   ['uniqueItems', 'uniqueItems cannot be set to true since the runtime complexity becomes quadratic'],
 ] as const;
 
-function plainErrors(schema: JsonSchema, path: string, around: Surroundings): readonly FieldError[] {
+function plainErrors(schema: JsonSchema, path: string, around: SchemaContext): readonly FieldError[] {
   const { type, properties, additionalProperties } = schema;
   const { defaultsForbidden, isInMeta } = around;
   const isBoth = properties && additionalProperties !== undefined && additionalProperties !== true;
@@ -60,9 +60,9 @@ function plainErrors(schema: JsonSchema, path: string, around: Surroundings): re
     ...(Object.hasOwn(schema, 'default') && defaultsForbidden !== undefined
       ? [forbidden(`${path}.default`, `must not be set ${defaultsForbidden}`)]
       : []),
-    ...foreignWords
-      .filter(([word]) => Object.hasOwn(schema, word))
-      .map(([word, detail]) => forbidden(`${path}.${word}`, detail)),
+    ...unsupportedKeywords
+      .filter(([keyword]) => Object.hasOwn(schema, keyword))
+      .map(([keyword, detail]) => forbidden(`${path}.${keyword}`, detail)),
     ...(type === 'null'
       ? [forbidden(`${path}.type`, 'type cannot be set to null, use nullable as an alternative')]
       : []),
@@ -86,7 +86,7 @@ function mapErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   if (mapType === undefined) return [];
   const known = ['atomic', 'granular'];
   return [
-    ...typeMustBe('object', schema, { path, word: 'x-kubernetes-map-type' }),
+    ...typeMustBe('object', schema, { path, keyword: 'x-kubernetes-map-type' }),
     ...(known.includes(mapType) ? [] : [notSupported(`${path}.x-kubernetes-map-type`, mapType, known)]),
   ];
 }
@@ -94,9 +94,9 @@ function mapErrors(schema: JsonSchema, path: string): readonly FieldError[] {
 function typeMustBe(
   wanted: string,
   { type }: JsonSchema,
-  { path, word }: { readonly path: string; readonly word: string },
+  { path, keyword }: { readonly path: string; readonly keyword: string },
 ): readonly FieldError[] {
-  const detail = `must be ${wanted} if ${word} is specified`;
+  const detail = `must be ${wanted} if ${keyword} is specified`;
   if (type === wanted) return [];
   return [type === undefined ? missing(`${path}.type`, detail) : invalid(`${path}.type`, type, detail)];
 }
@@ -108,7 +108,7 @@ function listErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   const keysAlone = 'must be map if x-kubernetes-list-map-keys is non-empty';
   if (listType === undefined) return keys.length > 0 ? [missing(at, keysAlone)] : [];
   const known = ['atomic', 'set', 'map'];
-  const wrongType = typeMustBe('array', schema, { path, word: 'x-kubernetes-list-type' });
+  const wrongType = typeMustBe('array', schema, { path, keyword: 'x-kubernetes-list-type' });
   return [
     ...wrongType,
     ...(wrongType.length === 0 && listType === 'set' ? setErrors(schema, path) : []),
@@ -119,7 +119,7 @@ function listErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   ];
 }
 
-/** Items of a set are compared as a whole, so they must have one owner. */
+/** Items of a set are compared as a whole, so they must be atomic. */
 function setErrors({ items }: JsonSchema, path: string): readonly FieldError[] {
   const detail = 'must be atomic as item of a list with x-kubernetes-list-type=set';
   const listType = items?.['x-kubernetes-list-type'];
@@ -153,7 +153,7 @@ function keyedListErrors({ items }: JsonSchema, keys: readonly string[], path: s
   ];
 }
 
-/** The errors of a list's key fields: each must be required or have a default, so that no item lacks a key. */
+/** Validates the key fields of a list: each must be required or have a default. */
 function itemErrors(
   { items }: JsonSchema,
   keys: readonly string[],

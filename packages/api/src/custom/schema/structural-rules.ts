@@ -32,7 +32,7 @@ export function structuralErrors(schema: JsonSchema, path: string): readonly Fie
 }
 
 /** Whether the schema has keywords that no structural schema may have. All but `$schema` have their own errors. */
-export function hasForeignWords(schema: JsonSchema): boolean {
+export function hasUnsupportedKeywords(schema: JsonSchema): boolean {
   for (const one of everySchema(schema)) {
     const { id, $ref, $schema, patternProperties, dependencies, additionalItems, definitions, items } = one;
     if (id !== undefined || $ref !== undefined || $schema !== undefined || Array.isArray(items)) return true;
@@ -62,10 +62,10 @@ function skeletonErrors(schema: JsonSchema, path: string, level: Level): readonl
 
 function intOrStringErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   if (schema['x-kubernetes-int-or-string'] !== true) return [];
-  const words = ['x-kubernetes-preserve-unknown-fields', 'x-kubernetes-embedded-resource'] as const;
-  return words
-    .filter((word) => schema[word] === true)
-    .map((word) => invalid(`${path}.${word}`, true, 'must be false if x-kubernetes-int-or-string is true'));
+  const keywords = ['x-kubernetes-preserve-unknown-fields', 'x-kubernetes-embedded-resource'] as const;
+  return keywords
+    .filter((keyword) => schema[keyword] === true)
+    .map((keyword) => invalid(`${path}.${keyword}`, true, 'must be false if x-kubernetes-int-or-string is true'));
 }
 
 function typeErrors(schema: JsonSchema, path: string, level: Level): readonly FieldError[] {
@@ -150,7 +150,7 @@ function patternErrors({ pattern }: JsonSchema, path: string): readonly FieldErr
   return [invalid(`${path}.pattern`, pattern, `must be a valid regular expression, but isn't: ${problem}`)];
 }
 
-const skeletonWords = {
+const skeletonKeywords = {
   type: 'must be empty to be structural',
   default: 'must be undefined to be structural',
   title: 'must be empty to be structural',
@@ -168,13 +168,13 @@ const skeletonWords = {
 /** A schema that only checks values must not describe the skeleton, nor mention metadata. */
 function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   const { properties = {}, items, additionalProperties } = schema;
-  const words = Object.entries(skeletonWords).filter(([word]) => Object.hasOwn(schema, word));
+  const keywords = Object.entries(skeletonKeywords).filter(([keyword]) => Object.hasOwn(schema, keyword));
   return [
     ...patternErrors(schema, path),
     ...judgementsOf(schema).flatMap(({ step, schema: inner }) => judgingErrors(inner, path + step)),
     ...(items ? judgingErrors(items, `${path}.items`) : []),
     ...Object.entries(properties).flatMap(([name, inner]) => judgingErrors(inner, `${path}.properties[${name}]`)),
-    ...words.map(([word, detail]) => forbidden(`${path}.${word}`, detail)),
+    ...keywords.map(([keyword, detail]) => forbidden(`${path}.${keyword}`, detail)),
     ...(additionalProperties === undefined || additionalProperties === false
       ? []
       : [forbidden(`${path}.additionalProperties`, 'must be undefined to be structural')]),

@@ -17,7 +17,7 @@ function hasDefaults(schema: JsonSchema): boolean {
 const addedMaxCharacters = 3 * 1024 * 1024;
 
 /** The characters of JSON that defaults may still add to the whole value. */
-interface Room {
+interface Budget {
   left: number;
 }
 
@@ -28,32 +28,33 @@ interface Room {
 export function defaulted(
   value: unknown,
   schema: JsonSchema | undefined,
-  room: Room = { left: addedMaxCharacters },
+  budget: Budget = { left: addedMaxCharacters },
 ): unknown {
   if (!schema || !hasDefaults(schema)) return value;
-  if (Array.isArray(value)) return value.map((item) => defaulted(filled(item, schema.items, room), schema.items, room));
+  if (Array.isArray(value))
+    return value.map((item) => defaulted(filled(item, schema.items, budget), schema.items, budget));
   if (!isRecord(value)) return value;
   const absent = Object.entries(schema.properties ?? {}).filter(
     ([key, { default: given }]) => given !== undefined && !Object.hasOwn(value, key),
   );
-  for (const [key] of absent) room.left -= key.length;
-  const all = [...Object.entries(value), ...absent.map(([key, own]) => [key, defaultOf(own, room)] as const)];
+  for (const [key] of absent) budget.left -= key.length;
+  const all = [...Object.entries(value), ...absent.map(([key, own]) => [key, defaultOf(own, budget)] as const)];
   return Object.fromEntries(
     all.map(([key, field]) => {
       const own = fieldSchema(schema, key) ?? entrySchema(schema);
-      return [key, defaulted(filled(field, own, room), own, room)];
+      return [key, defaulted(filled(field, own, budget), own, budget)];
     }),
   );
 }
 
-function filled(value: unknown, schema: JsonSchema | undefined, room: Room): unknown {
+function filled(value: unknown, schema: JsonSchema | undefined, budget: Budget): unknown {
   if (value !== null || schema?.default === undefined || schema.nullable === true) return value;
-  return defaultOf(schema, room);
+  return defaultOf(schema, budget);
 }
 
 /** Objects within a default lose the fields that metadata does not have, as those that a client sends. */
-function defaultOf(schema: JsonSchema, room: Room): unknown {
-  room.left -= JSON.stringify(schema.default).length;
-  if (room.left < 0) throw requestEntityTooLarge('the defaults of the schema would make the object too large');
+function defaultOf(schema: JsonSchema, budget: Budget): unknown {
+  budget.left -= JSON.stringify(schema.default).length;
+  if (budget.left < 0) throw requestEntityTooLarge('the defaults of the schema would make the object too large');
   return withDecodedMetadata(schema.default, schema, { path: '', report: () => undefined });
 }

@@ -1,4 +1,4 @@
-/** Addresses and their ranges: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`. */
+/** The IP address and CIDR libraries: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`. */
 import { isIP } from 'node:net';
 import { shortIpv6 } from '@flotilla/base';
 import {
@@ -41,7 +41,7 @@ interface Network extends Address {
 const ipType = opaqueType<Address>('net.IP');
 const cidrType = opaqueType<Network>('net.CIDR');
 
-/** In the shortest form. */
+/** The canonical form. */
 function addressText({ family, bits }: Address): string {
   const width = family === 4 ? 8 : 16;
   const groups = Array.from({ length: bits.length / width }, (_, index) =>
@@ -102,10 +102,10 @@ const isGlobalUnicast = (address: Address): boolean =>
 const covers = (outer: Network, { family, bits }: Address): boolean =>
   outer.family === family && bits.startsWith(outer.bits.slice(0, outer.prefixLength));
 
-/** Bytes of the shorter and the longer addresses. */
+/** The sizes of IPv4 and IPv6 addresses in bytes. */
 const addressSize = { min: 4, max: 16 };
 
-/** Compares the bytes of two addresses, `extra` times more than once, and reads the second one if it is a text. */
+/** The cost of a containment check. It is higher if the argument is a CIDR, or a string to parse. */
 function covering(isText: boolean, isNetwork: boolean): CostModel {
   return {
     estimate: ([, other]) => ({
@@ -123,7 +123,7 @@ function covering(isText: boolean, isNetwork: boolean): CostModel {
   };
 }
 
-/** Whether a range covers an address or another range, which may be given as a text. */
+/** Whether a CIDR contains an address or another CIDR, either of which may be a string. */
 function coverFunction(inner: Parameter<Opaque>, parse: (text: string) => Value): readonly Overload[] {
   const isNetwork = inner === cidrType;
   const run = (outer: Opaque, value: Opaque): boolean => {

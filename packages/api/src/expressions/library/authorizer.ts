@@ -1,7 +1,7 @@
 /**
- * Permission checks in expressions: `authorizer.group('apps').resource('deployments').check('create').allowed()`. An
- * answer may take a while, but an expression cannot wait. So it stops at a question without an answer; the caller finds
- * the answer, and runs the expression again.
+ * The authorizer library: `authorizer.group('apps').resource('deployments').check('create').allowed()`. Authorization
+ * is asynchronous, but evaluation is not. So a check without a decision throws; the caller obtains the decision and
+ * evaluates the expression again.
  */
 import {
   type CelType,
@@ -30,9 +30,9 @@ import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.t
 
 const { string } = parameters;
 
-/** A permission check, for either a path or a resource. */
+/** An authorization check, for either a path or a resource. */
 export interface Question {
-  /** Undefined: the user who sent the request. */
+  /** Undefined for the requesting user. */
   readonly serviceAccount?: { readonly namespace: string; readonly name: string };
   readonly verb: string;
   readonly path?: string;
@@ -48,15 +48,15 @@ export interface Question {
 export interface Decision {
   readonly isAllowed: boolean;
   readonly reason: string;
-  /** Empty, unless the question could not be answered. */
+  /** Empty unless the authorizer failed. */
   readonly error: string;
 }
 
-/** @returns undefined while the answer is not known. */
+/** @returns undefined if the decision is not known yet. */
 export type Answers = (question: Question) => Decision | undefined;
 
-/** Thrown by `check` where there is no answer yet. */
-export class OpenQuestion extends Error {
+/** Thrown by `check` if the decision is not known yet. */
+export class PendingDecision extends Error {
   readonly question: Question;
   constructor(question: Question) {
     super('a question to the authorizer is open');
@@ -64,7 +64,7 @@ export class OpenQuestion extends Error {
   }
 }
 
-/** A question that is being put together. */
+/** A check that is still being built. */
 interface Draft {
   readonly answers: Answers;
   readonly question: Omit<Question, 'verb'>;
@@ -85,13 +85,13 @@ const draftOf = (type: typeof authorizer, draft: Draft): Opaque => type.make(dra
 /** The variable `authorizer`. */
 export const authorizerValue = (answers: Answers): Opaque => draftOf(authorizer, { answers, question: {} });
 
-/** The variable `authorizer.requestResource`: what the request is about. */
+/** The variable `authorizer.requestResource`: a check for the request's resource. */
 export const resourceCheckValue = (answers: Answers, question: Omit<Question, 'verb'>): Opaque =>
   draftOf(resourceCheck, { answers, question });
 
 type Part = Exclude<keyof Question, 'serviceAccount' | 'verb'>;
 
-/** A further part of the question. */
+/** A builder method that sets one attribute of the check. */
 function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: CostModel = constant(1)): Overload {
   return member({
     takes: [from, string],
@@ -114,7 +114,7 @@ function ask(from: typeof authorizer): Overload {
       const { answers, question } = from.contentOf(value);
       const asked: Question = { ...question, verb };
       const answer = answers(asked);
-      if (!answer) throw new OpenQuestion(asked);
+      if (!answer) throw new PendingDecision(asked);
       return decision.make(answer, answer);
     },
   });
@@ -124,7 +124,7 @@ const answered = (gives: CelType, read: (answer: Decision) => boolean | string):
   member({ takes: [decision], gives, run: ([value]) => read(decision.contentOf(value)) }),
 ];
 
-/** Each requirement of a selector becomes a list and an object; two characters are the shortest one. */
+/** Each requirement of a selector allocates a list and an object, and takes at least two characters. */
 function selectorCost(size: Range): Range {
   const requirements = scaled(scaled(size, 0.5), listCost + objectCost);
   return sum(exactly(listCost), scaled(size, perCharacter), requirements);

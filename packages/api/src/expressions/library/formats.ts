@@ -1,4 +1,4 @@
-/** Named formats of texts: `format.dns1123Label().validate(self.name)` is an optional list of what is wrong. */
+/** The format library: `format.dns1123Label().validate(self.name)` is an optional list of errors. */
 import {
   type CostModel,
   type Functions,
@@ -30,7 +30,7 @@ const { string } = parameters;
 
 interface Format {
   readonly problems: (text: string) => readonly string[];
-  /** Characters of the pattern that the format stands for: what a test costs. */
+  /** Length of the equivalent regular expression, which determines the cost of a validation. */
   readonly patternSize: number;
 }
 
@@ -41,7 +41,7 @@ const unless =
   (text: string): readonly string[] =>
     test(text) ? [] : [message];
 
-/** Names that are not complete yet may end with a hyphen. */
+/** A name prefix may end with a hyphen. */
 const asPrefix =
   (problems: Format['problems']): Format['problems'] =>
   (text) =>

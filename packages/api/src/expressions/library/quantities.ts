@@ -39,7 +39,7 @@ function parse(text: string): Value {
   }
 }
 
-/** Whole units, if there is no fraction and they fit. */
+/** The integer value, if the quantity is integral and fits in an int64. */
 function wholeUnits({ nanos }: Quantity): bigint | undefined {
   const units = nanos / nanosPerUnit;
   return nanos % nanosPerUnit === 0n && inInt64(units) ? units : undefined;

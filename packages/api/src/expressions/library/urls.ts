@@ -1,4 +1,4 @@
-/** URLs: `url('https://example.com:80/a?b=c').getHost()`. They are parsed as in Go, and nothing is normalised. */
+/** The URL library: `url('https://example.com:80/a?b=c').getHost()`. URLs are parsed as in Go, and not normalized. */
 import {
   type CelType,
   type Functions,
@@ -33,7 +33,7 @@ const urlType = opaqueType<Url>('kubernetes.URL');
 const parts = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?/u;
 const badEscape = /%(?![0-9a-fA-F]{2}).{0,2}/u;
 
-/** Why a text is not a valid request URI, in the words of Go; undefined when it is one. */
+/** Go's error message for an invalid request URI; undefined for a valid one. */
 function problemOf(text: string, { host }: Url): string | undefined {
   if (text === '') return 'empty url';
   // eslint-disable-next-line no-control-regex -- these are the characters that are refused

@@ -21,7 +21,7 @@ interface Version {
   readonly major: bigint;
   readonly minor: bigint;
   readonly patch: bigint;
-  /** The parts of the pre-release after the hyphen. `1.0.0-rc.1` comes before `1.0.0`. */
+  /** The pre-release identifiers. `1.0.0-rc.1` precedes `1.0.0`. */
   readonly pre: readonly string[];
 }
 
@@ -44,14 +44,14 @@ function parseVersion(text: string): Value {
   return version.make(content, `${major}.${minor}.${patch}-${pre ?? ''}`);
 }
 
-/** Takes `v1.02` as 1.2.0. */
+/** Normalizes `v1.02` to 1.2.0. */
 function normalized(text: string): string {
   const [major = '', minor = '0', ...rest] = text.replace(/^v/u, '').split('.');
   const patch = rest.length === 0 ? '0' : rest.join('.');
   return [major, minor, patch].map((part) => part.replace(/^0+(?=\d)/u, '')).join('.');
 }
 
-/** Numbers come before words, and in the order of their value. */
+/** Numeric identifiers compare by value, and precede alphanumeric ones. */
 function comparePart(a: string, b: string): Sign {
   const [x, y] = [a, b].map((part) => (/^\d+$/u.test(part) ? BigInt(part) : undefined));
   if (x !== undefined && y !== undefined) return signOf(x - y);
@@ -74,7 +74,7 @@ function compareVersions(a: Version, b: Version): Sign {
 
 const reading = scan({ of: 0 });
 
-/** Parses a strict version, or, if the second argument is true, a loosely written one. */
+/** Parses a version, normalizing it first if the second argument is true. */
 const parsing = (gives: CelType, run: (parsed: Value) => Value): readonly Overload[] => [
   plain({ takes: [string], gives, cost: reading, run: ([text]) => run(parseVersion(text)) }),
   plain({

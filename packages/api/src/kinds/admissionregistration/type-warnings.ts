@@ -30,7 +30,10 @@ function namedKinds({ matchConstraints }: Spec, served: readonly Kind[]): readon
     .slice(0, kindsMax);
 }
 
-/** @returns one warning for each expression that does not fit a kind, in the words of Kubernetes. */
+/**
+ * Type-checks a policy.
+ * @returns Kubernetes' warning for each expression that does not compile against a matched kind.
+ */
 export function typeWarnings(spec: Spec, served: readonly Kind[]): readonly ExpressionWarning[] {
   const { paramKind, validations = [] } = spec;
   const params = typeOf(

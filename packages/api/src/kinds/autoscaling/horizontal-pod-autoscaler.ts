@@ -31,7 +31,7 @@ const scaleUp = {
 };
 const scaleDown = { selectPolicy: 'Max', policies: [{ type: 'Percent', value: 100, periodSeconds: 15 }] };
 
-/** The scaling behaviour of an autoscaler, with defaults for what it does not set. */
+/** The scaling behavior of a HorizontalPodAutoscaler, with defaults applied. */
 export function scalingBehavior({ behavior }: Autoscaler['spec']) {
   return {
     scaleUp: withDefaults(scaleUp, behavior?.scaleUp ?? {}),

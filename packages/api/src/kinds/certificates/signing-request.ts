@@ -88,13 +88,13 @@ export function requestProblem(request: string): string | undefined {
   }
 }
 
-/** The content that a request wants its certificate to have. */
+/** The contents of a certificate signing request. */
 export interface RequestedCertificate {
-  /** To an API server, the user. */
+  /** The user name, to an API server. */
   readonly commonName: string;
-  /** To an API server, the groups. */
+  /** The groups, to an API server. */
   readonly organizations: readonly string[];
-  /** The parts of the subject that Kubernetes' signers take over, in their order. Types are object identifiers, such as `2.5.4.3`. */
+  /** The subject attributes that Kubernetes' signers copy, in order. Types are OIDs, such as `2.5.4.3`. */
   readonly subject: readonly { readonly type: string; readonly values: readonly string[] }[];
   readonly dnsNames: readonly string[];
   readonly emailAddresses: readonly string[];
@@ -115,7 +115,7 @@ const nameTags = { email: 0x81, dns: 0x82, uri: 0x86, ip: 0x87 } as const;
 /** Characters of two bytes each. */
 const bmpString = 0x1e;
 
-/** Undefined for a request that can't be read. `request` is base64. */
+/** Parses a base64-encoded CSR. Undefined if it is malformed. */
 export function requestedCertificate(request: string): RequestedCertificate | undefined {
   const der = pemBlock(Buffer.from(request, 'base64').toString('latin1'), 'CERTIFICATE REQUEST');
   try {

@@ -4,12 +4,12 @@ import type { Secret } from '../../object.ts';
 export interface BootstrapToken {
   readonly id: string;
   readonly secret: string;
-  /** Milliseconds since the epoch; an unreadable date counts as expired. */
+  /** Expiration in milliseconds since the epoch. An invalid date counts as expired. */
   readonly endMs: number;
   readonly mayAuthenticate: boolean;
-  /** Whether the token signs the cluster's public description (`cluster-info`). */
+  /** Whether the token signs the `cluster-info` ConfigMap. */
   readonly maySign: boolean;
-  /** The groups of the token's holder, besides the group of all holders. */
+  /** The token's groups in addition to `system:bootstrappers`. */
   readonly extraGroups: readonly string[];
 }
 

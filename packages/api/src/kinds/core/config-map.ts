@@ -31,7 +31,7 @@ function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap): readonly 
 }
 
 /** An immutable object stays as it is, the field `immutable` included. Shared by config maps and secrets. */
-export function sealedErrors<T extends { readonly immutable?: boolean | undefined }>(
+export function immutableDataErrors<T extends { readonly immutable?: boolean | undefined }>(
   object: T,
   old: T,
   keys: readonly (keyof T & string)[],
@@ -61,5 +61,8 @@ export const configMaps = defineKind<ConfigMap>({
     ageColumn,
   ],
   validate: validateConfigMap,
-  validateUpdate: (object, old) => [...sealedErrors(object, old, ['data', 'binaryData']), ...validateConfigMap(object)],
+  validateUpdate: (object, old) => [
+    ...immutableDataErrors(object, old, ['data', 'binaryData']),
+    ...validateConfigMap(object),
+  ],
 });

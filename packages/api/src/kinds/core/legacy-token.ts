@@ -3,7 +3,7 @@
  * uses.
  */
 
-/** The ConfigMap whose key `since` has the day on which API servers began to note uses. */
+/** The ConfigMap whose key `since` has the date on which tracking of legacy tokens began. */
 export const legacyTokenTracking = {
   namespace: 'kube-system',
   name: 'kube-apiserver-legacy-service-account-token-tracking',

@@ -21,7 +21,7 @@ const finalizePart: Part = {
   rules: 'none',
 };
 
-/** Holds a namespace until it is empty. */
+/** Keeps a namespace until it is empty. */
 export const namespaceFinalizer = 'kubernetes';
 const nameLabel = 'kubernetes.io/metadata.name';
 

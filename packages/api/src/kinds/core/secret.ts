@@ -6,7 +6,7 @@ import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
-import { dataMaxBytes, sealedErrors } from './config-map.ts';
+import { dataMaxBytes, immutableDataErrors } from './config-map.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { configKeyProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
@@ -98,7 +98,7 @@ export const secrets = defineKind<Secret>({
   validate: validateSecret,
   validateUpdate: (object, old) => [
     ...immutable('type', object.type, old.type),
-    ...sealedErrors(object, old, ['data']),
+    ...immutableDataErrors(object, old, ['data']),
     ...validateSecret(object),
   ],
 });

@@ -6,7 +6,7 @@ import { withDefaults } from '../../pod/pod-defaults.ts';
 
 const affinitySeconds = 10_800;
 
-/** Types that are reached from outside the cluster through the nodes. */
+/** Whether the Service's type has node ports. */
 export function hasNodePorts({ type = '' }: ServiceSpec): boolean {
   return type === 'NodePort' || type === 'LoadBalancer';
 }
@@ -20,7 +20,7 @@ export function isExternal(spec: ServiceSpec): boolean {
   return hasNodePorts(spec) || (spec.type === 'ClusterIP' && (spec.externalIPs ?? []).length > 0);
 }
 
-/** A load balancer asks each node whether it has pods of the service, if only those nodes get traffic. */
+/** A LoadBalancer Service with `externalTrafficPolicy: Local` has a health check node port. */
 export function hasHealthCheck(spec: ServiceSpec): boolean {
   return isLoadBalancer(spec) && spec.externalTrafficPolicy === 'Local';
 }

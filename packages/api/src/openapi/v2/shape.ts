@@ -1,7 +1,7 @@
 /** The words of OpenAPI v2 (Swagger 2.0) that our documents use. */
 import type { Method } from '../operations.ts';
 
-/** In v2 a reference may stand beside a description and extensions. */
+/** In v2 a `$ref` may have a description and extensions as siblings. */
 export interface OpenApiV2Schema {
   readonly $ref?: string;
   readonly description?: string;

@@ -3,7 +3,7 @@ import {
   type Decision,
   type Kind,
   type Question,
-  OpenQuestion,
+  PendingDecision,
   authorizerValue,
   resourceCheckValue,
 } from '@flotilla/api';
@@ -126,7 +126,7 @@ export async function evaluationOf(
           if (!isFailure(value)) return value;
           throw new Error(`expression '${compiled.source}' resulted in error: ${value.message}`);
         } catch (error) {
-          if (!(error instanceof OpenQuestion)) throw error;
+          if (!(error instanceof PendingDecision)) throw error;
           answers.set(JSON.stringify(error.question), await decide(allows, attributes.user, error.question));
         }
       }

@@ -1,31 +1,31 @@
-/** A node's own check whether a pod has room beside the pods that are there. Kubelets and simulated nodes refuse by it. */
+/** Node admission: whether a pod fits beside the pods on a node. Kubelets and simulated nodes share it. */
 import type { ContainerPort, Pod, PodSpec, ResourceList } from '../object.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import { podResources } from './total-requests.ts';
 
-export interface RoomQuestion {
+export interface FitCheck {
   readonly pod: Pod;
-  /** All other pods that hold resources of the node. */
+  /** All other pods that use resources on the node. */
   readonly others: readonly Pod[];
-  /** A resource that is not named here is not checked. */
+  /** Resources that are not listed here are not checked. */
   readonly allocatable: ResourceList;
 }
 
-/** The reason and message in the status of a refused pod, in Kubernetes' words. */
-export interface RoomRefusal {
+/** The reason and message in the status of a rejected pod, as in Kubernetes. */
+export interface FitRejection {
   readonly reason: string;
   readonly message: string;
 }
 
 interface Shortage {
-  readonly refusal: RoomRefusal;
+  readonly rejection: FitRejection;
   /** Whether the pod would be too large for the empty node too. */
   readonly isTooLarge: boolean;
 }
 
-/** Why the node has no room for the pod; undefined when it has. */
-export function roomRefusalOf(question: RoomQuestion): RoomRefusal | undefined {
-  const { pod, others, allocatable } = question;
+/** Why the pod does not fit on the node; undefined if it fits. */
+export function fitRejection(check: FitCheck): FitRejection | undefined {
+  const { pod, others, allocatable } = check;
   if (hostPortsOf(pod).some((port) => others.flatMap(hostPortsOf).some((taken) => clashes(port, taken)))) {
     return {
       reason: 'NodePorts',
@@ -34,14 +34,14 @@ export function roomRefusalOf(question: RoomQuestion): RoomRefusal | undefined {
   }
   const asked = Object.keys(allocatable).filter((resource) => requestOf(pod, resource) > 0n);
   for (const resource of new Set(['pods', ...asked])) {
-    const shortage = shortageOf(resource, question);
-    if (shortage) return shortage.refusal;
+    const shortage = shortageOf(resource, check);
+    if (shortage) return shortage.rejection;
   }
   return undefined;
 }
 
 /** @returns undefined when the node has enough of the resource for the pod and the others */
-export function shortageOf(resource: string, { pod, others, allocatable }: RoomQuestion): Shortage | undefined {
+export function shortageOf(resource: string, { pod, others, allocatable }: FitCheck): Shortage | undefined {
   const quantity = allocatable[resource];
   if (quantity === undefined) return undefined;
   const capacity = amountOf(resource, quantity);
@@ -49,7 +49,7 @@ export function shortageOf(resource: string, { pod, others, allocatable }: RoomQ
   const used = others.reduce((sum, other) => sum + requestOf(other, resource), 0n);
   if (used + requested <= capacity) return undefined;
   const message = `Node didn't have enough resource: ${resource}, requested: ${requested}, used: ${used}, capacity: ${capacity}`;
-  return { refusal: { reason: `OutOf${resource}`, message }, isTooLarge: requested > capacity };
+  return { rejection: { reason: `OutOf${resource}`, message }, isTooLarge: requested > capacity };
 }
 
 /** Each pod of a node is read again for each new pod, so the quantities are parsed only once. */
