@@ -106,14 +106,14 @@ t.test(
     const database = await openDiskDatabase(place);
     for (let batch = 0; batch < 5; batch++) await database.batch(rowsOf(batch), { sync: true });
     disk.fillAtOnce();
-    await t.rejects(database.batch(rowsOf(5), { sync: true }), { code: 'STATE_SPENT', message: /make room/ });
+    await t.rejects(database.batch(rowsOf(5), { sync: true }), { code: 'STATE_SPENT', message: /free some space/ });
     disk.empty();
     // It would take this one, and lose it.
     await t.rejects(database.batch(rowsOf(6), { sync: true }), { code: 'STATE_SPENT' });
     t.equal(database.get(Buffer.from('4/19'))?.length, 1000, 'it can be read');
     await database.close();
     disk.fillAtOnce();
-    await t.rejects(openDiskDatabase(place), { code: 'STATE_DISK_FULL', message: /make room/ });
+    await t.rejects(openDiskDatabase(place), { code: 'STATE_DISK_FULL', message: /free some space/ });
     disk.empty();
     const again = await openDiskDatabase(place);
     await again.batch(rowsOf(6), { sync: true });
@@ -249,7 +249,7 @@ t.test('a disk that fills at once catches the state of one member of three, and 
     database.awaited = moment;
     const outcome = moment === 'compaction' ? onSmall.maintenance.Defragment({}).then(() => 'done', String) : undefined;
     await until(() => database.times > times);
-    await until(async () => (await readiness()).includes('[-]disk_space failed: no room on the disk'));
+    await until(async () => (await readiness()).includes('[-]disk_space failed: no space left on the disk'));
     const past = await onSmall.kv.Range({ key: Buffer.from('first'), revision, serializable: true });
     t.equal(textOf(past.kvs[0]?.value), 'value', 'the past is read from the full disk');
     disk.empty();

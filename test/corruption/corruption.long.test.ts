@@ -16,15 +16,15 @@ import { damagedMembersComeBack, rolledBackMembersAreStopped } from './rejoin.ts
 import { type LoneStart, type Started, startAlone } from './lone-start.ts';
 
 const more = Number(process.env['DAMAGES'] ?? sized({ small: 2, full: 8 }));
-const wayOut = /replace this member|start the version that wrote it|stop that one/i;
-const place = /offset \d+|row [0-9a-f]+|is missing|rows|head|cannot be (read|opened)|has a format/;
+const remedy = /replace this member|start the version that wrote it|stop it first/i;
+const place = /offset \d+|row [0-9a-f]+|is missing|rows|head|cannot be (read|opened)|unsupported format/;
 
 /** Returns the problems of a start on damaged files; none if all is well. */
 function wrongWith(start: LoneStart, image: Image, { entries, hashes }: Past, directory: string): readonly string[] {
   if (start.kind === 'refused') {
     const { code, message } = start;
     const expected = { 'a code of its own': code !== undefined, 'the file': message.includes(directory) };
-    const more = { 'the place': place.test(message), 'the way out': wayOut.test(message) };
+    const more = { 'the place': place.test(message), 'the remedy': remedy.test(message) };
     const missing = Object.entries({ ...expected, ...more }).filter(([, holds]) => !holds);
     return missing.length === 0 ? [] : [`refused without ${missing.map(([what]) => what).join(', ')}: ${message}`];
   }

@@ -95,7 +95,7 @@ t.test('whatever is wrong with the options is said at once, and nothing runs', a
   await t.rejects(startBrain({ members: 0, flags: { name: 'x', 'data-dir': 'y' } }), {
     code: 'INVALID_OPTIONS',
     message:
-      'members: 0 is not a whole number from 1 to 7\nflags: name is chosen by startBrain\nflags: data-dir is chosen by startBrain',
+      'members: 0 is not an integer from 1 to 7\nflags: name is set by startBrain\nflags: data-dir is set by startBrain',
   });
 });
 

@@ -67,7 +67,7 @@ t.test('corruption checks are off unless flags turn them on', (t) => {
   ] as const) {
     t.match(parse(`--feature-gates=${gates}`).corruption, { atStart, compactedMs }, gates);
   }
-  t.throws(() => parse('--feature-gates=LeaseCheckpoint=maybe'), { message: /neither LeaseCheckpoint=true nor/ });
+  t.throws(() => parse('--feature-gates=LeaseCheckpoint=maybe'), { message: /must be LeaseCheckpoint=true or/ });
   for (const wrong of ['NoSuchGate=true', 'CompactHashCheck', 'CompactHashCheck=yes', 'CompactHashCheck=true=']) {
     t.throws(() => parse(`--feature-gates=${wrong}`), { code: 'INVALID_OPTIONS', message: /--feature-gates/ });
   }
@@ -87,13 +87,13 @@ t.test('all problems are reported at once, each with its flag', (t) => {
   });
   t.throws(() => parse('--listen-client-urls=http://0.0.0.0:2379', '--listen-peer-urls=http://10.1.2.3:2380'), {
     message:
-      /--listen-client-urls: 0\.0\.0\.0 is not a loopback address, and a member in clear text listens on loopback only[^]*10\.1\.2\.3/,
+      /--listen-client-urls: 0\.0\.0\.0 is not a loopback address, and plaintext listeners are limited to loopback[^]*10\.1\.2\.3/,
   });
   t.throws(() => parse('--election-timeout=400'), { message: /at least five times/ });
-  t.throws(() => parse('--initial-cluster=other=http://localhost:2380'), { message: /does not name this member/ });
+  t.throws(() => parse('--initial-cluster=other=http://localhost:2380'), { message: /does not list this member/ });
   t.throws(() => parse('--initial-cluster=default=http://localhost:1'), { message: /they must be the same/ });
   t.throws(() => parse('--listen-client-http-urls=http://127.0.0.1:2379'), {
-    message: /--listen-client-http-urls: http:\/\/127\.0\.0\.1:2379 is where --listen-client-urls listens/,
+    message: /--listen-client-http-urls: http:\/\/127\.0\.0\.1:2379 is also in --listen-client-urls/,
   });
   t.throws(() => parse('--listen-client-http-urls=http://0.0.0.0:2381'), { message: /not a loopback address/ });
   t.throws(() => parse('--listen-client-http-urls=https://127.0.0.1:2381'), {
@@ -144,18 +144,18 @@ t.test('flags of TLS that do not go together are refused', (t) => {
   rejected(client.slice(0, 2), /^--key-file must be given/);
   rejected(['--listen-metrics-urls=https://127.0.0.1:1'], /--cert-file and --key-file must be given/);
   rejected([...client, '--client-cert-auth'], /--client-cert-auth needs --trusted-ca-file/);
-  rejected(peer.slice(0, 4), /--peer-trusted-ca-file is needed with https peer URLs/);
+  rejected(peer.slice(0, 4), /--peer-trusted-ca-file is required with https peer URLs/);
   rejected(
     ['--initial-cluster=default=http://localhost:2380,b=https://b:1'],
     /--peer-cert-file and --peer-key-file must/,
   );
-  rejected([...peer, '--peer-cert-allowed-cn=a', '--peer-cert-allowed-hostname=b'], /exclude each other/);
+  rejected([...peer, '--peer-cert-allowed-cn=a', '--peer-cert-allowed-hostname=b'], /mutually exclusive/);
   rejected([...client, '--cipher-suites=TLS_ECDHE_RSA_WITH_RC4_128_SHA'], /unexpected TLS cipher suite "TLS_ECDHE_RSA/);
   rejected([...client, '--tls-min-version=TLS1.1'], /"TLS1.1" is neither TLS1.2 nor TLS1.3/);
   rejected([...client, '--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], /is below --tls-min-version/);
   rejected(
     [...client, '--tls-min-version=TLS1.3', '--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA'],
-    /--cipher-suites chooses suites of TLS 1\.2/,
+    /--cipher-suites only applies to TLS 1\.2/,
   );
   t.end();
 });
@@ -189,7 +189,7 @@ t.test('certificates that a member makes for itself', (t) => {
   rejected([clientUrls, '--auto-tls', '--key-file=k'], /^--cert-file must be given/);
   rejected(
     [...peerUrls, '--peer-auto-tls', '--peer-trusted-ca-file=a', '--peer-cert-allowed-cn=a'],
-    /--peer-auto-tls verifies no .* --peer-trusted-ca-file, --peer-cert-allowed-cn would have no effect/,
+    /--peer-auto-tls does not verify .* --peer-trusted-ca-file, --peer-cert-allowed-cn would have no effect/,
   );
   t.end();
 });
@@ -205,13 +205,13 @@ t.test('URLs of clients may be Unix sockets, those of members not', (t) => {
   });
   const rejected = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
   rejected(argv, /--cert-file and --key-file must be given/);
-  rejected(['--listen-client-urls=unix://'], /"unix:\/\/" names no file/);
+  rejected(['--listen-client-urls=unix://'], /"unix:\/\/" has no socket path/);
   rejected(['--listen-client-urls=unix://a?b'], /must not have a query/);
   rejected(['--listen-client-urls=ftp://a:1'], /http:\/\/, https:\/\/, unix:\/\/ or unixs:\/\//);
   rejected(['--listen-peer-urls=unix://localhost:2380'], /must begin with http:\/\/ or https:\/\//);
   rejected(
     ['--listen-client-urls=unix:///run/x', '--listen-client-http-urls=unix:/run/x'],
-    /is where --listen-client-urls listens/,
+    /is also in --listen-client-urls/,
   );
   t.end();
 });

@@ -90,7 +90,7 @@ t.test('a file that is no whole snapshot is refused, and so is a directory in us
   const content = await fs.readFile(file);
   const damaged = path.join(plan.directory, 'damaged.db');
   await fs.writeFile(damaged, content.subarray(0, -1));
-  await t.rejects(restore('y', damaged), { code: 'SNAPSHOT_DAMAGED', message: /length/ });
+  await t.rejects(restore('y', damaged), { code: 'SNAPSHOT_DAMAGED', message: /its size is invalid/ });
   content[100] = (content[100] ?? 0) ^ 1;
   await fs.writeFile(damaged, content);
   await t.rejects(restore('z', damaged), { code: 'SNAPSHOT_DAMAGED', message: /checksum/ });

@@ -160,7 +160,7 @@ t.test('what holds up a deletion for long is told in one event', async (t) => {
     'Namespace doomed: Some resources are remaining: configmaps. has 1 resource instances. Some content in the namespace has finalizers remaining: example.com/hold in 1 resource instances',
     'PersistentVolume volume: Still bound to PersistentVolumeClaim default/claim',
     'PersistentVolumeClaim claim: Still used by Pod user',
-    'Secret owner: Dependents must go first: ConfigMap held',
+    'Secret owner: Waiting for dependents to be deleted: ConfigMap held',
   ]);
   t.equal(writes, 4);
 });
@@ -194,9 +194,9 @@ t.test('workloads say in a condition what their deletion waits for, and their ow
   await clock.advance(5000);
   t.equal(blockage(await cluster.deployment()), undefined, 'not while the deletion is young');
   await clock.advance(10_000);
-  t.match(blockage(await cluster.deployment()), /^Dependents must go first: ReplicaSet web-/);
-  t.match((await cluster.replicaSets()).map(blockage), [/^Dependents must go first: Pod web-/]);
-  t.match(blockage(await client.resource(jobs).get(at('once'))), /^Dependents must go first: Pod once-/);
+  t.match(blockage(await cluster.deployment()), /^Waiting for dependents to be deleted: ReplicaSet web-/);
+  t.match((await cluster.replicaSets()).map(blockage), [/^Waiting for dependents to be deleted: Pod web-/]);
+  t.match(blockage(await client.resource(jobs).get(at('once'))), /^Waiting for dependents to be deleted: Pod once-/);
 
   const { revision } = server.history;
   await clock.advance(120_000);

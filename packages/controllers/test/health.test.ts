@@ -40,7 +40,7 @@ t.test('a controller in which nothing moves is told by name', async (t) => {
   await cluster.clock.advance(120_000);
   const { code, text } = await ask('/readyz');
   t.equal(code, 500);
-  t.match(text, /^\[-\]replicaset-controller failed: 0 keys wait, the oldest for \d+ s/u);
+  t.match(text, /^\[-\]replicaset-controller failed: 0 keys queued, the oldest for \d+ s/u);
   t.match((await ask('/metrics')).text, /workqueue_oldest_seconds\{name="replicaset-controller"\} 1\d\d/u);
   isHeld = false;
   release();
@@ -58,7 +58,7 @@ t.test('a leader whose caches do not catch up is not ready', async (t) => {
   await cluster.clock.advance(60_000);
   t.equal((await ask('/readyz')).code, 200);
   await cluster.clock.advance(70_000);
-  t.match(await ask('/readyz'), { code: 500, text: /^\[-\]caches failed: not caught up after 1\d\d s/u });
+  t.match(await ask('/readyz'), { code: 500, text: /^\[-\]caches failed: not synced after 1\d\d s/u });
   cluster.server.intercept = () => undefined;
   await cluster.clock.advance(120_000);
   t.equal((await ask('/readyz')).code, 200);

@@ -94,7 +94,7 @@ t.test('anything else than a change is an error, never a change', (t) => {
   const bytes = encodeConfChange(change('auto', voter(5n)));
   for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfChange(bytes.slice(0, size)), rejected);
   const altered = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
-  t.throws(() => decodeConfChange(altered(0, 2)), /format 2 is not known to this version/);
+  t.throws(() => decodeConfChange(altered(0, 2)), /unsupported conf change format 2/);
   t.throws(() => decodeConfChange(altered(1, 4)), rejected, 'an unknown transition');
   t.throws(() => decodeConfChange(altered(1, 0)), rejected, 'a leave with members');
   t.throws(() => decodeConfChange(altered(8, 4)), rejected, 'an unknown part');

@@ -82,20 +82,20 @@ t.test('a learner stays or comes as one at once, also in a joint configuration',
   t.end();
 });
 
-t.test('what makes no sense is refused, and says why', (t) => {
+t.test('what invalid configuration is refused, and says why', (t) => {
   const joint = after(plain([1n, 2n]), change('explicit', voter(3n)));
   for (const [config, one, reason] of [
     [plain([1n]), leave, 'there is no joint configuration to leave'],
     [joint, change('auto', voter(4n)), 'a joint configuration must be left first'],
     [joint, change('explicit', voter(4n)), 'a joint configuration must be left first'],
-    [plain([1n]), change('auto', remove(1n)), 'the last voter stays'],
-    [plain([1n, 2n]), change('auto', remove(1n), remove(2n)), 'the last voter stays'],
-    [plain([1n], [2n]), change('auto', learner(1n)), 'the last voter stays'],
+    [plain([1n]), change('auto', remove(1n)), 'cannot remove the last voter'],
+    [plain([1n, 2n]), change('auto', remove(1n), remove(2n)), 'cannot remove the last voter'],
+    [plain([1n], [2n]), change('auto', learner(1n)), 'cannot remove the last voter'],
   ] as const) {
     t.strictSame(nextConfig(config, one), { rejected: reason });
   }
   const ids = Array.from({ length: 1024 }, (_, i) => BigInt(i + 1));
-  t.match(nextConfig(plain(ids), change('auto', voter(5000n))), { rejected: 'there may be 1024 members' });
+  t.match(nextConfig(plain(ids), change('auto', voter(5000n))), { rejected: 'at most 1024 members are allowed' });
   t.end();
 });
 
@@ -166,7 +166,7 @@ t.test('bytes that are no configuration are an error, never a configuration', (t
   const rejected = { code: 'CONFIG_FORMAT' };
   for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfig(bytes.slice(0, size)), rejected);
   t.throws(() => decodeConfig(Uint8Array.of(...bytes, 0)), rejected, 'nothing follows');
-  t.throws(() => decodeConfig(Uint8Array.of(2, ...bytes.slice(1))), /format 2 is not known to this version/);
+  t.throws(() => decodeConfig(Uint8Array.of(2, ...bytes.slice(1))), /unsupported configuration format 2/);
   t.throws(() => decodeConfig(Uint8Array.of(1, 2, ...bytes.slice(2))), rejected, 'an unknown flag');
   for (const config of [
     { ...plain([1n]), votersOutgoing: [1n], learners: [1n] },
@@ -178,7 +178,7 @@ t.test('bytes that are no configuration are an error, never a configuration', (t
     { ...plain([1n]), votersOutgoing: [2n], learnersNext: [3n] },
   ]) {
     t.type(configProblem(config), 'string');
-    t.throws(() => decodeConfig(encodeConfig(config)), { ...rejected, message: /makes no sense/ });
+    t.throws(() => decodeConfig(encodeConfig(config)), { ...rejected, message: /invalid configuration/ });
   }
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {

@@ -194,7 +194,7 @@ t.test('a change of a newer version stops the member that applies it', (t) => {
     commit: 1,
     entries: [{ term: 1, index: 1, type: 'confChange', data: Uint8Array.of(2) }],
   });
-  t.throws(() => settle(raft), { code: 'CONF_CHANGE_FORMAT', message: /start a newer one/ });
+  t.throws(() => settle(raft), { code: 'CONF_CHANGE_FORMAT', message: /upgrade this member/ });
   t.end();
 });
 
@@ -502,7 +502,7 @@ t.test('a member goes on from the configuration that its state was saved with', 
   const after: Config = { voters: [1n, 2n, 3n], votersOutgoing: [], learners: [6n] };
   t.strictSame(solo({ entries, initial: { snapshot, applied: 5, config: after } }).status().config, after);
   t.throws(() => solo({ entries, initial: { snapshot, applied: 5 } }), /the configuration after it must be given/);
-  t.throws(() => solo({ config: { ...three, learners: [1n] } }), /makes no sense: a learner has a vote/);
+  t.throws(() => solo({ config: { ...three, learners: [1n] } }), /makes no sense: a learner is also a voter/);
   t.end();
 });
 

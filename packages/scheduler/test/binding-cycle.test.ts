@@ -86,7 +86,7 @@ t.test('the failed binding of a deleted pod does not free the room of a new pod 
 });
 
 for (const [need, spec, why] of [
-  ['devices', { resourceClaims: [{ name: 'gpu', resourceClaimName: 'gpu' }] }, /devices by resource claims are not/],
+  ['devices', { resourceClaims: [{ name: 'gpu', resourceClaimName: 'gpu' }] }, /\(resourceClaims\) is not supported/],
   ['a gang', { schedulingGroup: { podGroupName: 'gang' } }, /scheduling groups are not supported/],
 ] as const) {
   t.test(`a pod that asks for ${need} is never bound, and says why`, async (t) => {

@@ -33,7 +33,7 @@ t.test('a configuration that can’t be carried out names every problem', async 
   await writeFile(file, `${head}percentageOfNodesToScore: 20\nextenders: [{urlPrefix: x}]\nprofile: []\n`);
   await t.rejects(readConfiguration(file), {
     code: 'INVALID_OPTIONS',
-    message: /profile is not known here.*percentageOfNodesToScore must be left out.*extenders are not supported/,
+    message: /profile is not known here.*percentageOfNodesToScore must not be set.*extenders are not supported/,
   });
   await writeFile(
     file,
@@ -42,8 +42,7 @@ t.test('a configuration that can’t be carried out names every problem', async 
   );
   const { profiles, directory: at } = await readConfiguration(file);
   await t.rejects(Promise.all(profiles.map((profile) => planProfile(profile, at))), {
-    message:
-      /preScore can't go without score of NodeAffinity.*minCandidateNodesPercentage.*from 0 to 100.*no plugin Nope/,
+    message: /preScore requires score of NodeAffinity.*minCandidateNodesPercentage.*from 0 to 100.*no plugin Nope/,
   });
 });
 
@@ -70,7 +69,7 @@ t.test('a configuration is refused if a part of it would be ignored or would sto
   await t.rejects(plan(withOperator('in')), { message: /operator must be one of In, NotIn/ });
   await t.rejects(plan(added({ [required]: {} })), { message: /nodeSelectorTerms must be a list/ });
   await t.rejects(plan(added({ required: {} })), { message: /addedAffinity.required is not known here/ });
-  await t.rejects(plan(added({}), added({})), { message: /pluginConfig\[1\] is the second entry for NodeAffinity/ });
+  await t.rejects(plan(added({}), added({})), { message: /pluginConfig\[1\] is a duplicate entry for NodeAffinity/ });
   await t.rejects(plan({ name: 'PodTopologySpread', args: { defaultConstraints } }), {
     message: /defaultingType must be List/,
   });
@@ -85,6 +84,6 @@ t.test('a profile without a binder is refused at the start, also by a standby', 
   const plugins = { bind: { disabled: [{ name: 'DefaultBinder' }] } };
   await t.rejects(start(await configured(t, { profiles: [{ plugins }] })), {
     code: 'INVALID_PROFILE',
-    message: /no plugin binds/,
+    message: /at least one bind plugin is required/,
   });
 });

@@ -43,8 +43,8 @@ const noSchedule = [{ key: 'own', effect: 'NoSchedule' }];
 const [north = node('a')] = twoNodes;
 
 const misses: readonly (readonly [cluster: readonly KubeObject[], pod: Pod, advice: string | undefined])[] = [
-  [[node('a', { unschedulable: true })], pod('new'), '"kubectl uncordon a" would open a node.'],
-  [[node('a', { taints: noSchedule })], pod('new'), 'Node a would be open to a pod that tolerates own:NoSchedule.'],
+  [[node('a', { unschedulable: true })], pod('new'), '"kubectl uncordon a" would make a node available.'],
+  [[node('a', { taints: noSchedule })], pod('new'), 'Node a would accept a pod that tolerates own:NoSchedule.'],
   [
     [node('tainted', { taints: noSchedule }), node('cordoned', { unschedulable: true }), ...twoNodes],
     pod('new', { nodeSelector: { disk: 'ssd', [zone]: 'south' } }),
@@ -61,38 +61,38 @@ const misses: readonly (readonly [cluster: readonly KubeObject[], pod: Pod, advi
   [
     [node('tainted', { taints: noSchedule }), north, onPort(pod('there', { nodeName: 'a' }))],
     onPort(pod('new')),
-    'Node a comes closest: pod there has its port 8080/TCP.',
+    'Node a comes closest: pod there uses host port 8080/TCP.',
   ],
   [
     [north, onPort(pod('secret', { nodeName: 'a', namespace: 'other' }))],
     onPort(pod('new')),
-    'Node a comes closest: a pod of another namespace has its port 8080/TCP.',
+    'Node a comes closest: a pod in another namespace uses host port 8080/TCP.',
   ],
   [
     [node('a', { pods: '2' }), pod('one', { nodeName: 'a' }), pod('two', { nodeName: 'a' })],
     pod('new'),
-    'Node a comes closest: it has the resources, but has reached its limit of 2 pods.',
+    'Node a comes closest: it has enough resources, but has reached its limit of 2 pods.',
   ],
   [[node('a')], pod('new', spreading()), `Node a comes closest: it needs the label ${zone}.`],
   [
     [north, pod('db', { nodeName: 'a', labels: db })],
     pod('new', { labels: db, ...spreading({ minDomains: 2 }) }),
-    'Node a comes closest: the pod needs a larger maxSkew, or room in a domain that has fewer pods of its group.',
+    'Node a comes closest: the pod needs a larger maxSkew, or capacity in a domain with fewer matching pods.',
   ],
   [
     [north],
     pod('new', requiring('podAffinity')),
-    "Node a comes closest: it needs a pod nearby that the pod's affinity selects.",
+    "Node a comes closest: it needs a pod in the same topology domain that matches the pod's affinity.",
   ],
   [
     [north, pod('db', { nodeName: 'a', labels: db })],
     pod('new', requiring('podAntiAffinity')),
-    "Node a comes closest: the pods nearby that the pod's anti-affinity selects would have to leave.",
+    "Node a comes closest: the pods in its topology domain that match the pod's anti-affinity would have to leave.",
   ],
   [
     [north, ...storage('data', { spec: { nodeAffinity: inSouth } })],
     pod('new', { volumes: [claimed('data')] }),
-    "Node a comes closest: it needs the labels that the node affinity of the pod's volumes names.",
+    "Node a comes closest: it needs the labels required by the node affinity of the pod's volumes.",
   ],
   [
     [north, ...storage('data', { labels: { [zone]: 'south' } })],
@@ -102,7 +102,7 @@ const misses: readonly (readonly [cluster: readonly KubeObject[], pod: Pod, advi
   [
     oneAttached.filter(({ metadata }) => metadata.name !== 'b'),
     pod('new', { volumes: [claimed('new')] }),
-    'Node a comes closest: another pod would have to give up a volume there.',
+    'Node a comes closest: another pod would have to release a volume on it.',
   ],
   [
     [north],

@@ -324,7 +324,7 @@ t.test('a profile needs one queue sorter and a binder, and names no plugin twice
   t.throws(() => createProfile('mine', [{ plugin: { name: 'A' } }, { plugin: { name: 'A' }, weight: 0 }]), {
     message:
       'profile mine: plugin A is listed twice; the weight of A must be above 0; ' +
-      'exactly one plugin must sort the queue, not 0; no plugin binds',
+      'exactly one plugin must sort the queue, not 0; at least one bind plugin is required',
   });
   t.end();
 });

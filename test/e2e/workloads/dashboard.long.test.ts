@@ -172,7 +172,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await page.keyboard.press('3');
     await follow(/^web-\w+-\w+$/);
     await follow('Terminal');
-    await shows(t, page.locator('.xterm-rows'), 'No shell was opened');
+    await shows(t, page.locator('.xterm-rows'), 'Could not open a shell');
   });
 
   await t.test(

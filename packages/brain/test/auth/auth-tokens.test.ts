@@ -230,10 +230,10 @@ t.test('bad token options stop the start and say why', async (t) => {
   const other = makeKeys(t);
   for (const [option, problem] of [
     ['other', '"other" is neither simple nor jwt'],
-    ['jwt', 'sign-method "" is none of'],
-    ['jwt,sign-method=RS1', 'sign-method "RS1" is none of'],
+    ['jwt', 'sign-method "" is not one of'],
+    ['jwt,sign-method=RS1', 'sign-method "RS1" is not one of'],
     ['jwt,sign-method', '"sign-method" is not NAME=VALUE'],
-    ['jwt,size=3', '"size" is none of sign-method'],
+    ['jwt,size=3', '"size" is not one of sign-method'],
     ['jwt,ttl=1m,ttl=2m', 'ttl is given twice'],
     ['jwt,sign-method=RS256,ttl=soon', 'ttl "soon" is not a duration'],
   ] as const) {
@@ -243,8 +243,8 @@ t.test('bad token options stop the start and say why', async (t) => {
     ['jwt,sign-method=RS256', /needs priv-key, or pub-key/],
     ['jwt,sign-method=HS256', /HS256 needs priv-key/],
     ['jwt,sign-method=RS256,priv-key=/nowhere', /priv-key can't be read/],
-    [`jwt,sign-method=RS256,priv-key=${keys.publicFile}`, /is no key in PEM/],
-    [`${keys.option.replace(keys.publicFile, other.publicFile)}`, /do not belong together/],
+    [`jwt,sign-method=RS256,priv-key=${keys.publicFile}`, /is not a PEM-encoded key/],
+    [`${keys.option.replace(keys.publicFile, other.publicFile)}`, /do not match/],
   ] as const) {
     const plan = await planCluster(1, { 'auth-token': option });
     await t.rejects(startAll(plan), { code: 'INVALID_OPTIONS', message });

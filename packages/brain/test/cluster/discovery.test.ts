@@ -21,9 +21,9 @@ t.test('members meet through another etcd cluster, and need it no more', async (
   const brains = await Promise.all([first, second].map((member) => startMember(member)));
   await Promise.all(brains.map(({ ready }) => ready));
   t.strictSame(await membersSeenBy(first), ['m1', 'm2']);
-  await t.rejects(startMember(third), { code: 'DISCOVERY_FAILED', message: /has its 2 members already/ });
+  await t.rejects(startMember(third), { code: 'DISCOVERY_FAILED', message: /already has its 2 members/ });
   const unknown = startMember(withFlags(third, { endpoint, token: 'U' }));
-  await t.rejects(unknown, { code: 'DISCOVERY_FAILED', message: /its size is not written/ });
+  await t.rejects(unknown, { code: 'DISCOVERY_FAILED', message: /the cluster size is not registered/ });
 
   const before = connect(`127.0.0.1:${first.clientPort}`);
   await before.kv.Put({ key, value: key });

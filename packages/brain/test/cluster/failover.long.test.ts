@@ -317,7 +317,7 @@ t.test("a damaged log, another cluster's directory and a directory in use are re
   if (!stranger) throw new Error('no member');
   await t.rejects(startMember({ ...stranger, options: { ...stranger.options, 'data-dir': member.dataDir } }), {
     code: 'DATA_FOREIGN',
-    message: /belongs to cluster .*give another --data-dir/,
+    message: /belongs to cluster .*use another --data-dir/,
   });
   await t.rejects(startMember(member), { code: 'LISTEN_FAILED', message: /is in use by another program/ });
   await first.close();

@@ -116,7 +116,7 @@ for (const options of [{}, { 'snapshot-count': 5, 'snapshot-catchup-entries': 2 
     await stopAll(cluster, { last: second });
 
     const alone = await startedOne(t, forced(survivorPlan));
-    t.ok(alone.process.log.some((line) => line.includes('"warn"') && line.includes('this member goes on alone')));
+    t.ok(alone.process.log.some((line) => line.includes('"warn"') && line.includes('this member continues alone')));
     t.strictSame(await holdingsOf(alone, { serializable: false }), before);
     t.equal(await membersOf(alone), 'm2');
     const { TTL } = await alone.client.lease.LeaseTimeToLive({ ID: fromUnsignedId(77n) });
@@ -284,7 +284,7 @@ t.test('it is refused where there are no data to go on with', async (t) => {
   t.teardown(plan.clean);
   const [member] = plan.members;
   if (!member) throw new Error('no member');
-  t.match(await rejection(member), /^FORCE_REFUSED .*holds no member's data/);
+  t.match(await rejection(member), /^FORCE_REFUSED .*contains no member data/);
   const voter = await startedOne(t, member);
   t.equal(await membersOf(voter), 'm1', 'nothing was begun: the cluster can be');
   await stopProcess(voter.process);
@@ -297,7 +297,7 @@ t.test('it is refused where there are no data to go on with', async (t) => {
     settings: { ...settings, membership: { ...settings.membership, isInitial: false } },
   });
   await waiting.close();
-  t.match(await rejection({ ...newcomer, options }), /^FORCE_REFUSED .*has never got the cluster's data/);
+  t.match(await rejection({ ...newcomer, options }), /^FORCE_REFUSED .*never received the cluster's data/);
 });
 
 t.test('a member that was removed stays so', async (t) => {

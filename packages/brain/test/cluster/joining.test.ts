@@ -107,10 +107,10 @@ async function idAfter(answers: readonly KnownCluster[], members = [1, 2, 3, 4, 
 t.test('one that is behind does not give a newcomer the id of a removed member that was at its URL', async (t) => {
   const behind = [described(1), described(2)];
   const know = [described(3, { without: 5 }), described(4, { without: 5 })];
-  await t.rejects(idAfter([...behind, ...know]), { code: 'JOIN_FAILED', message: /2 of 5 voters know .* and 3 must/ });
+  await t.rejects(idAfter([...behind, ...know]), { code: 'JOIN_FAILED', message: /2 of 5 voters agree .* but 3 must/ });
   await t.rejects(idAfter(behind), { code: 'JOIN_FAILED' }, 'nor when nobody else answers');
   const joins = { ...described(3), members: [] };
-  const message = /it waits to be told who the members are; 2 of 5/;
+  const message = /it has not learned the member list yet; 2 of 5/;
   await t.rejects(idAfter([...behind, joins]), { code: 'JOIN_FAILED', message }, 'one without a state knows nothing');
   const added = [2, 3, 4].map((from) => described(from, { id: 6 }));
   t.equal(await idAfter([described(1), ...added]), 6n, 'the member that was added since');
@@ -120,7 +120,7 @@ t.test('one that is behind does not give a newcomer the id of a removed member t
 
 t.test('a newcomer waits while those who can decide without it have not applied a change of the members', async (t) => {
   const three = [described(1), described(2), described(3, { isChanging: true })];
-  await t.rejects(idAfter(three), { code: 'JOIN_FAILED', message: /the members are just changing/ });
+  await t.rejects(idAfter(three), { code: 'JOIN_FAILED', message: /a membership change is in progress/ });
   t.equal(await idAfter([...three.slice(0, 2), described(3)]), 5n);
   const four = [1, 2].map((from) => described(from, { without: 4, isChanging: true }));
   t.equal(await idAfter(four, [1, 2, 3, 5]), 5n, 'two of four may need the third to get any further');

@@ -108,7 +108,7 @@ t.test('who can not join is told why', async (t) => {
     return 'joined';
   };
   t.match(await join(`${one},${own}`), /^JOIN_FAILED .*member count is unequal: the flags name 2, the cluster has 1/);
-  t.match(await join(own), /^JOIN_FAILED .*it names no other member/);
+  t.match(await join(own), /^JOIN_FAILED .*it lists no other member/);
   const { member } = await addMember(live.get('m1').client, newcomer, { isLearner: true });
   const other = await planNewcomer(live.plan, 'n2');
   t.match(await join(`${one},n1=http://127.0.0.1:${other.peerPort}`), /^INVALID_OPTIONS /);

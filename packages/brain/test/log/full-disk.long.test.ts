@@ -134,10 +134,10 @@ t.test('a lone member without room answers with timeouts, says why, and goes on 
     1,
     'it goes on reading',
   );
-  t.match(await (await fetch(`${url}/health`)).text(), /DISK FULL: no room on the disk/);
+  t.match(await (await fetch(`${url}/health`)).text(), /DISK FULL: no space left on the disk/);
   const readyz = await fetch(`${url}/readyz?verbose`);
   t.equal(readyz.status, 503);
-  t.match(await readyz.text(), /\[-\]disk_space failed: no room on the disk/);
+  t.match(await readyz.text(), /\[-\]disk_space failed: no space left on the disk/);
   t.equal((await fetch(`${url}/livez`)).status, 200, 'to start it again would not help');
   disk.error = undefined;
   await client.kv.Put({ key: Buffer.from('c') });
@@ -204,7 +204,7 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
   disk.error = errorOf('ENOSPC');
   await put('b');
   await until(() => disk.rejections > 2);
-  t.match(await readyz(), /\[-\]disk_space failed: no room on the disk/);
+  t.match(await readyz(), /\[-\]disk_space failed: no space left on the disk/);
   await put('c');
   t.equal(
     Number((await client.kv.Range({ key: Buffer.from('c') })).count),

@@ -133,7 +133,7 @@ t.test('what was not written yet is not reported, what was torn is', async (t) =
     const flipped = flip(bytes, at * 8);
     const torn = createMemoryFiles(new Map(image).set(firstSegment, flipped));
     const cut = await openLog(torn);
-    t.strictSame(cut.warnings, ['cut bytes off the end of the log that were never synced']);
+    t.strictSame(cut.warnings, ['truncated the unsynced tail of the log']);
     t.equal(cut.recovered.entries.at(-1)?.index, 4);
     await cut.log.append({ entries: entriesOf(1, 5, 7) });
     await cut.log.close();
@@ -245,7 +245,7 @@ t.test('damage before a whole batch is refused, although no mark speaks of it', 
   const bytes = Uint8Array.from(image.get(firstSegment) ?? []).fill(0, 4096, 12_288);
   for (const bit of range(12_288 * 8, end * 8, 23)) {
     const damaged = createMemoryFiles(new Map(image).set(firstSegment, flip(bytes, bit)));
-    await t.rejects(openLog(damaged), { code: 'DATA_CORRUPT', message: /synced ones follow it/ });
+    await t.rejects(openLog(damaged), { code: 'DATA_CORRUPT', message: /synced records follow it/ });
   }
   await log.close();
 });
@@ -295,7 +295,10 @@ t.test('a segment whose marks are both damaged is refused', async (t) => {
   const image = files.image();
   const bytes = image.get(firstSegment) ?? new Uint8Array();
   const damaged = new Map(image).set(firstSegment, flip(flip(bytes, 4096 * 8), 8192 * 8));
-  await t.rejects(openLog(createMemoryFiles(damaged)), { code: 'DATA_CORRUPT', message: /offset 4096: both marks/ });
+  await t.rejects(openLog(createMemoryFiles(damaged)), {
+    code: 'DATA_CORRUPT',
+    message: /offset 4096: both sync marks/,
+  });
 });
 
 t.test('what a killed process had written without a sync is durable once the log is open again', async (t) => {
@@ -383,7 +386,7 @@ t.test('a directory that was only begun is made anew', async (t) => {
     /killed here/,
   );
   const { log, warnings } = await openLog(createMemoryFiles(files.durableImage()));
-  t.strictSame(warnings, ['the data directory was only begun; it is made anew']);
+  t.strictSame(warnings, ['the data directory was incompletely initialized; recreating it']);
   await log.close();
   const torn = await openLog(createMemoryFiles(new Map([['/data/witness', new Uint8Array(50)]])));
   await torn.log.close();
@@ -419,7 +422,7 @@ t.test('the log is read while the state is loaded, and stays as it was when the 
   t.strictSame(files.image().get(firstSegment), torn);
   const { recovered, warnings, log: again } = await openLog(files);
   t.equal(recovered.entries.length, 3);
-  t.strictSame(warnings, ['cut bytes off the end of the log that were never synced']);
+  t.strictSame(warnings, ['truncated the unsynced tail of the log']);
   await again.close();
 });
 

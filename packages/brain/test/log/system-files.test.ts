@@ -159,7 +159,7 @@ t.test('a thread that ends by itself fails the log, with a message that says so'
   };
   await t.rejects(append(), {
     code: 'LOG_WRITE_FAILED',
-    message: /writing the log in .* failed: the thread that writes the files has ended: exit code 3/,
+    message: /writing the log in .* failed: the file I\/O thread exited: exit code 3/,
   });
   await t.rejects(log.append({ entries: entriesOf(1, next, next + 1) }), { code: 'LOG_WRITE_FAILED' });
   await log.close();

@@ -82,7 +82,7 @@ t.test('three members make their certificates, and each other, clients and a res
     t.equal(await serialOf(peerTarget, { rejectUnauthorized: false }), serialIn(madeIn(plan, i, 'peer').cert));
     t.match(await get(`https://${peerTarget}/version`, caOf(madeIn(plan, i, 'peer'))), /^200 /);
     await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
-    t.ok(logs[i]?.some((line) => line.startsWith('--peer-auto-tls: nobody is verified')));
+    t.ok(logs[i]?.some((line) => line.startsWith('--peer-auto-tls: peers are not verified')));
     t.ok(logs[i]?.some((line) => line.startsWith('automatically generate certificates')));
   }
   const before = [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert));
@@ -138,7 +138,7 @@ t.test('certificates live as long as told, and are used after that, with a warni
     t.equal(await put(target, caOf(pair)), 'RpcError');
   });
   t.equal(serialIn(pair.cert), serial);
-  t.ok(log.some((line) => line.startsWith('a self-signed certificate has run out')));
+  t.ok(log.some((line) => line.startsWith('a self-signed certificate has expired')));
 });
 
 t.test('half a pair is made anew, and one that does not fit is refused with the way out', async (t) => {
@@ -159,7 +159,7 @@ t.test('half a pair is made anew, and one that does not fit is refused with the 
   });
   for (const broken of ['', cert.slice(0, 100), other.certificate]) {
     writeFileSync(pair.cert, broken);
-    await t.rejects(run(), { code: 'TLS_FILES', message: /client\/cert\.pem.*Remove both, and the next start makes/ });
+    await t.rejects(run(), { code: 'TLS_FILES', message: /client\/cert\.pem.*Remove both and restart to generate/ });
   }
   writeFileSync(pair.cert, cert);
   t.equal(pem(pair).key, key, 'nothing was written meanwhile');

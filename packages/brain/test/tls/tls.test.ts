@@ -69,7 +69,7 @@ for (const kind of rpcServerKinds) {
     };
     for (const [who, tls] of Object.entries(rejections)) t.equal(await put(target, tls), 'RpcError', `a client ${who}`);
     await t.rejects(get(`https://${target}/health`, { ca }), { code: /CERTIFICATE_REQUIRED|ECONNRESET/ });
-    t.ok(log.some((line) => line.includes('the client shows no certificate')));
+    t.ok(log.some((line) => line.includes('the client presented no certificate')));
     t.ok(log.some((line) => line.includes('is not trusted')));
   });
 }
@@ -136,7 +136,7 @@ t.test('a list of revoked certificates needs a CA, must be one, and its last goo
   await writeFile(list, 'no list');
   t.equal(await put(target, { ca, ...pem(gone) }), 'RpcError');
   t.equal(await put(target, { ca, ...pem(server) }), 'ok');
-  t.ok(log.some((line) => line.includes('the old ones stay')));
+  t.ok(log.some((line) => line.includes('keeping the previous ones')));
 });
 
 t.test('versions and cipher suites are those that were asked for', async (t) => {
@@ -160,11 +160,11 @@ t.test('a member whose certificates are no good does not start', async (t) => {
   const start = (options: Partial<BrainOptionValues>): Promise<unknown> => startOne(t, options);
   await t.rejects(start({ 'cert-file': server.cert, 'key-file': other.key }), {
     code: 'TLS_FILES',
-    message: /other\.key is not that of the certificate in .*server\.crt/,
+    message: /other\.key does not match the certificate in .*server\.crt/,
   });
   await t.rejects(start({ 'cert-file': '/nowhere', 'key-file': server.key }), { message: /\/nowhere.*no such file/ });
   await t.rejects(start({ 'cert-file': server.cert, 'key-file': server.key, 'trusted-ca-file': server.key }), {
-    message: /no certificate in the file of the CA/,
+    message: /the CA file contains no certificate/,
   });
 });
 
@@ -190,7 +190,7 @@ t.test('a renewed certificate is used from the next handshake on, and connection
   await copyFile(renewed.key, server.key);
   t.equal(await serialOf(target, { ca, ...client }), first, 'half of a pair is no pair');
   t.equal(await serialOf(target, { ca, ...client }), first);
-  t.equal(log.filter((line) => line.includes('the old ones stay')).length, 1, 'said once');
+  t.equal(log.filter((line) => line.includes('keeping the previous ones')).length, 1, 'said once');
   await writeFile(server.cert, readFileSync(renewed.cert, 'utf8').slice(0, 100));
   t.equal(await serialOf(target, { ca, ...client }), first, 'half of a certificate is none');
   await copyFile(renewed.cert, server.cert);
@@ -282,7 +282,7 @@ t.test('a member whose certificate is revoked does not reach the others', async 
   const { brains, logs } = await startMembers(t, plan, (i) => (i === 2 ? {} : { 'peer-crl-file': list }));
   await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
   const rejected = (lines: readonly string[] = []): boolean =>
-    lines.some((line) => line.includes('a connection was refused') && line.includes('is revoked'));
+    lines.some((line) => line.includes('rejected a connection') && line.includes('is revoked'));
   await until(() => rejected(logs[0]) && rejected(logs[1]));
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });
@@ -296,9 +296,11 @@ t.test('a member whose common name is not allowed stays outside', async (t) => {
   );
   await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
   const rejected = (lines: readonly string[] = []): boolean =>
-    lines.some((line) => line.includes('a connection was refused') && line.includes('common name is none of m1, m2'));
+    lines.some((line) => line.includes('rejected a connection') && line.includes('common name is not one of m1, m2'));
   const notCalled = (lines: readonly string[] = []): boolean =>
-    lines.some((line) => line.includes('no connection to a member') && line.includes('common name is none of m1, m2'));
+    lines.some(
+      (line) => line.includes('failed to connect to a peer') && line.includes('common name is not one of m1, m2'),
+    );
   await until(() => rejected(logs[0]) && rejected(logs[1]) && notCalled(logs[0]) && notCalled(logs[1]));
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });

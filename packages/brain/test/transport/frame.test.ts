@@ -131,8 +131,8 @@ t.test('anything else than a frame is an error, never a message', (t) => {
   );
   const [frame = new Uint8Array()] = encodeFrames([{ type: 'heartbeat', ...route, term: 3, commit: 2, round: 1 }]);
   for (let size = 0; size < frame.length; size++)
-    t.throws(() => decodeFrame(frame.slice(0, size), route), /without a head|cut off/);
-  t.throws(() => decodeFrame(Buffer.concat([frame, Buffer.of(0)]), route), /more data than it names/);
+    t.throws(() => decodeFrame(frame.slice(0, size), route), /has no header|truncated frame header/);
+  t.throws(() => decodeFrame(Buffer.concat([frame, Buffer.of(0)]), route), /has trailing data/);
   t.end();
 });
 

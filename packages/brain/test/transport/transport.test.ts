@@ -214,7 +214,7 @@ t.test('a port in use is an error that says what to do', async (t) => {
   const a = await openEnd({ id: 1n, peer: 2n, port, peerPort: other });
   await t.rejects(openEnd({ id: 1n, peer: 2n, port, peerPort: other }), {
     code: 'LISTEN_FAILED',
-    message: `127.0.0.1:${port} is in use by another program: stop it, or give another --listen-peer-urls`,
+    message: `127.0.0.1:${port} is in use by another program: stop it, or change --listen-peer-urls`,
   });
   await a.close();
 });

@@ -119,6 +119,6 @@ t.test('a claim on what a directory cannot be is told so', async (t) => {
   const rejection = async () =>
     (await client.resource(events).list()).items.find(({ reason }) => reason === 'ProvisioningFailed');
   await until(async () => (await rejection()) !== undefined);
-  t.match((await rejection())?.message, /no block devices/);
+  t.match((await rejection())?.message, /not block devices/);
   t.strictSame(await volumes(), []);
 });

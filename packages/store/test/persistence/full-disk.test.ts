@@ -210,7 +210,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
     disk.giveUp();
     await state.close();
     await t.rejects(flushed, { code: 'STATE_SPENT' });
-    t.match(failures, [{ code: 'STATE_SPENT', message: /make room/ }], 'who does not wait is told');
+    t.match(failures, [{ code: 'STATE_SPENT', message: /free some space/ }], 'who does not wait is told');
     await t.rejects(openState(options), { code: 'STATE_SPENT' }, 'a start without room is refused');
     disk.isFull = false;
     const again = await openState(options);
@@ -333,7 +333,7 @@ t.test('a state that lost batches to the full disk stops, and says that the log 
   const flushed = state.flush();
   await disk.waiting();
   disk.makeSpace();
-  await t.rejects(flushed, { code: 'STATE_WRITE_FAILED', message: /lost batches.*start again/ });
+  await t.rejects(flushed, { code: 'STATE_WRITE_FAILED', message: /lost batches.*restart/ });
   t.equal(failures.length, 1);
   await t.rejects(state.close(), { code: 'STATE_WRITE_FAILED' });
   t.same([...databases.batches.keys()], ['/state/generation-000001'], 'the copy does not count');

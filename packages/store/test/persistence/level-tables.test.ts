@@ -150,7 +150,7 @@ t.test('the length of a key that is too short for one, at which LevelDB ends the
   copyWith(directory, join(root, 'trial'), { name, bytes: flipped(whole, 1, 8) });
   t.match(await openingOf(join(root, 'trial')), {
     code: 'STATE_DAMAGED',
-    message: new RegExp(`${name}, offset 0: the block`),
+    message: new RegExp(`${name}, offset 0: checksum mismatch in a block`),
   });
 });
 
@@ -169,7 +169,7 @@ t.test('a database in which another process writes is refused as one in use, nev
     for (let i = 0; i < 40; i++) {
       await t.rejects(openDiskDatabase({ directory, createIfMissing: false }), {
         code: 'STATE_LOCKED',
-        message: /stop that one/,
+        message: /stop it first/,
       });
     }
   } finally {

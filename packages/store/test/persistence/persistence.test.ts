@@ -274,7 +274,7 @@ t.test('a state of a newer format is refused, and so is one that was only begun,
     }),
   );
   await t.rejects(openFailing, crash);
-  await t.rejects(fresh.open(), { code: 'STATE_DAMAGED', message: /current is missing beside generation-000001/ });
+  await t.rejects(fresh.open(), { code: 'STATE_DAMAGED', message: /current is missing next to generation-000001/ });
   await fresh.directory.removeGeneration('generation-000001');
   const opened = await fresh.open();
   t.equal(opened.store.revision, 1);
