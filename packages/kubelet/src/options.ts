@@ -117,7 +117,7 @@ export const kubeletOptions = {
       'State directory of the cluster that `flotilla up` runs. The sandbox hides it and its siblings from ' +
       'containers',
   },
-  'sandbox-world': {
+  'sandbox-namespaces': {
     kind: 'integer',
     min: 1,
     placeholder: 'PID',

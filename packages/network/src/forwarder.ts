@@ -23,7 +23,7 @@ export interface ListenAddress {
 }
 
 export interface ForwarderOptions {
-  /** Where to listen: an address, port 0 for any free one, or a listener that was made elsewhere. */
+  /** An address (port 0 for any free one), or a listener that was made elsewhere. */
   readonly listen: ListenAddress | Server;
   readonly backends: readonly Backend[];
   /** How long a backend may stay silent before the next one is tried, milliseconds. Default: 2,000. */

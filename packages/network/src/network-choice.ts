@@ -13,7 +13,7 @@ export interface NetworkFlags {
   readonly 'pod-routes': string;
   readonly 'cni-conf-dir': string;
   readonly 'cni-bin-dir': readonly string[];
-  readonly 'sandbox-world': number | undefined;
+  readonly 'sandbox-namespaces': number | undefined;
 }
 
 export interface NetworkChoice {
@@ -33,7 +33,7 @@ export function chooseNetwork(flags: NetworkFlags): NetworkChoice {
   const { runtime, 'pod-routes': wanted, 'cluster-cidr': clusterRanges, 'cni-conf-dir': configDirectory } = flags;
   const [nodeAddress = ''] = flags['node-ip'].split(',');
   const isReached = ipFamilyOf(nodeAddress) === 'IPv4' && !isWithin(nodeAddress, ['127.0.0.0/8']);
-  const ownsMachine = process.getuid?.() === 0 && flags['sandbox-world'] === undefined && isReached;
+  const ownsMachine = process.getuid?.() === 0 && flags['sandbox-namespaces'] === undefined && isReached;
   const usesMachine = ownsMachine && runtime === 'sandbox';
   const hasPlugins = usesMachine && cniConfigFile(configDirectory) !== undefined;
   const cni = hasPlugins ? { configDirectory, pluginDirectories: flags['cni-bin-dir'] } : undefined;

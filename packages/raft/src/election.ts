@@ -64,7 +64,7 @@ export function handleVoteRequest(member: Member, message: VoteMessage): void {
   const granted = complete && mayVoteFor(member, message);
   const answer = { from: member.id, to: from, granted, ...lastCommitted(member) };
   if (message.type === 'preVote') {
-    // A grant carries the requested term. A refusal carries our term, so that a candidate that is behind catches up.
+    // A grant carries the requested term. A rejection carries our term, so that a candidate that is behind catches up.
     member.messages.push({ ...answer, type: 'preVoteResponse', term: granted ? message.term : member.term });
     return;
   }
@@ -98,7 +98,7 @@ function lastCommitted({ log }: Member): Pick<VoteResponse, 'committed'> {
  * Takes the commit index from a vote message. Without this, a membership change could leave nobody to elect. Member 2
  * leads 1 and 2, removes itself, applies that, and crashes before 1 knows that it is committed. Member 1 goes on asking
  * 2 for its vote, 2 refuses because its log is longer, and does not campaign because it is no voter any more. What 1
- * learns from the refusal makes it the only voter.
+ * learns from the rejection makes it the only voter.
  *
  * A granted vote carries the index too. Members 1, 2 and 3 have begun, and voters 4 and 5 have not; 1 leads, removes
  * itself and is gone when 3 has applied that, and 2 has it in its log. Neither finds three votes, and 4 and 5 can't

@@ -1,8 +1,8 @@
 /**
  * The scheduler's reports about a pod: its conditions, the promised node, and events.
  *
- * Each new node changes the message of every waiting pod, so refusals come faster than they can be written. A pod has
- * at most one refusal that is being written, and one that waits; a newer refusal takes the place of the one that waits.
+ * Each new node changes the message of every waiting pod, so rejections come faster than they can be written. A pod has
+ * at most one rejection that is being written, and one that waits; a newer rejection takes the place of the one that waits.
  */
 import { type Pod, type PodStatus, pods, timestamp } from '@flotilla/api';
 import {
@@ -20,7 +20,7 @@ import { leanPod } from './nodes/lean-pod.ts';
 export interface PodReports {
   /** Resolves when the writes that this call began have ended. Rejects when a write is fenced. */
   unschedulable(pod: Pod, report: UnschedulableReport): Promise<void>;
-  /** Drops the refusal that waits. @returns the write that is on its way, if any: it must not overtake the pod's binding */
+  /** Drops the rejection that waits. @returns the write that is on its way, if any: it must not overtake the pod's binding */
   withdraw(pod: Pod): Promise<void> | undefined;
   scheduled(pod: Pod, node: string): void;
   failed(pod: Pod, reason: string): void;
@@ -45,7 +45,7 @@ export interface PodReportsOptions {
 }
 
 /**
- * The most refusals that are written at the same time. More would fill the API server's queues ahead of the bindings.
+ * The most rejections that are written at the same time. More would fill the API server's queues ahead of the bindings.
  */
 const writesMax = 16;
 /** The most answers to writes that are kept. They are needed while the cache lags behind. */
@@ -61,7 +61,7 @@ export function createPodReports(options: PodReportsOptions): PodReports {
   const writing = new Map<Uid, Promise<void>>();
 
   const writeWaiting = async (): Promise<void> => {
-    // The loop also handles the refusals that come while it runs.
+    // The loop also handles the rejections that come while it runs.
     for (const [uid, { pod, report }] of waiting) {
       if (writing.size >= writesMax || signal.aborted) return;
       if (writing.has(uid)) continue;
@@ -71,7 +71,7 @@ export function createPodReports(options: PodReportsOptions): PodReports {
       try {
         await written;
       } finally {
-        // The loop takes its next refusal in the same step. Other loops have skipped this pod, and rely on this loop.
+        // The loop takes its next rejection in the same step. Other loops have skipped this pod, and rely on this loop.
         writing.delete(uid);
       }
     }
@@ -96,7 +96,7 @@ export function createPodReports(options: PodReportsOptions): PodReports {
   };
 }
 
-/** Makes the function that writes one refusal: the event, and the status unless the status says the same already. */
+/** Makes the function that writes one rejection: the event, and the status unless the status says the same already. */
 function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: PodReportsOptions) {
   const answers = createBoundedMap<Uid, Pod>(answersKept);
   const revisionOf = (pod: Pod): number => Number(pod.metadata.resourceVersion);

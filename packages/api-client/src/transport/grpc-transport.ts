@@ -173,8 +173,8 @@ function bytesOf(body: unknown): Uint8Array {
   return Buffer.from(JSON.stringify(body));
 }
 
-function settledOf({ object, refusal }: flotilla.v1.ICreateOutcome): PromiseSettledResult<unknown> {
-  if (refusal && refusal.length > 0) return { status: 'rejected', reason: apiErrorOf(500, parseJson(refusal)) };
+function settledOf({ object, rejection }: flotilla.v1.ICreateOutcome): PromiseSettledResult<unknown> {
+  if (rejection && rejection.length > 0) return { status: 'rejected', reason: apiErrorOf(500, parseJson(rejection)) };
   return { status: 'fulfilled', value: parseJson(object ?? new Uint8Array(0)) };
 }
 

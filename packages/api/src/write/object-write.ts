@@ -1,6 +1,6 @@
 /**
  * The one way in which an object is written: create, update and patch, of the object or of a part of it. Pure: the
- * registry adds the store, the in-memory server a map, and both get the same objects and the same refusals.
+ * registry adds the store, the in-memory server a map, and both get the same objects and the same rejections.
  *
  * A write has two halves, with mutating admission between them:
  *

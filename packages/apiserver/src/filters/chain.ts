@@ -32,7 +32,7 @@ export interface Filters {
   readonly clock: Clock;
 }
 
-/** What the connection and the headers tell about a call. */
+/** The facts about a call that come from its connection and headers. */
 export interface CallHead {
   /** The HTTP method. */
   readonly method: string;

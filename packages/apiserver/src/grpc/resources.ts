@@ -69,7 +69,7 @@ interface TimedCall {
   readonly signal: AbortSignal;
 }
 
-/** What a handler gets once its request has passed the filters. */
+/** The input of a handler, once its request has passed the filters. */
 interface ResourceCall extends Authorized<ResourceInfo> {
   readonly signal: AbortSignal;
   readonly seat: Seat | undefined;
@@ -282,7 +282,7 @@ async function createMany(
   // All start in the same turn, so their transactions reach the store together and share a record of its log.
   const outcomes = messages.map((message, index) =>
     serve(service, index === 0 ? first : requestOf(message), timed, (call) => create(service, message, call)).catch(
-      (error: unknown) => ({ refusal: Buffer.from(JSON.stringify(statusOf(error))) }),
+      (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(statusOf(error))) }),
     ),
   );
   return { outcomes: await Promise.all(outcomes) };

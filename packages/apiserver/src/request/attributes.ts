@@ -43,7 +43,7 @@ export interface PathAttributes {
 
 export type Attributes = ResourceAttributes | PathAttributes;
 
-/** What the filter chain needs to know about a request. */
+/** A request, as the filter chain sees it. */
 export interface RequestInfo {
   readonly attributes: Attributes;
   /** Such as `v1`; empty for a non-resource URL. */

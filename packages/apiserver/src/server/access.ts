@@ -67,7 +67,7 @@ export interface Access {
   /** Undefined if no front proxy is configured. */
   readonly frontProxies: FrontProxies | undefined;
   readonly authorizer: Authorizer;
-  /** What is needed to issue ServiceAccount tokens; undefined if they are disabled. */
+  /** Settings for issuing ServiceAccount tokens; undefined if they are disabled. */
   readonly accounts: { readonly settings: ServiceAccountSettings; readonly keys: AccountKeys } | undefined;
   /** Tracks the use of legacy tokens; undefined if ServiceAccount tokens are disabled. */
   readonly legacyUses: LegacyUses | undefined;

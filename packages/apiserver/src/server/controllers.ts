@@ -1,4 +1,4 @@
-/** What the API server writes on its own: the objects that must exist before it is ready, and its background controllers. */
+/** The API server's own writes: the objects that must exist before it is ready, and its background controllers. */
 import { setMaxListeners } from 'node:events';
 import { createBackoff, messageOf, sleep, unlessAborted } from '@flotilla/base';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';

@@ -50,7 +50,7 @@ export interface Serving {
   close(): Promise<void>;
 }
 
-/** What REST and gRPC share. */
+/** Dependencies shared by REST and gRPC. */
 interface Pipeline {
   readonly filters: Filters;
   readonly dispatch: Dispatch;

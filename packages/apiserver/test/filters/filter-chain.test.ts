@@ -64,7 +64,7 @@ t.test('a gRPC call has the permissions of the impersonated user, and no others'
   const elsewhere = { ...creation('batched'), ref: { ...ref, namespace: 'kube-system' } };
   const { outcomes } = await resources.CreateMany({ requests: [creation('batched'), elsewhere] }, as('jane'));
   t.equal(parseJson(outcomes[0]?.object ?? '{}').metadata.name, 'batched');
-  t.match(parseJson(outcomes[1]?.refusal ?? '{}').message, 'User "jane" cannot create');
+  t.match(parseJson(outcomes[1]?.rejection ?? '{}').message, 'User "jane" cannot create');
 });
 
 t.test('impersonation over gRPC requires the verb impersonate', async (t) => {

@@ -130,7 +130,7 @@ t.test('many creations in one call have an outcome each', async (t) => {
   });
   const requests = [binding('m1', 'n1'), binding('m2', 'n2'), binding('none', 'n1'), binding('m1', 'n3')];
   const { outcomes } = await resources.CreateMany({ requests });
-  const told = outcomes.map(({ object, refusal }) => parseJson(refusal?.length ? refusal : (object ?? '')));
+  const told = outcomes.map(({ object, rejection }) => parseJson(rejection?.length ? rejection : (object ?? '')));
   t.strictSame(
     told.slice(1, 3).map(({ code }) => code),
     [201, 404],

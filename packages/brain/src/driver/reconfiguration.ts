@@ -157,7 +157,7 @@ export class Reconfiguration {
     this.#waiting.delete(requestId);
   }
 
-  /** Sends a change to the leader, once, while its call waits. Resolves with the leader's refusal, if any. */
+  /** Sends a change to the leader, once, while its call waits. Resolves with the leader's rejection, if any. */
   async #deliver(change: ConfChange, requestId: number): Promise<StoreErrorCode | undefined> {
     const { raft, leadership, transport } = this.#options;
     for (let waiting = this.#waiting.get(requestId); waiting; waiting = this.#waiting.get(requestId)) {

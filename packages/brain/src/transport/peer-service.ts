@@ -54,7 +54,7 @@ export function helloMetadata(hello: Hello): Readonly<Record<string, string>> {
   };
 }
 
-/** The refusal for a member that was removed. The member acts on these exact words, and on no other refusal. */
+/** The rejection for a member that was removed. The member acts on these exact words, and on no other rejection. */
 export function removedText(id: bigint): string {
   return `the member ${id.toString(16)} has been permanently removed from the cluster`;
 }

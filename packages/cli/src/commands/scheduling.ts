@@ -111,14 +111,14 @@ function explanationTables(explanations: readonly NodeExplanation[], chosen: str
       ...parts.map(({ score }) => String(score)),
     ]),
   ]);
-  const refusals = textTable([
+  const rejections = textTable([
     ['NODE', 'REFUSED BY', 'REASON'],
     ...refusing.map(({ node, rejection: { plugin, rejection } }) => {
       const missing = (rejection.shortfalls ?? []).map(amountText).join(', ');
       return [node, plugin, rejection.reasons.join(', ') + (missing === '' ? '' : ` (short by ${missing})`)];
     }),
   ]);
-  return [...(fitting.length > 0 ? [scores] : []), ...(refusing.length > 0 ? [refusals] : [])];
+  return [...(fitting.length > 0 ? [scores] : []), ...(refusing.length > 0 ? [rejections] : [])];
 }
 
 interface SimulationAsked extends Asked {

@@ -12,7 +12,7 @@ export interface LoadBalancersOptions {
 }
 
 /** The longest time that the first output of `up` waits for an address. A later address is printed when it comes. */
-const patienceMs = 3_000;
+const addressTimeoutMs = 3_000;
 const pauseMs = 20;
 
 /**
@@ -40,7 +40,7 @@ export async function followLoadBalancers(
   informer.onChange({ added: tell, updated: (_, service) => tell(service), deleted: forget });
   informer.start(group);
 
-  const deadlineMs = clock.monotonicMs() + patienceMs;
+  const deadlineMs = clock.monotonicMs() + addressTimeoutMs;
   const isComplete = (): boolean => informer.hasSynced() && !informer.list().some(waitsForAddress);
   while (!isComplete() && clock.monotonicMs() < deadlineMs && !group.signal.aborted) {
     await sleep(clock, pauseMs, group.signal);

@@ -28,7 +28,7 @@ import { type Assembly, type AssemblyOptions, assembleCluster, untilStarted } fr
 
 export interface LocalClusterOptions extends Omit<AssemblyOptions, 'onEvent'>, Pick<ClusterSpec, 'grpcEngine'> {
   readonly config: ClusterConfig;
-  /** Where the config came from, for messages. */
+  /** The config's source, for messages. */
   readonly configFile: string;
   /** The directory that holds the state directories of all clusters. */
   readonly stateBase: string;

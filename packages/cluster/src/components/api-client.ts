@@ -1,4 +1,4 @@
-/** What the daemons that are clients of an API server share: their flags, and the life of their client. */
+/** Flags and client lifecycle for the daemons that are clients of an API server. */
 import { hostname } from 'node:os';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type Logger, OperatingError, type OptionTable, type Running, endAfter, endAll } from '@flotilla/base';

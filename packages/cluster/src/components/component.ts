@@ -1,4 +1,4 @@
-/** What a component is: a function from typed options to something that runs. A daemon can also be run from the command line. */
+/** A component is a function from typed options to something that runs. A daemon can also be run from the command line. */
 import type { Server } from 'node:net';
 import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
 import {
@@ -87,7 +87,7 @@ export interface Shared {
     readonly access: NetworkAccess;
     /** The listener inside the cluster namespaces at which nodes and pods reach the API. */
     readonly apiListener: Server;
-    /** What pods can't do on this machine and what would help, as a sentence without a full stop. */
+    /** A limit on pods on this machine, with its remedy, as a sentence without a full stop. */
     readonly limitation: string | undefined;
     /** Replaces the nodes' routes to Service ranges. One call at a time. */
     routeServiceCidrs(cidrs: readonly string[]): Promise<void>;
@@ -116,7 +116,7 @@ export function adminApi({ shared }: ComponentContext): ApiClient {
 /** The cluster namespaces can't be created on this machine. */
 export class SandboxUnavailableError extends OperatingError {
   readonly reason: string;
-  /** What the user can do about it. */
+  /** Advice for the user. */
   readonly remedy: string;
 
   constructor({ reason, remedy }: { readonly reason: string; readonly remedy: string }) {

@@ -8,13 +8,13 @@ import type { StateDirectory } from '../state/state-directory.ts';
 export interface ClusterInput {
   readonly spec: ClusterSpec;
   readonly state: StateDirectory;
-  /** Of the components that are ready. An option that needs a missing output stays unset: its component is still waiting. */
+  /** Outputs of the components that are ready. An option that needs a missing output stays unset: its component is still waiting. */
   readonly outputs: Outputs;
 }
 
 export interface PlanInput extends ClusterInput {
   readonly machine: Machine;
-  /** What all catalog entries ask for. */
+  /** Identities and certificates that all catalog entries ask for. */
   readonly identities: readonly Identity[];
   readonly certificates: readonly CertificateSpec[];
 }

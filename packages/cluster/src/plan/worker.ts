@@ -82,7 +82,7 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
 function sandboxOptions({ spec, state, outputs }: PlanInput): KubeletOptions {
   return {
     runtime: 'sandbox',
-    'sandbox-world': outputs.namespaces?.pid,
+    'sandbox-namespaces': outputs.namespaces?.pid,
     'cluster-state-dir': state.root,
     'resolv-conf': state.resolver,
     'cluster-dns': spec.network.dns ? [spec.network.dns.address] : [],

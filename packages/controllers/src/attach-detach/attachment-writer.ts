@@ -37,7 +37,7 @@ export function createAttachmentWriter({ caches, client }: ControllerContext): A
       if (made) written.wrote(volume, made);
       unanswered.delete(volume);
     } catch (error) {
-      // A refusal counts as an answer. After a server error it is unknown whether the attachment was stored.
+      // A rejection counts as an answer. After a server error it is unknown whether the attachment was stored.
       if (error instanceof ApiError && (error.status.code ?? 500) < 500) unanswered.delete(volume);
       throw error;
     }

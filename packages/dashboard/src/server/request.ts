@@ -14,7 +14,7 @@ export class Rejection extends Error {
 /** The page lies at `dashboard/` below the server's root, and a proxy may put a prefix before both. */
 const urlOf = (path: string): URL => new URL(`..${path}`, location.href);
 
-/** @throws Refusal; TypeError where the server can't be reached. */
+/** @throws Rejection; TypeError where the server can't be reached. */
 export async function request(path: string, options: RequestInit = {}): Promise<Response> {
   const response = await fetch(urlOf(path), options);
   if (response.ok) return response;

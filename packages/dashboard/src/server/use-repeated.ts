@@ -13,7 +13,7 @@ export interface Reading<T> {
 export type Reader<T> = (path: string, show: (value: T) => void, signal: AbortSignal) => Promise<void>;
 
 const pauseMs = 1_000;
-/** Rights change seldom, and each refusal is a line of the audit log. */
+/** Rights change seldom, and each rejection is a line of the audit log. */
 const forbiddenPauseMs = 30_000;
 
 export function useRepeated<T>(path: string, read: Reader<T>): Reading<T> {

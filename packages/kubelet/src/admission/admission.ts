@@ -45,7 +45,7 @@ export interface PodAdmissionOptions {
 export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
   const { client } = options;
   const { nodeName, labels, allocatable } = options.node;
-  /** By UID. A pod holds its resources from admission on, even before its status has a start time. */
+  /** Keyed by UID. A pod holds its resources from admission on, even before its status has a start time. */
   let admitted: ReadonlySet<string> = new Set();
   const holdsResources = (pod: Pod): boolean =>
     (wasAdmitted(pod) || admitted.has(identityOf(pod).uid)) && !isFinished(pod);

@@ -13,7 +13,7 @@ import { attemptsOf, readySandbox, type PodView } from '../pod/pod-view.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
-/** Where a pod stands, as its worker sees it. */
+/** A pod's state, as its worker sees it. */
 export interface PodProgress {
   readonly pod: Pod;
   readonly view: PodView;

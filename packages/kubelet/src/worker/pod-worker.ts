@@ -59,7 +59,7 @@ export interface PodParts {
   statusOf(progress: PodProgress): PodStatus;
 }
 
-/** What a pod's parts may know of their worker. */
+/** The worker, as the pod's parts see it. */
 export interface WorkerHandle {
   /** Aborted when the worker stops. */
   readonly stopped: AbortSignal;

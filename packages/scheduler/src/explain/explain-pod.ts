@@ -1,4 +1,4 @@
-/** Every node's answer to one pod: the refusals, or the scores plugin by plugin. */
+/** Every node's answer to one pod: the rejections, or the scores plugin by plugin. */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { systemRandomness } from '@flotilla/base';

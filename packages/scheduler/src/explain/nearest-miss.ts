@@ -1,6 +1,6 @@
 /**
  * Finds the node that came closest to taking a pod, and the change that would make the pod fit. The result is the last
- * sentence of a refusal.
+ * sentence of a rejection.
  */
 import {
   type Node,

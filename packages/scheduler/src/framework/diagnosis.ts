@@ -1,4 +1,4 @@
-/** The refusals of all nodes in one sentence, in Kubernetes' words. */
+/** The rejections of all nodes in one sentence, in Kubernetes' words. */
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { Diagnosis, PluginRejection } from './rejection.ts';
 

@@ -44,7 +44,7 @@ function rejectingOthers({ name }: AnyPlugin, rows: ReadonlySet<number>): ReadyF
   return { plugin, state: undefined };
 }
 
-/** @returns the first refusal, in the order of the profile; undefined when the node can take the pod */
+/** @returns the first rejection, in the order of the profile; undefined when the node can take the pod */
 export function ask(
   filters: readonly ReadyFilter[],
   pod: Pod,

@@ -3,7 +3,7 @@
  * from the plugins that judge a node by itself, and are kept until the node changes. So a further replica of a
  * Deployment checks only the nodes that changed since the last replica.
  *
- * Invariant after `refresh`: a row's refusal and scores are those that the plugins would give now. The scores of a row
+ * Invariant after `refresh`: a row's rejection and scores are those that the plugins would give now. The scores of a row
  * that does not fit mean nothing.
  */
 import type { Pod } from '@flotilla/api';

@@ -43,7 +43,7 @@ export interface UnschedulablePod {
   readonly diagnosis: Diagnosis;
   /** The node on which an earlier postFilter began to make room for the pod. */
   readonly promisedNode: string | undefined;
-  /** Asks all filters about one node, as the table is at that moment. @returns the refusal, undefined when the pod fits */
+  /** Asks all filters about one node, as the table is at that moment. @returns the rejection, undefined when the pod fits */
   check(row: number): PluginRejection | undefined;
 }
 

@@ -35,12 +35,12 @@ export interface PluginRejection {
   readonly rejection: Rejection;
 }
 
-/** The refusals of one cycle. */
+/** The rejections of one cycle. */
 export interface Diagnosis {
   /** `0/N nodes are available: …` */
   readonly message: string;
   /** The plugins whose events may bring the pod back. */
   readonly rejectedBy: ReadonlySet<string>;
-  /** Row → refusal; undefined for rows that are no candidates. */
+  /** Row → rejection; undefined for rows that are no candidates. */
   readonly rejections: readonly (PluginRejection | undefined)[];
 }

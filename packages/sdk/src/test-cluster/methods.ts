@@ -5,7 +5,7 @@ import { type KubeConnection, connectionTo, successful } from '../kube/connectio
 import type { Cluster, TestNamespace } from './api.ts';
 import { pause, scopeOf } from './scope.ts';
 
-/** Where a test cluster runs: a thread for simulated pods, a process for real ones. */
+/** The host of a test cluster: a thread for simulated pods, a process for real ones. */
 export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | 'restore'> {
   /** The address and the credential of the cluster's administrator. */
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;

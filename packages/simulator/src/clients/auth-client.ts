@@ -79,7 +79,7 @@ export class AuthClient {
     };
   }
 
-  /** Repeats the change until it gets an answer. A refusal counts as an answer. */
+  /** Repeats the change until it gets an answer. A rejection counts as an answer. */
   async #insist(change: Change): Promise<void> {
     const { calls, machines, scheduler, marks } = this.#shared;
     const signal = new AbortController().signal;

@@ -1,5 +1,5 @@
 /**
- * The entries that change users, roles and whether authentication is on. Each rule returns the refusal, which changed
+ * The entries that change users, roles and whether authentication is on. Each rule returns the rejection, which changed
  * nothing, or undefined. Whether the caller may ask for it was checked before (`request-access.ts`).
  *
  * Source: etcd's auth store. As there, granting a role again, enabling twice and disabling twice succeed without a new
@@ -45,7 +45,7 @@ export function applyAuth(auth: AuthState, type: AuthEntryType, body: Uint8Array
 /**
  * Gives a token to a user whose password the handler found right. The token names the entry, so that each member knows whether
  * it has applied it.
- * @returns the token, or the refusal.
+ * @returns the token, or the rejection.
  */
 export function authenticate(
   auth: AuthState,

@@ -1,4 +1,4 @@
-/** The permissions that each request needs. Each function returns the refusal, or undefined. The order of the checks is etcd's. */
+/** The permissions that each request needs. Each function returns the rejection, or undefined. The order of the checks is etcd's. */
 import { etcdserverpb, toId } from '@flotilla/wire';
 import type { LeaseView } from '../mvcc/lease-table.ts';
 import { type Caller, type EntryType, isAuthEntry } from '../requests/entry.ts';

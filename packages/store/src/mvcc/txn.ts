@@ -1,6 +1,6 @@
 /**
  * Txn: choose the path, check it, run it. The path is chosen and checked against the state before the txn, so a
- * refusal means that nothing happened; the operations then run in order and see each other's writes.
+ * rejection means that nothing happened; the operations then run in order and see each other's writes.
  */
 import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
@@ -134,7 +134,7 @@ function differenceOf(keyspace: Keyspace, compare: Compare, id: KeyId | undefine
 }
 
 /**
- * Returns the first refusal among the branch's operations, in order, including nested txns. For a put the lease is
+ * Returns the first rejection among the branch's operations, in order, including nested txns. For a put the lease is
  * checked before the key. All checks use the state before the txn. A delete is never refused.
  */
 function rejectedOperation(view: ReadView, branch: Branch): StoreErrorCode | undefined {
@@ -171,7 +171,7 @@ function keeps(put: PutRequest): boolean {
 
 /**
  * Refuses a put with `ignore_value` or `ignore_lease` on a key that the txn itself has deleted before. etcd notices it
- * only while it runs the operations, so it comes after all other refusals.
+ * only while it runs the operations, so it comes after all other rejections.
  * @param deleted the intervals that earlier operations delete; this function adds to it
  */
 function rejectedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCode | undefined {

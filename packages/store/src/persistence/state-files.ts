@@ -158,7 +158,7 @@ const receiveBatchBytes = 1024 * 1024;
  * Opens the applied state of a member, or makes an empty one on the first start. What a crash leaves of that start is refused later:
  * the caller removes it.
  * @throws OperatingError `STATE_DAMAGED`, `STATE_FOREIGN` (another cluster's or member's), `STATE_FORMAT` or
- *   `STATE_LOCKED`, with the file, the reason and the way out.
+ *   `STATE_LOCKED`, with the file, the reason and the remedy.
  */
 export async function openState(options: OpenStateOptions): Promise<OpenedState> {
   const { clusterId, memberId, clock, onFailure } = options;

@@ -29,7 +29,7 @@ export interface WatchStreamOptions {
 
 /** One Watch call. */
 export interface WatchStream {
-  /** @param refusal if given, the request creates no watcher and is answered with this reason */
+  /** @param rejection if given, the request creates no watcher and is answered with this reason */
   receive(request: etcdserverpb.WatchRequest.$Properties, rejection?: string): void;
   /** Ends the call, with the status of the error if there is one; what waited is not sent any more. */
   close(error?: Error): void;

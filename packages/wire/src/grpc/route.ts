@@ -11,7 +11,7 @@ export interface Route {
   /** Undefined when the call is refused. */
   readonly mounted: MountedMethod | undefined;
   /** The answer to a call that is refused. */
-  readonly refusal: Buffer;
+  readonly rejection: Buffer;
   readonly encoding: Encoding;
   /** Infinity: none. */
   readonly timeoutMs: number;
@@ -27,9 +27,9 @@ export function isCall({ fields }: RequestHead): boolean {
 
 export function readRoute(head: RequestHead, methods: MethodTable): Route {
   const { fields } = head;
-  const refused = (refusal: Buffer): Route => ({
+  const refused = (rejection: Buffer): Route => ({
     mounted: undefined,
-    refusal,
+    rejection,
     encoding: 'identity',
     timeoutMs: 0,
     fields,
@@ -55,7 +55,7 @@ export function readRoute(head: RequestHead, methods: MethodTable): Route {
     const text = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encoding)}`;
     return refused(failureBlock(new RpcError(StatusCode.UNIMPLEMENTED, text), { alone: true }));
   }
-  return { mounted, refusal: none, encoding, timeoutMs, fields };
+  return { mounted, rejection: none, encoding, timeoutMs, fields };
 }
 
 /** The first value of a metadata key, bytes as UTF-8 text. */

@@ -112,7 +112,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
   #openCall(stream: Http2Stream, route: Route): StreamReceiver {
     const { mounted } = route;
     if (!mounted) {
-      stream.sendTrailers(route.refusal);
+      stream.sendTrailers(route.rejection);
       return deaf;
     }
     const context = new ServerCallContext(stream, route);
@@ -128,7 +128,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     stream.sendTrailers(headersTooLarge);
   }
 
-  /** Whether the call is admitted. If not, it is answered with the refusal. */
+  /** Whether the call is admitted. If not, it is answered with the rejection. */
   #isAdmitted(
     admit: NonNullable<RpcServerOptions['admit']>,
     stream: Http2Stream,

@@ -68,7 +68,7 @@ export const kubelet: Daemon<typeof table> = {
         ipv6,
         network,
         endsWhenKilled: flags['end-pods-when-killed'],
-        namespacesPid: flags['sandbox-world'],
+        namespacesPid: flags['sandbox-namespaces'],
         privatePaths: privatePathsOf(flags),
         imageDirectory: flags['image-dir'],
         registries: flags.registries === undefined ? undefined : readRegistrySettings(flags.registries),
@@ -108,7 +108,7 @@ export const kubelet: Daemon<typeof table> = {
         shutdownPeriods: periods,
         nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
         // If this process owns the namespaces, its pods die with it anyway, so they are stopped gracefully first.
-        stopPodsOnClose: (sandbox && flags['sandbox-world'] === undefined) || flags['stop-pods-on-exit'],
+        stopPodsOnClose: (sandbox && flags['sandbox-namespaces'] === undefined) || flags['stop-pods-on-exit'],
         logger: log,
       }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
       const close = (): Promise<void> => endAll([() => running.close(), () => runtime.close()]);
