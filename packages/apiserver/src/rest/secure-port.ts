@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { type Logger, OperatingError, messageOf } from '@flotilla/base';
 import {
@@ -43,7 +44,7 @@ export interface SecurePort {
 
 /** @throws OperatingError `LISTEN_FAILED`. */
 export async function openSecurePort(options: SecurePortOptions): Promise<SecurePort> {
-  const sockets = new Set<TLSSocket>();
+  const sockets = new Set<Duplex>();
   const server = createServer(
     {
       cert: options.cert,
@@ -60,13 +61,15 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     },
     options.listener,
   );
+  const track = (socket: Duplex): void => void sockets.add(socket.on('close', () => sockets.delete(socket)));
+  // A client that never finishes its handshake must not hold up `close` either.
+  server.on('connection', track);
   // Node's own listener assumes HTTP/1.1, so it gets only the connections that did not negotiate h2.
   const http1 = server.listeners('secureConnection') as ((this: HttpServer, socket: TLSSocket) => void)[];
   server.removeAllListeners('secureConnection');
   server.on('secureConnection', (socket: TLSSocket) => {
     options.onConnection(socket);
-    sockets.add(socket);
-    socket.on('close', () => sockets.delete(socket));
+    track(socket);
     socket.on('error', (error) => options.logger.debug('a connection failed', { error: messageOf(error) }));
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket);
