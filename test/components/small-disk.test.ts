@@ -241,7 +241,7 @@ t.test('a disk that fills at once catches the state of one member of three, and 
   t.teardown(stop);
   /** How often LevelDB itself said that it found no room: the name of its folder is in its reason. */
   const caught = (): number =>
-    lines.filter((line) => line.includes('applied state waits') && line.includes('generation-')).length;
+    lines.filter((line) => line.includes('applied state is blocked') && line.includes('generation-')).length;
   const strike = async (moment: Moment): Promise<void> => {
     const before = next;
     await until(() => next > before + 300);
@@ -260,7 +260,7 @@ t.test('a disk that fills at once catches the state of one member of three, and 
   };
   await strike('values');
   t.ok(
-    lines.some((line) => line.includes('applied state waits')),
+    lines.some((line) => line.includes('applied state is blocked')),
     'a batch found no room',
   );
   const moments = Array.from({ length: sized({ small: 1, full: 2 }) }, () => ['places', 'compaction'] as const);

@@ -130,7 +130,7 @@ function startTransport(
 function loggerOf({ process }: MemberRun, { name, runContext: { marks, trace } }: MachineContext): Logger {
   const line = (message: string, fields?: LogFields): void => {
     if (!process.isAlive) return;
-    if (message.startsWith('cut bytes off')) marks.hit('log tail cut at a start');
+    if (message.startsWith('truncated the unsynced tail')) marks.hit('log tail cut at a start');
     if (message === 'installed a snapshot') marks.hit('snapshot installed');
     const reason = fields?.['reason'] ?? (fields?.['err'] === undefined ? undefined : messageOf(fields['err']));
     trace.note(name, `log: ${message}${typeof reason === 'string' ? ` (${reason})` : ''}`);
