@@ -9,7 +9,7 @@ import { explainsItself } from './terminal/failure-text.ts';
 
 const envtest: DaemonCommand = {
   kind: 'envtest',
-  summary: 'print the directory of the binaries for envtest; with flags, be its kube-apiserver',
+  summary: 'print the directory of the envtest binaries; with flags, act as its kube-apiserver',
   load: async () => (await import('@flotilla/sdk/envtest')).envtest,
 };
 

@@ -21,18 +21,18 @@ export interface CertsCommandOptions {
 }
 
 export const certsHelp = `
-Members are NAME or NAME=HOST,… with the names and addresses under which clients and other members reach them;
-localhost and 127.0.0.1 by default. When nothing is named, the member "default" and the client "root" are meant; the
-first members get the client "root" too.
+A member is NAME or NAME=HOST,…, with the host names and IP addresses at which clients and peers reach it (default:
+localhost and 127.0.0.1). Without arguments, certificates are generated for the member "default" and the client "root".
+The first members in a directory get the client "root" too.
 
 Examples:
   flotilla certs                                         one member on this machine, and a client "root"
-  flotilla certs a=10.0.0.1 b=10.0.0.2 c=10.0.0.3        three members, each on a machine of its own
-  flotilla certs --client alice                          a client more; with --client-cert-auth its name is its user
+  flotilla certs a=10.0.0.1 b=10.0.0.2 c=10.0.0.3        three members, each on its own machine
+  flotilla certs --client alice                          another client; with --client-cert-auth its name is the user name
   flotilla certs a=10.0.0.1 --force                      renew: running members use the new files at the next handshake
 
-A CA that is in the directory is used again, so members and clients can be added later. Keep its key (ca.key) away from the
-machines of the members: only this command needs it.
+An existing CA in the directory is reused, so members and clients can be added later. Keep its key (ca.key) off the
+members' machines: only this command needs it.
 `;
 
 /** @returns what to print. @throws OperatingError `INVALID_OPTIONS`, `CERTS_EXIST`, `CA_UNUSABLE` */

@@ -9,17 +9,17 @@ export interface KubeFlags extends ClusterChoice {
 }
 
 export function withState(command: Command): Command {
-  return command.option('--state-dir <directory>', 'where clusters keep their state', defaultStateBase);
+  return command.option('--state-dir <directory>', 'directory for cluster state', defaultStateBase);
 }
 
 export function withChoice(command: Command): Command {
   return withState(command)
-    .option('--config <file>', 'the cluster of this config', configFileOf)
-    .option('--cluster <name>', 'the cluster of this name (default: the one that is up)');
+    .option('--config <file>', 'select the cluster by its config', configFileOf)
+    .option('--cluster <name>', 'select the cluster by name (default: the running cluster)');
 }
 
 export function withKube(command: Command): Command {
   return withChoice(command)
-    .option('--kubeconfig <file>', 'credential to use (default: $KUBECONFIG, or that of the cluster that is up)')
+    .option('--kubeconfig <file>', 'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)')
     .option('-n, --namespace <name>', 'namespace', 'default');
 }

@@ -7,8 +7,8 @@ import type { ProgramContext } from './program.ts';
 
 export function addDashboardCommand(program: Command, { screen, env, signal }: ProgramContext): void {
   withKube(program.command('dashboard'))
-    .description('show the cluster in a browser, with the rights of your kubeconfig')
-    .option('--port <number>', 'port on 127.0.0.1; 0 is any free one', '0')
+    .description('serve the dashboard, with the permissions of your kubeconfig')
+    .option('--port <number>', 'port on 127.0.0.1; 0 picks a free port', '0')
     .action(async (flags: KubeFlags & { port: string }, command: Command) => {
       const { startDashboardProxy } = await import('./dashboard-proxy.ts');
       const proxy = await startDashboardProxy(chooseKubeconfig({ ...flags, env }), Number(flags.port));

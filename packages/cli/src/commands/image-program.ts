@@ -10,22 +10,22 @@ export function addImageCommands(program: Command, { screen, signal }: ProgramCo
     .command('image')
     .description('load, pull, list and remove the images that the nodes of this machine share');
   withDirectory(group.command('load <file>'))
-    .description('take images from a file that docker save, podman save or skopeo wrote')
-    .option('--name <name>', 'what to call an image that the file has no name for')
+    .description('load images from an archive written by docker save, podman save or skopeo')
+    .option('--name <name>', 'name for an untagged image in the archive')
     .action(async (file: string, flags: ImageFlags & { name?: string }) => {
       for (const name of await (await load()).loadArchive(flags, file)) say(`loaded ${name}`);
     });
   withDirectory(group.command('pull <image>'))
-    .description('download an image from its registry')
+    .description('pull an image from its registry')
     .option('--registries <file>', "mirrors, certificates and credentials, as in k3s's registries.yaml")
     .action(async (image: string, flags: ImageFlags) => {
       say(`pulled ${image}: ${await (await load()).pullImage(flags, image, signal)}`);
     });
   withDirectory(group.command('ls'))
-    .description('show the images')
+    .description('list images')
     .action(async (flags: ImageFlags) => say(await (await load()).listImages(flags)));
   withDirectory(group.command('rm <images...>'))
-    .description('remove images with all of their names; containers that run keep theirs')
+    .description('remove images and all their tags; running containers are not affected')
     .action(async (images: string[], flags: ImageFlags) => {
       await (await load()).removeImages(flags, images);
       for (const image of images) say(`removed ${image}`);
@@ -33,5 +33,5 @@ export function addImageCommands(program: Command, { screen, signal }: ProgramCo
 }
 
 function withDirectory(command: Command): Command {
-  return command.option('--image-dir <directory>', "where they are kept (default: the kubelet's directory)");
+  return command.option('--image-dir <directory>', "image store directory (default: the kubelet's)");
 }

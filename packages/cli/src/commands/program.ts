@@ -28,10 +28,10 @@ export function createProgram(context: ProgramContext): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
   const version = `flotilla ${manifest.version} (Node ${process.version})`;
   const program = new Command('flotilla')
-    .description('A Kubernetes-shaped cluster in one command.')
+    .description('A Kubernetes cluster in one command.')
     .version(version, '--version', 'print the version')
-    .helpCommand('help [command]', 'say more about a command')
-    .showHelpAfterError('(--help says more)');
+    .helpCommand('help [command]', 'display help for a command')
+    .showHelpAfterError('(use --help for usage)');
   addClusterCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);
@@ -42,11 +42,11 @@ export function createProgram(context: ProgramContext): Command {
   const say = (line: string): void => context.screen.write(`${line}\n`);
   program
     .command('envtest')
-    .description('print the directory of the binaries for envtest, which tests Go operators')
+    .description('print the directory of the envtest binaries, for testing Go operators')
     .action(() => say(packageFiles.envtest));
   program
     .command('example')
-    .description('print a manifest to begin with: a web server with three replicas')
+    .description('print an example manifest: a web server with three replicas')
     .action(() => context.screen.write(readFileSync(packageFiles.example, 'utf8')));
   program
     .command('version')
@@ -57,9 +57,12 @@ export function createProgram(context: ProgramContext): Command {
 
 function addClusterCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   withState(program.command('up'))
-    .description('start a cluster and watch over it; Ctrl-C stops it')
+    .description('start and supervise a cluster; Ctrl-C stops it')
     .addOption(
-      new Option('--config <file>', 'cluster config; `local` has three nodes, and any of its components may be killed')
+      new Option(
+        '--config <file>',
+        'cluster config file, or `single` (one node) or `local` (three nodes, three store members)',
+      )
         .default(shippedConfig(defaultConfigName), defaultConfigName)
         .argParser(configFileOf),
     )
@@ -96,11 +99,11 @@ function addCertsCommand(program: Command, { screen }: ProgramContext): void {
   const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
   program
     .command('certs [members...]')
-    .description('make a CA and certificates, with which members and clients of the store speak TLS')
-    .option('--dir <directory>', 'where to write them', 'certs')
-    .option('--client <name>', 'make a certificate for this client; may be repeated', gather)
-    .option('--days <days>', 'how long they live', '365')
-    .option('--force', 'replace existing certificates; the CA stays')
+    .description('generate a CA and TLS certificates for store members and clients')
+    .option('--dir <directory>', 'output directory', 'certs')
+    .option('--client <name>', 'generate a certificate for this client; may be repeated', gather)
+    .option('--days <days>', 'validity in days', '365')
+    .option('--force', 'replace existing certificates; the CA is kept')
     .addHelpText('after', () => certsHelp)
     .action(async (members: string[], { dir: directory, client: clients = [], days, force = false }: CertsFlags) => {
       screen.write(`${await runCerts({ members, directory, clients, days, force, nowMs: systemClock.wallMs() })}\n`);
@@ -132,11 +135,9 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
   }
   withKube(program.command('get <resource> [name]'))
     .description('show objects, for example: flotilla get pods')
-    .option('-A, --all-namespaces', 'of all namespaces')
-    .option('-l, --selector <labels>', 'only those with these labels')
-    .addOption(
-      new Option('-o, --output <format>', 'more columns, or the whole objects').choices(['wide', 'yaml', 'json']),
-    )
+    .option('-A, --all-namespaces', 'list objects across all namespaces')
+    .option('-l, --selector <labels>', 'label selector, such as app=web')
+    .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json']))
     .action((resource: string, name: string | undefined, flags: GetFlags) =>
       connected(flags, async (connection) => {
         const { namespace, allNamespaces = false, selector, output } = flags;
@@ -147,8 +148,8 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
     );
 
   withKube(program.command('apply'))
-    .description('create the objects of a manifest, or change them to what it says')
-    .requiredOption('-f, --filename <file>', 'manifest, or a directory of them; - is the standard input')
+    .description('create or update the objects in a manifest')
+    .requiredOption('-f, --filename <file>', 'manifest file or directory; - for standard input')
     .action(async (flags: KubeFlags & { filename: string }) => {
       const manifests = await loadManifests(flags.filename);
       const { applyManifests } = await loadVerbs();
@@ -159,7 +160,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
 
   withKube(program.command('delete [resource] [names...]'))
     .description('delete objects: flotilla delete -f FILE, or flotilla delete RESOURCE NAME…')
-    .option('-f, --filename <file>', 'manifest, or a directory of them; - is the standard input')
+    .option('-f, --filename <file>', 'manifest file or directory; - for standard input')
     .action(async (resource: string | undefined, names: string[], flags: KubeFlags & { filename?: string }) => {
       const manifests = await loadManifests(flags.filename);
       const { deleteTargets, deletionTargets } = await loadVerbs();
@@ -170,7 +171,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
     });
 
   withKube(program.command('url <service>'))
-    .description('show where a service answers on this machine')
+    .description('print the URL at which a Service is reachable from this machine')
     .action((name: string, flags: KubeFlags) =>
       connected(flags, async (connection) => {
         const { serviceUrls } = await import('../view/service-url.ts');
@@ -183,11 +184,11 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
     readonly follow?: boolean;
     readonly tail?: string;
   }
-  withKube(program.command('logs <of>'))
-    .description('show the log of a pod, or of one pod of deploy/NAME')
-    .option('-c, --container <name>', 'of this container')
-    .option('-f, --follow', 'keep printing new lines')
-    .option('--tail <lines>', 'only the last lines')
+  withKube(program.command('logs <pod>'))
+    .description('print the logs of a pod, or of one pod of deploy/NAME')
+    .option('-c, --container <name>', 'container name')
+    .option('-f, --follow', 'stream the logs')
+    .option('--tail <lines>', 'number of recent lines to print')
     .action((of: string, flags: LogsFlags) =>
       connected(flags, async (connection) => {
         const { namespace, container, follow = false, tail } = flags;

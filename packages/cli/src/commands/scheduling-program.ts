@@ -9,7 +9,7 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
   const load = () => import('./scheduling.ts');
 
   withKube(program.command('why <pod>'))
-    .description('show for each node why a pod does not fit there, or which score the node gets')
+    .description('explain the scheduling of a pod: the score of each node, or why the pod does not fit')
     .option('--scheduler-config <file>', 'the KubeSchedulerConfiguration of the cluster’s scheduler')
     .action(async (named: string, flags: KubeFlags & { schedulerConfig?: string }) => {
       // `apply` and kubectl print a pod with its kind in front.
@@ -20,11 +20,11 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
     });
 
   withKube(program.command('simulate'))
-    .description('say where the pods of a manifest would go, and how many more like them fit')
-    .requiredOption('-f, --filename <file>', 'manifest, or a directory of them; - is the standard input')
+    .description('show where the pods of a manifest would be scheduled, and how many more would fit')
+    .requiredOption('-f, --filename <file>', 'manifest file or directory; - for standard input')
     .option(
       '--snapshot <file>',
-      'instead of a cluster: what `kubectl get nodes,pods,pv,pvc,sc,limits,runtimeclasses -A -o yaml` printed',
+      'use the output of `kubectl get nodes,pods,pv,pvc,sc,limits,runtimeclasses -A -o yaml` instead of a cluster',
     )
     .option('--scheduler-config <file>', 'the KubeSchedulerConfiguration of the cluster’s scheduler')
     .action(async (flags: KubeFlags & { filename: string; snapshot?: string; schedulerConfig?: string }) => {

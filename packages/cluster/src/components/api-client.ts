@@ -10,7 +10,7 @@ export const clientFlags = {
     kind: 'string',
     default: 'grpc',
     placeholder: 'NAME',
-    help: "protocol to the API server: grpc, or rest for Kubernetes' own",
+    help: "API server protocol: grpc, or rest for Kubernetes' own kube-apiserver",
     check: (value: string) =>
       value === 'grpc' || value === 'rest' ? undefined : `"${value}" is neither grpc nor rest`,
   },

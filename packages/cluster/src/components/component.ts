@@ -173,7 +173,7 @@ export const logLevelOption = {
   kind: 'string',
   default: 'info',
   placeholder: 'LEVEL',
-  help: `minimum level of log lines: ${logLevels.join(', ')}`,
+  help: `minimum log level: ${logLevels.join(', ')}`,
   check: (value: string) => (isLogLevel(value) ? undefined : `"${value}" is not one of ${logLevels.join(', ')}`),
 } as const;
 
