@@ -62,7 +62,7 @@ test-long: build ## run all tests at full size with a fresh seed; takes hours (O
 	@$(MAKE) --no-print-directory $(OTHER_NODES)
 	@$(RUN) full
 
-test-times: build ## record the times of the latest test runs, which order the queue and set the time-outs
+test-times: build ## record the times of the latest test runs, which order the queue and set the timeouts
 	node dist-test/runner/record-times.js
 
 tools: build ## install kubectl, helm, the real Kubernetes (with micromamba) and client libraries for tests

@@ -1,4 +1,4 @@
-/** The interface of a benchmark: a file that exports one of these, and a line in `catalogue.ts`. */
+/** The interface of a benchmark: a file that exports one of these, and a line in `catalog.ts`. */
 
 /** A bound for the median, for the largest sample, or for the median of the ratios to the other side. */
 export interface Goal {

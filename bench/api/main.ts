@@ -1,7 +1,7 @@
 /**
  * `make bench-api [RUNS=5] [SECONDS=2]`: our API server beside the real API machinery, the same load of 1 KB objects on
  * both, in alternating rounds. Arguments (`memory`, `pods`, `calls`, `watches`, `access`) choose parts of it.
- * Prints each row with its ratio; a row counts when both have managed fields, validation and authorisation on, which they have.
+ * Prints each row with its ratio; a row counts when both have managed fields, validation and authorization on, which they have.
  */
 import { loadavg } from 'node:os';
 import type { Teardown } from '#e2e/support/cluster.js';

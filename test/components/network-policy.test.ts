@@ -69,7 +69,7 @@ t.test('an address that two pods claim has the rules of the one that stays', (t)
   t.end();
 });
 
-/** A dropped packet is silence, and so is a slow one: each try waits longer. A round begins near the patience that the last one needed. */
+/** A dropped packet is silence, and so is a slow one: each try waits longer. A round begins near the timeout that the last one needed. */
 const patience = { minMs: 50, maxMs: 60_000 };
 let firstPatienceMs = patience.minMs;
 

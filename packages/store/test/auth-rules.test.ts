@@ -1,4 +1,4 @@
-/** The rules of users, roles and permissions, one by one (etcd's documented behaviour). */
+/** The rules of users, roles and permissions, one by one (etcd's documented behavior). */
 import t from 'tap';
 import { hashState } from '@flotilla/store';
 import { WRITE, READ, READWRITE, addUsers, authStore, bytes, read } from './support/auth-harness.ts';

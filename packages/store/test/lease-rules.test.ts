@@ -1,4 +1,4 @@
-/** The rules of leases, one by one (etcd's documented behaviour). */
+/** The rules of leases, one by one (etcd's documented behavior). */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { fromId, toId } from '@flotilla/wire';

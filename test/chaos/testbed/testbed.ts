@@ -26,7 +26,7 @@ const noFaults: ProcessFaults = { wallOffsetMs: 0, diskDelayMs: 0 };
  */
 export type Standing = 'joining' | 'learning' | 'voting' | 'leaving' | 'gone';
 
-/** The last words that a process must print when it ends by itself. */
+/** The termination message that a process must print when it exits on its own. */
 const lastWordsOf: Partial<Readonly<Record<Standing, string>>> = {
   joining: "can't be joined",
   leaving: 'has been permanently removed from the cluster',
@@ -191,7 +191,7 @@ export class Stage {
     this.#seat(i).process?.child.kill(signal);
   }
 
-  /** Resolves when a member serves, or with its last words when it ended instead. */
+  /** Resolves when a member serves, or with its termination message if it exited instead. */
   async served(i: number): Promise<string | undefined> {
     const { process: member, lastWords } = this.#seat(i);
     if (!member) return lastWords ?? 'it does not run';
@@ -201,7 +201,7 @@ export class Stage {
     );
   }
 
-  /** Resolves when a member does not run any more; with its last words when nobody had stopped it. */
+  /** Resolves when a member has exited; with its termination message if nobody stopped it. */
   async ended(i: number): Promise<string | undefined> {
     await this.#seat(i).process?.exited;
     return this.#seat(i).lastWords;

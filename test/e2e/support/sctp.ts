@@ -41,7 +41,7 @@ while True:
     client, _ = receive(INIT, at[1]); send(INIT_ACK, at[1], client, f'{at[0]} {client[0]}'.encode())`;
 
 /**
- * Prints the answer, if the answer comes from the address and port that were asked. A third argument is its patience in milliseconds. The
+ * Prints the answer, if the answer comes from the address and port that were asked. A third argument is its timeout in milliseconds. The
  * client measures that itself: in an emulated machine, the start of Python alone takes longer.
  */
 export const sctpClient = `${common}

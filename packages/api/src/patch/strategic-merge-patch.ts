@@ -1,6 +1,6 @@
 /**
  * Strategic merge patch: a merge patch that knows, from the schema, which lists merge item by item and by which key
- * (apimachinery `util/strategicpatch`; the behaviour of kubectl apply rests on it). Where the schema has no more to say (unknown
+ * (apimachinery `util/strategicpatch`; the behavior of kubectl apply rests on it). Where the schema has no more to say (unknown
  * fields), it works as a merge patch.
  *
  * Directives in a patch: `$patch: replace|delete` in an object or list item, `$retainKeys: […]`, `$setElementOrder/<list>`,

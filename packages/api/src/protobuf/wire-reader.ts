@@ -3,7 +3,7 @@
  * place, and counts the fields, each of which may cost many times its bytes once it is decoded.
  */
 
-/** Thrown on bytes that are no message, or one with too much in it. */
+/** Thrown for malformed or oversized messages. */
 export class WireFormatError extends Error {
   override readonly name = 'WireFormatError';
 }

@@ -1,5 +1,5 @@
 /**
- * Decoding of leaves: checks the JSON type and gives the text that Kubernetes would store (its decoders normalise quantities and
+ * Decoding of leaves: checks the JSON type and gives the text that Kubernetes would store (its decoders normalize quantities and
  * times). Texts are those of Go's decoder, which clients print.
  */
 import { OperatingError, durationMs } from '@flotilla/base';

@@ -23,10 +23,10 @@ export function scheduleOf(pattern: string, timeZone: string | undefined): Sched
 }
 
 export interface Due {
-  /** The last time that has passed since, milliseconds; undefined when none has. */
+  /** Most recent missed schedule time, in milliseconds; undefined if none was missed. */
   readonly dueMs: number | undefined;
   readonly nextMs: number | undefined;
-  /** How many times have passed; counting ends beyond `manyMissed`. */
+  /** Number of missed schedule times; counting stops beyond `manyMissed`. */
   readonly missed: number;
 }
 

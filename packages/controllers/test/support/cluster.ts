@@ -26,7 +26,7 @@ export interface Cluster {
   /** Moves time in small steps, with everybody at work in each. Where nothing happens for long, longer steps cost less. */
   run(ms: number, stepMs?: number): Promise<void>;
   startControllers(options?: Partial<ControllersOptions>): Promise<RunningControllers>;
-  /** The behaviour of the kubelets; a test may replace it. */
+  /** The behavior of the kubelets; a test may replace it. */
   kubelet: { ready(pod: Pod): boolean; heartbeats(node: string): boolean };
   deployment(name?: string): Promise<Deployment>;
   replicaSets(): Promise<readonly ReplicaSet[]>;

@@ -1,4 +1,4 @@
-/** The rules of Range, Put, DeleteRange and Compact, one by one (etcd's documented behaviour). */
+/** The rules of Range, Put, DeleteRange and Compact, one by one (etcd's documented behavior). */
 import t from 'tap';
 import { fromId } from '@flotilla/wire';
 import { checkPut, checkRange, createStore } from '@flotilla/store';

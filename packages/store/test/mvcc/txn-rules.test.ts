@@ -1,4 +1,4 @@
-/** The rules of Txn, one by one (etcd's documented behaviour). */
+/** The rules of Txn, one by one (etcd's documented behavior). */
 import t from 'tap';
 import { type etcdserverpb } from '@flotilla/wire';
 import { checkTxn, isReadOnlyTxn, isSerializableTxn } from '@flotilla/store';

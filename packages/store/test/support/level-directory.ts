@@ -52,7 +52,7 @@ export async function openingOf(directory: string): Promise<Opening> {
   }
 }
 
-/** Whether it was refused with these words and the way out. */
+/** True if it was rejected with this message and a remedy. */
 export function isRejection(found: Opening, words: string): boolean {
   if (!('code' in found)) return false;
   return found.code === 'STATE_DAMAGED' && found.message.includes(words) && /Replace this member/.test(found.message);

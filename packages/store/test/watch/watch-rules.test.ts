@@ -1,4 +1,4 @@
-/** The rules of Watch, one by one (etcd's documented behaviour). */
+/** The rules of Watch, one by one (etcd's documented behavior). */
 import t from 'tap';
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { type Store, createStore } from '@flotilla/store';

@@ -8,7 +8,7 @@ import { invalidAll } from '../../validation/metadata.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { configKeyProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
-/** The most bytes of all values of a config map or secret together. */
+/** Maximum total size of a ConfigMap or Secret. */
 export const dataMaxBytes = 1024 * 1024;
 const immutableText = 'field is immutable when `immutable` is set';
 
@@ -30,7 +30,7 @@ function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap): readonly 
   ];
 }
 
-/** An immutable object stays as it is, the field `immutable` included. Shared by config maps and secrets. */
+/** An immutable object stays as it is, the field `immutable` included. Shared by ConfigMaps and Secrets. */
 export function immutableDataErrors<T extends { readonly immutable?: boolean | undefined }>(
   object: T,
   old: T,

@@ -1,6 +1,6 @@
 /**
- * Rejects to delete three system namespaces. (Creating objects in an absent or terminating namespace is prevented by
- * the creating transaction: see `registry/namespace-guard.ts`.)
+ * Rejects the deletion of three system namespaces. (Creating objects in an absent or terminating namespace is prevented by
+ * the creating transaction: see `registry/life-guard.ts`.)
  */
 import { forbidden } from '@flotilla/api';
 import type { AdmissionPlugin } from '../plugin.ts';
