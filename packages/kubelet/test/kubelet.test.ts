@@ -1,7 +1,9 @@
 /** A kubelet as a whole: its node, the pods that it takes and gives up, and its server. `container-life.test.ts` looks inside a pod. */
+import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
 import { events, leases, nodes, pods, services } from '@flotilla/api';
 import { directoryUsageOf } from '@flotilla/linux';
@@ -23,6 +25,18 @@ t.test('a kubelet registers its node and keeps its lease', async (t) => {
   const first = await until(() => readLease().catch(() => undefined));
   t.match(first.spec, { holderIdentity: 'node-1', leaseDurationSeconds: 1 });
   await until(async () => (await readLease()).spec?.renewTime !== first.spec?.renewTime);
+});
+
+t.test('a connection that never begins its TLS handshake does not hold up the shutdown', async (t) => {
+  const { kubelet } = await openKubelet(t);
+  const silent = createConnection(kubelet.port, '127.0.0.1').resume();
+  const other = createConnection(kubelet.port, '127.0.0.1').resume();
+  // The server accepts connections in order, and closes this one for its bad handshake.
+  await once(other.end('not TLS\n'), 'close');
+  // Node's own handshake timeout is 120 s.
+  const late = setTimeout(40_000, 'still running', { ref: false });
+  t.equal(await Promise.race([kubelet.close().then(() => 'stopped'), late]), 'stopped');
+  silent.destroy();
 });
 
 t.test('a kubelet corrects its node when others change or delete it', async (t) => {

@@ -69,7 +69,7 @@ export async function startKubeletServer(options: KubeletServerOptions): Promise
   const sockets = new Set<Socket>();
   const server = createServer({ ...common, cert, key }, (request, response) => void answer(options, request, response));
   server.on('upgrade', (request, socket: Duplex, head) => void upgrade(options, { request, socket, head }));
-  server.on('secureConnection', (socket: TLSSocket) => {
+  server.on('connection', (socket: Socket) => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   });
