@@ -72,7 +72,10 @@ export function findKeptNamespaces(file: string): KeptNamespaces | undefined {
  * @throws OperatingError `NAMESPACES_FAILED`
  */
 export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
-  const record = readJson(file, isKeptRecord);
+  const stored = readJson(file, isRecord);
+  // Older builds wrote `world`. Their pods hold leaked descriptors, so they are killed here and never adopted.
+  const renamed = { namespaces: stored?.['world'], ...stored };
+  const record = isKeptRecord(renamed) ? renamed : undefined;
   if (record) signalGroup(record.keeper, 'SIGKILL');
   const endMs = clock.monotonicMs() + endTimeoutMs;
   while (record && isRunning(record.namespaces)) {
