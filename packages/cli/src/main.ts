@@ -16,9 +16,9 @@ const envtest: DaemonCommand = {
 async function main(): Promise<number> {
   const [word, ...rest] = process.argv.slice(2);
   const wantsHelp = rest.includes('--help') || rest.includes('-h');
-  if (word === 'brain' && !wantsHelp && (rest[0] === 'restore' || rest[0] === 'snapshot')) {
+  if (word === 'brain' && (rest[0] === 'restore' || rest[0] === 'snapshot')) {
     const commands = await import('./commands/brain.ts');
-    process.stdout.write(`${await commands[rest[0]](rest.slice(1))}\n`);
+    process.stdout.write(`${wantsHelp ? commands.help[rest[0]] : await commands[rest[0]](rest.slice(1))}\n`);
     return 0;
   }
   // With flags, `envtest` is the kube-apiserver that envtest starts.

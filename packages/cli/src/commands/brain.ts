@@ -1,5 +1,5 @@
 /** `flotilla brain restore` and `flotilla brain snapshot status`, after `etcdutl`. Each returns the text to print. */
-import { OperatingError, type OptionTable, createLogger, parseOptions } from '@flotilla/base';
+import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions } from '@flotilla/base';
 import {
   type SnapshotFileStatus,
   brainOptionTable,
@@ -59,6 +59,11 @@ const statusForms: Readonly<Record<string, (status: SnapshotFileStatus) => strin
     [hash.toString(16), revision, keyCount, sizeText(sizeBytes)].join(', '),
   json: ({ hash, revision, keyCount, sizeBytes }) =>
     JSON.stringify({ hash, revision, totalKey: keyCount, totalSize: sizeBytes }),
+};
+
+export const help = {
+  restore: `flotilla brain restore FILE: restore a snapshot into --data-dir\n\n${describeOptions(restoreOptionTable, environment.envPrefix)}`,
+  snapshot: `flotilla brain snapshot status FILE: verify a snapshot and print its status\n\n${describeOptions(snapshotOptionTable)}`,
 };
 
 /** `snapshot status FILE`. */

@@ -63,7 +63,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'brain',
-    summary: "run one member of the replicated store; takes etcd's flags",
+    summary: "run one member of the replicated store; takes etcd's flags (also: brain restore, brain snapshot status)",
     load: async () => (await import('../components/brain.ts')).brain,
     plan: server.planMember,
   }),
