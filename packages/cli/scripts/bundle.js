@@ -230,7 +230,7 @@ const program = { ...kept, entryPoints: { program: main } };
 const clusterScript = {
   ...kept,
   entryPoints: { 'cluster-script': 'packages/sdk/dist/test-cluster/cluster-script.js' },
-  plugins: [onlyImports((path) => !/[/](worker|gateway)[/]/.test(path)), ...kept.plugins],
+  plugins: [onlyImports((path) => !/[/](worker[/]|gateway[/]|brain[.]js$)/.test(path)), ...kept.plugins],
 };
 /** The page for browsers, which the API server serves. */
 const dashboard = {
