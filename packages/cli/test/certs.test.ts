@@ -53,7 +53,7 @@ void t.test('what is there stays, unless told; the CA always does', async (t) =>
   await make();
   t.same(names(), ['ca.crt', 'default-peer.crt', 'default-server.crt', 'root-client.crt']);
   const [ca, server] = [read('ca.crt').serialNumber, read('default-server.crt').serialNumber];
-  await t.rejects(make(), { code: 'CERTS_EXIST', message: /default-server\.crt.*--force makes them anew/ });
+  await t.rejects(make(), { code: 'CERTS_EXIST', message: /default-server\.crt.*--force reissues them/ });
   t.equal(read('default-server.crt').serialNumber, server);
   await make({ members: ['c'] });
   await make({ clients: ['bob'] });
@@ -95,6 +95,7 @@ void t.test('all that is wrong with what was asked for is said at once', async (
   const asked = make({ members: ['x y', 'a=?', 'a'], clients: ['flotilla-member'], days: 'soon' });
   await t.rejects(asked, {
     code: 'INVALID_OPTIONS',
-    message: /"\?" of member a is neither[^]*"x y" is no name[^]*flotilla-member[^]*named twice[^]*--days: "soon"/,
+    message:
+      /"\?" of member a is neither[^]*"x y" is not a valid name[^]*flotilla-member[^]*named twice[^]*--days: "soon"/,
   });
 });

@@ -229,11 +229,7 @@ void t.test(
     place.write('as.yaml', stringify(parse(readText(join(place.directory, '.flotilla/test/kubeconfig')))));
     t.match(await place.run('get', 'nodes', '--kubeconfig', 'as.yaml'), { code: 0, stdout: /node-1/ });
     const why = await place.run('why', 'hello');
-    t.match(
-      why.stdout,
-      /^default\/hello is on node-1\. If it came now, the nodes would say:\n\nNODE +TOTAL/,
-      why.stderr,
-    );
+    t.match(why.stdout, /^default\/hello is on node-1\. If it were scheduled now:\n\nNODE +TOTAL/, why.stderr);
     t.equal((await place.run('why', 'nobody')).stderr, 'flotilla: pods "nobody" not found\n', 'a refusal is no bug');
     mkdirSync(join(place.directory, 'deploy'));
     place.write('deploy/greedy.yaml', refusedPod);

@@ -59,7 +59,7 @@ export const kubeletOptions = {
       'How to route to the pods of other machines: direct (routes within the subnet, VXLAN beyond), vxlan ' +
       '(always), none, or auto (direct for the sandbox runtime as root without CNI plugins, otherwise none)',
     check: (value: string) =>
-      routeModes.includes(value) ? undefined : `"${value}" is none of ${routeModes.join(', ')}`,
+      routeModes.includes(value) ? undefined : `"${value}" is not one of ${routeModes.join(', ')}`,
   },
   'cluster-cidr': {
     kind: 'list',
@@ -82,7 +82,7 @@ export const kubeletOptions = {
     placeholder: 'MODE',
     help: 'How to authorize requests: Webhook (delegate to the API server) or AlwaysAllow',
     check: (value: string) =>
-      authorizationModes.includes(value) ? undefined : `"${value}" is none of ${authorizationModes.join(', ')}`,
+      authorizationModes.includes(value) ? undefined : `"${value}" is not one of ${authorizationModes.join(', ')}`,
   },
   'anonymous-auth': {
     kind: 'boolean',
@@ -97,7 +97,7 @@ export const kubeletOptions = {
       'Container runtime: process (plain processes), sandbox (Linux: network, mount and PID namespaces for each ' +
       "pod), or containerd (Linux, root: the host's containerd, with its CNI configuration)",
     check: (value: string) =>
-      runtimeNames.includes(value) ? undefined : `"${value}" is none of ${runtimeNames.join(', ')}`,
+      runtimeNames.includes(value) ? undefined : `"${value}" is not one of ${runtimeNames.join(', ')}`,
   },
   'runtime-advice': {
     kind: 'string',

@@ -72,7 +72,7 @@ t.test('a cluster in a test', async (t) => {
     await t.rejects(place.ready('pod/large', { timeoutMs: 500 }), {
       code: 'NOT_READY',
       message:
-        /^pod\/large in namespace late is not ready after 0\.5 s: no node takes it: 0\/2 nodes are available: 2 Insuff/,
+        /^pod\/large in namespace late is not ready after 0\.5 s: unschedulable: 0\/2 nodes are available: 2 Insuff/,
     });
     await t.rejects(place.ready('pod/other', { timeoutMs: 0 }), { message: /it does not exist/ });
     await t.rejects(place.ready('large'), { code: 'INVALID_NAME' });

@@ -23,5 +23,5 @@ export function nameOfKey(key: string): ObjectName {
 export function revisionOf(resourceVersion: string | undefined): number {
   const revision = Number(resourceVersion === undefined || resourceVersion === '' ? NaN : resourceVersion);
   if (Number.isSafeInteger(revision)) return revision;
-  throw new OperatingError('API_BAD_RESPONSE', `"${resourceVersion}" is no resource version`);
+  throw new OperatingError('API_BAD_RESPONSE', `"${resourceVersion}" is not a resource version`);
 }

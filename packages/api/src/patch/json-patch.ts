@@ -39,7 +39,7 @@ function operationsOf(patch: unknown): Operation[] {
   const bad = patch.findIndex((operation) => !isOperation(operation));
   if (bad >= 0)
     throw badRequest(
-      `error decoding patch: operation ${bad} is no JSON patch operation: ${JSON.stringify(patch[bad])}`,
+      `error decoding patch: operation ${bad} is not a JSON patch operation: ${JSON.stringify(patch[bad])}`,
     );
   return patch.filter(isOperation);
 }

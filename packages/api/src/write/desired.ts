@@ -96,7 +96,7 @@ function configurationOf(body: string): unknown {
   try {
     return parseJson(body);
   } catch (error) {
-    throw badRequest('error decoding YAML: the applied configuration is no object', error);
+    throw badRequest('error decoding YAML: the applied configuration is not an object', error);
   }
 }
 

@@ -128,7 +128,7 @@ function checked(
   answer: unknown,
   { original, kind }: { readonly original: KubeObject; readonly kind: Kind },
 ): KubeObject | string {
-  if (!isRecord(answer)) return 'it is no object';
+  if (!isRecord(answer)) return 'it is not an object';
   const { apiVersion, kind: given, metadata } = answer;
   if (apiVersion !== kind.apiVersion) {
     return `invalid groupVersion (expected ${kind.apiVersion}, received ${String(apiVersion)})`;

@@ -58,7 +58,7 @@ function checkWritten(value: unknown, budget: { left: number }, depth: number): 
   budget.left -= typeof value === 'string' ? value.length : 1;
   if (budget.left < 0) throw new RangeError(tooMuch);
   if (depth === 0) throw new RangeError('exceeded max depth');
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} is no value of JSON`);
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} is not a JSON value`);
   if (typeof value !== 'object' || value === null) return;
   for (const [key, inner] of Object.entries(value)) {
     budget.left -= key.length;

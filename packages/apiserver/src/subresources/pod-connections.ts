@@ -84,7 +84,7 @@ function commandPath(action: string, pod: Pod, options: CommandOptions): string 
 function portOptions(query: URLSearchParams): { readonly ports?: readonly number[] } {
   const ports = query.getAll('ports').flatMap((list) => list.split(','));
   const wrong = ports.find((port) => !/^\d{1,5}$/u.test(port));
-  if (wrong !== undefined) throw badRequest(`${JSON.stringify(wrong)} is no port`);
+  if (wrong !== undefined) throw badRequest(`${JSON.stringify(wrong)} is not a valid port`);
   return ports.length === 0 ? {} : { ports: ports.map(Number) };
 }
 

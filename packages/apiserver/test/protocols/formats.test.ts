@@ -132,7 +132,7 @@ t.test('aliases of YAML stand for what they name, up to the size of a body', asy
   const listAsKey = `a: &a ${'x'.repeat(100_000)}\n? [${'*a,'.repeat(10_000)}]\n: 1\n`;
   t.match((await send(listAsKey)).json, { code: 400, message: /aliases stand for too much/u }, 'a key of 1 GB');
   t.match((await send('a: &a [*a]\n')).json, { code: 400, message: /exceeded max depth/u });
-  t.match((await send('a: .inf\n')).json, { code: 400, message: /Infinity is no value of JSON/u });
+  t.match((await send('a: .inf\n')).json, { code: 400, message: /Infinity is not a JSON value/u });
 });
 
 t.test('large answers are compressed for those who take that', async (t) => {

@@ -46,13 +46,14 @@ export async function runCerts(options: CertsCommandOptions): Promise<string> {
   const clients =
     options.clients.length === 0 && (isFirst || options.members.length === 0) ? ['root'] : options.clients;
   for (const name of [...members.map((member) => member.name), ...clients]) {
-    if (!/^[\w.-]+$/.test(name)) problems.push(`"${name}" is no name: letters, digits, dots, dashes and underscores`);
+    if (!/^[\w.-]+$/.test(name))
+      problems.push(`"${name}" is not a valid name: letters, digits, dots, dashes and underscores`);
   }
   if (clients.includes(peerName)) problems.push(`no client may be called ${peerName}: that is what members are called`);
   if (new Set(members.map(({ name }) => name)).size < members.length) problems.push('a member is named twice');
   const days = Number(options.days);
   if (!Number.isInteger(days) || days < 1 || days > 3650)
-    problems.push(`--days: "${options.days}" is none from 1 to 3650`);
+    problems.push(`--days: "${options.days}" is not an integer from 1 to 3650`);
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
   const unique = [...new Set(clients)];
   const made = await makeStoreCertificates({ directory, members, clients: unique, days, overwrite: force, nowMs });

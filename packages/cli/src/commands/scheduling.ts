@@ -87,7 +87,7 @@ export async function whyPod({
 
 function headline(pod: Pod): string {
   const node = pod.spec.nodeName ?? '';
-  if (node !== '') return `${keyOf(pod)} is on ${node}. If it came now, the nodes would say:`;
+  if (node !== '') return `${keyOf(pod)} is on ${node}. If it were scheduled now:`;
   const condition = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
   return `${keyOf(pod)} has no node yet${condition?.message === undefined ? '.' : `: ${condition.message}`}`;
 }

@@ -117,7 +117,7 @@ function refuseExisting(planned: readonly Planned[]): void {
   if (there.length === 0) return;
   throw new OperatingError(
     'CERTS_EXIST',
-    `these are there already: ${there.join(', ')}. --force makes them anew (the CA stays), --dir chooses another directory`,
+    `these files already exist: ${there.join(', ')}. --force reissues them (the CA stays), --dir chooses another directory`,
   );
 }
 

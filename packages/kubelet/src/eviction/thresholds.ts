@@ -55,7 +55,7 @@ export function evictionSettings(flags: EvictionFlags): EvictionSettings {
       const [name = '', value = ''] = text.split(sign);
       const signal = signalNames.find((known) => known === name);
       try {
-        if (!signal) throw new Error(`"${name}" is none of ${signalNames.join(', ')}`);
+        if (!signal) throw new Error(`"${name}" is not one of ${signalNames.join(', ')}`);
         values.set(signal, valueOf(value));
       } catch (error) {
         problems.push(`--${flag}: ${text}: ${messageOf(error)}`);

@@ -45,7 +45,7 @@ export function parseReserved(flag: string, pairs: readonly string[]): Reserved 
     const [name, amount = ''] = pair.split('=');
     const resource = reservable.find((known) => known === name);
     if (!resource) {
-      throw new OperatingError('INVALID_OPTIONS', `--${flag}: "${name}" is none of ${reservable.join(', ')}`);
+      throw new OperatingError('INVALID_OPTIONS', `--${flag}: "${name}" is not one of ${reservable.join(', ')}`);
     }
     reserved[resource] = parseQuantity(amount).nanos;
   }

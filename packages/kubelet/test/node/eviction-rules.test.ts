@@ -27,7 +27,7 @@ t.test('flags are thresholds, and all problems of them are told at once', (t) =>
   const wrong = { 'eviction-hard': ['memory<1Mi', 'pid.available<x'], 'eviction-soft': ['pid.available<5'] };
   t.throws(() => evictionSettings({ ...flags, ...wrong }), {
     code: 'INVALID_OPTIONS',
-    message: /"memory" is none of[^]*pid\.available<x[^]*pid\.available needs a period/,
+    message: /"memory" is not one of[^]*pid\.available<x[^]*pid\.available needs a period/,
   });
   t.end();
 });

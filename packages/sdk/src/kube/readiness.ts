@@ -84,7 +84,7 @@ function pod(object: Fields): Readiness {
 /** Returns the reason why a pod does not run: the scheduler's sentence, or the one of a waiting container. */
 function podTrouble(object: Fields): string | undefined {
   const scheduled = conditionOf(object, 'PodScheduled');
-  if (scheduled?.['status'] === 'False') return `no node takes it: ${textOf(scheduled['message'])}`;
+  if (scheduled?.['status'] === 'False') return `unschedulable: ${textOf(scheduled['message'])}`;
   const status = part(object, 'status');
   for (const container of [...listOf(status['initContainerStatuses']), ...listOf(status['containerStatuses'])]) {
     const state = part(container, 'state');

@@ -46,7 +46,7 @@ export function addressRanges(cidrs: string): readonly AddressRange[] {
   const ranges = cidrs.split(',').map((cidr) => {
     const range = parseAddressRange(cidr.trim());
     if (range) return range;
-    const message = `"${cidr}" is no range from /8 to /30 (IPv6: /126), such as 10.96.0.0/12 or fd00:10:96::/112`;
+    const message = `"${cidr}" is not a CIDR from /8 to /30 (IPv6: /126), such as 10.96.0.0/12 or fd00:10:96::/112`;
     throw new OperatingError('INVALID_ADDRESS_RANGE', message);
   });
   if (new Set(ranges.map(({ family }) => family)).size === ranges.length) return ranges;
