@@ -1,18 +1,18 @@
 /**
- * A kubelet's answer at `/stats/summary`: Kubernetes' own names and units. A figure that the runtime or the system does not have is
- * absent. `window` is ours; clients of Kubernetes ignore it.
+ * The kubelet's `/stats/summary` response, with Kubernetes' names and units. A figure that the runtime or OS can't
+ * provide is absent. `window` is ours; Kubernetes clients ignore it.
  */
 export interface CpuStats {
   readonly time: string;
-  /** Billionths of a processor, on average over the window; absent before there are two readings. */
+  /** CPU usage in nanocores, averaged over the window; absent until there are two samples. */
   readonly usageNanoCores?: number;
-  /** Seconds. */
+  /** The sampling window, in seconds. */
   readonly window?: number;
-  /** Processor time since the start. */
+  /** Cumulative CPU time. */
   readonly usageCoreNanoSeconds: number;
 }
 
-/** Bytes. */
+/** Memory usage, in bytes. */
 export interface MemoryStats {
   readonly time: string;
   readonly availableBytes?: number;
@@ -53,7 +53,7 @@ export interface PodStatsSummary {
   readonly containers: readonly ContainerStatsSummary[];
   readonly cpu: CpuStats;
   readonly memory: MemoryStats;
-  /** Absent for a pod without a network of its own. */
+  /** Absent for a pod without its own network namespace. */
   readonly network?: InterfaceStats & { readonly time: string; readonly interfaces: readonly InterfaceStats[] };
 }
 
@@ -64,7 +64,7 @@ export interface NodeStatsSummary {
   readonly memory: MemoryStats;
   readonly fs: FsStats;
   readonly runtime?: { readonly imageFs: FsStats };
-  /** Processes and threads: how many there may be, and how many there are. */
+  /** The limit on processes and threads, and their current number. */
   readonly rlimit?: { readonly time: string; readonly maxpid: number; readonly curproc: number };
 }
 

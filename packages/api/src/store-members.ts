@@ -1,13 +1,13 @@
 /** The answer of an API server at `/flotilla/members`: the members of the store behind it. Kubernetes has no such path. */
 
 export interface StoreMembers {
-  /** The newest revision that a member has; 0 where none answers. */
+  /** The highest revision of any member; 0 if none responds. */
   readonly revision: number;
   readonly members: readonly StoreMember[];
 }
 
 export interface StoreMember {
-  /** Empty where the store does not say it. */
+  /** Empty if the store does not report it. */
   readonly name: string;
   /** The address at which the API server reaches the member. */
   readonly endpoint: string;
@@ -15,6 +15,6 @@ export interface StoreMember {
   readonly term?: number;
   /** The number of entries that are committed on some member, and not applied on this one. */
   readonly lagEntries?: number;
-  /** The member's alarms, or why it does not answer. */
+  /** The member's alarms, or why it is not responding. */
   readonly problem?: string;
 }

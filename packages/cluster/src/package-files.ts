@@ -15,7 +15,7 @@ export const packageFiles = {
   example: packageFile('examples/web.yaml'),
 } as const;
 
-/** The config of a plain `flotilla up`. docs/decisions/the-default-cluster-is-small.md says why. */
+/** The config of a plain `flotilla up`. docs/decisions/the-default-cluster-is-small.md explains why. */
 export const defaultConfigName = 'single';
 
 export function shippedConfig(name: string): string {

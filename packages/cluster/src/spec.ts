@@ -18,7 +18,7 @@ export interface ClusterSpec {
    */
   readonly authentication: 'certificates' | 'tokens';
   readonly apiServer: ApiServerSpec;
-  /** Enabled controllers, as `--controllers` takes them. */
+  /** Enabled controllers, in the syntax of `--controllers`. */
   readonly controllers: readonly string[];
   /** The gRPC client of the scheduler and the controller manager. Default: theirs, `grpc-js`. */
   readonly grpcEngine?: 'builtin' | 'grpc-js' | undefined;

@@ -22,9 +22,9 @@ import type { ControllerSettings } from './framework/settings.ts';
 export interface ControllersOptions extends Partial<ControllerSettings> {
   /** The caller owns the client, and must close it. */
   readonly client: ApiClient;
-  /** The candidate's name; differs from process to process. */
+  /** The candidate's name in leader election; unique per process. */
   readonly identity: string;
-  /** Which controllers run, as `--controllers` says it. Default: `['*']`. */
+  /** The controllers to run, in the syntax of `--controllers`. Default: `['*']`. */
   readonly controllers?: readonly string[];
   readonly leaderElection?: {
     readonly ttlSeconds?: number;
@@ -42,7 +42,7 @@ export interface RunningControllers extends Running {
   health(): readonly ControllerHealth[];
 }
 
-/** @throws OperatingError code `INVALID_OPTIONS` for a controller that does not exist, and when none is chosen */
+/** @throws OperatingError code `INVALID_OPTIONS` for an unknown controller, or if none is enabled */
 export async function startControllers(options: ControllersOptions): Promise<RunningControllers> {
   const { client, identity, leaderElection = {}, logger = silentLogger } = options;
   const { clock = systemClock, randomness = systemRandomness } = options;

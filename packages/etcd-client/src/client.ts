@@ -18,15 +18,15 @@ import type { Watch, WatchOptions } from './watch-shapes.ts';
 export interface EtcdClientOptions {
   /** `host:port`, `http://host:port` or `https://host:port`, at least one. */
   readonly endpoints: readonly string[];
-  /** Needed for `https://`; with it, endpoints without a scheme speak TLS too. */
+  /** Required for `https://`. If set, endpoints without a scheme also use TLS. */
   readonly tls?: ChannelTls;
-  /** Milliseconds for a call with all its attempts unless the call says otherwise. Default: 10,000. */
+  /** Timeout of a call including all retries, in milliseconds, unless the call overrides it. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Milliseconds after which a read that one endpoint does not answer is tried on the next. Default: 3,000. */
+  /** Milliseconds to wait for an endpoint's response before a read is retried on the next. Default: 3,000. */
   readonly attemptTimeoutMs?: number;
   /**
-   * For a client that writes much, such as an API server: it moves to the leader, and sends concurrent writes together.
-   * Default: false.
+   * For write-heavy clients such as an API server: connects to the leader and batches concurrent writes. Default:
+   * false.
    */
   readonly isHeavyWriter?: boolean;
   readonly clock?: Clock;
@@ -39,17 +39,17 @@ export interface EtcdClient {
   readonly lease: Lease;
   readonly maintenance: Maintenance;
   readonly cluster: Cluster;
-  /** Starts when it is iterated. */
+  /** The watch starts when it is iterated. */
   watch(options: WatchOptions): Watch;
   /** The endpoints, as given. */
   readonly endpoints: readonly string[];
-  /** Ends all watches and keepers and closes all connections. Idempotent. */
+  /** Cancels all watches and lease keepers, and closes all connections. Idempotent. */
   close(): void;
 }
 
 /**
- * Opens no connection yet: the first call does.
- * @throws OperatingError `ETCD_ENDPOINTS`, naming every endpoint that cannot be used.
+ * Connects lazily, on the first call.
+ * @throws OperatingError `ETCD_ENDPOINTS`, listing every invalid endpoint.
  */
 export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
   const clock = options.clock ?? systemClock;

@@ -8,9 +8,9 @@
 import { OperatingError, messageOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 
-/** A watch or read below the compact revision: the history is gone, list again. */
+/** Thrown for a watch or read below the compact revision: the history is gone, so the caller must relist. */
 export class CompactedError extends OperatingError {
-  /** Oldest revision that can still be read; 0 when the server did not say. */
+  /** Oldest revision that can still be read; 0 if the server did not report it. */
   readonly compactRevision: number;
 
   constructor(compactRevision: number, options?: { cause?: unknown }) {

@@ -9,7 +9,7 @@ export function toBytes(bytes: BytesLike): Uint8Array {
 /** The range end that means "every key from here on". */
 export const fromKeyEnd: Uint8Array = Uint8Array.of(0);
 
-/** Every key of the store. */
+/** The range of all keys. */
 export const allKeys: KeyRange = { key: Uint8Array.of(0), rangeEnd: fromKeyEnd };
 
 /** The range end that, with `prefix` as the key, covers all keys that begin with it. */

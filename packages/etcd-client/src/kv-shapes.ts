@@ -7,18 +7,18 @@
 /** Bytes, or a string for its UTF-8 bytes. */
 export type BytesLike = Uint8Array | string;
 
-/** Limits of one call. */
+/** Per-call timeout and cancellation. */
 export interface CallLimits {
   readonly signal?: AbortSignal;
-  /** Milliseconds for the whole call with all its attempts. Default: the client's `timeoutMs`. */
+  /** Timeout of the whole call including retries, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 
-/** The header says where and when an answer was made. */
+/** Identifies the member that produced a response, and its state at the time. */
 export interface ResponseHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The store's revision when the answer was made. */
+  /** The store's revision when the response was produced. */
   readonly revision: number;
   readonly raftTerm: number;
 }
@@ -30,7 +30,7 @@ export interface KeyValue {
   readonly modRevision: number;
   /** Changes since creation, from 1. */
   readonly version: number;
-  /** 0n: none. */
+  /** The attached lease; 0n if none. */
   readonly lease: bigint;
 }
 
@@ -44,11 +44,11 @@ export type SortOrder = 'none' | 'ascend' | 'descend';
 export type SortTarget = 'key' | 'version' | 'create' | 'mod' | 'value';
 
 export interface RangeRequest extends KeyRange {
-  /** Most keys to return; 0 or absent: all. */
+  /** Maximum number of keys to return; 0 or absent: no limit. */
   readonly limit?: number;
-  /** Read the store as it was at this revision; 0 or absent: now. */
+  /** Read at this revision; 0 or absent: the latest. */
   readonly revision?: number;
-  /** Answer from the asked member's own state, possibly stale, without a round of the quorum. */
+  /** Serve from the member's local state without a quorum round; the result may be stale. */
   readonly serializable?: boolean;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
@@ -63,9 +63,9 @@ export interface RangeRequest extends KeyRange {
 export interface RangeResponse {
   readonly header: ResponseHeader;
   readonly kvs: readonly KeyValue[];
-  /** Whether the limit cut the answer. */
+  /** Whether the limit truncated the result. */
   readonly more: boolean;
-  /** Keys in the range, whatever the limit. */
+  /** Number of keys in the range, regardless of the limit. */
   readonly count: number;
 }
 
@@ -74,11 +74,11 @@ export interface PutRequest {
   readonly value?: BytesLike;
   /** The lease to attach the key to; 0n or absent: none. */
   readonly lease?: bigint;
-  /** Return what the key held before. */
+  /** Return the previous key-value pair. */
   readonly prevKv?: boolean;
-  /** Keep the present value; the key must exist. */
+  /** Keep the current value; the key must exist. */
   readonly ignoreValue?: boolean;
-  /** Keep the present lease; the key must exist. */
+  /** Keep the current lease; the key must exist. */
   readonly ignoreLease?: boolean;
 }
 
@@ -113,13 +113,13 @@ export type Operation =
   | ({ readonly type: 'txn' } & TxnRequest);
 
 export interface TxnRequest {
-  /** All must hold for `success` to run; none: it always runs. */
+  /** All must hold for `success` to run; if there are none, it always runs. */
   readonly compare?: readonly Compare[];
   readonly success?: readonly Operation[];
   readonly failure?: readonly Operation[];
 }
 
-/** Answers of a transaction's operations; their headers carry only the revision. */
+/** The response to one operation of a transaction; its header carries only the revision. */
 export type OperationResponse =
   | ({ readonly type: 'range' } & RangeResponse)
   | ({ readonly type: 'put' } & PutResponse)
@@ -128,7 +128,7 @@ export type OperationResponse =
 
 export interface TxnResponse {
   readonly header: ResponseHeader;
-  /** Whether the compares held. */
+  /** Whether all compares succeeded. */
   readonly succeeded: boolean;
   readonly responses: readonly OperationResponse[];
 }
@@ -136,7 +136,7 @@ export interface TxnResponse {
 export interface CompactRequest {
   /** Versions superseded below this revision are dropped. */
   readonly revision: number;
-  /** Answer only when the space was given back. */
+  /** Respond only after the space has been reclaimed. */
   readonly physical?: boolean;
 }
 

@@ -17,7 +17,7 @@ export interface MemberStatus {
 
 export interface Member {
   readonly id: bigint;
-  /** Empty: never started. */
+  /** Empty if the member has never started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
@@ -25,7 +25,7 @@ export interface Member {
 }
 
 export interface Maintenance {
-  /** Asks that one endpoint, and no other. @param endpoint one of the client's endpoints. */
+  /** Queries only the given endpoint. @param endpoint one of the client's endpoints. */
   status(endpoint: string, limits?: CallLimits): Promise<MemberStatus>;
 }
 

@@ -3,7 +3,7 @@
  * progress ahead of events that it sent later; Kubernetes trusts 3.4.31, 3.5.13 and everything newer, and so do we.
  */
 
-/** @param version as `maintenance.status` gives it. */
+/** @param version as reported by `maintenance.status`. */
 export function ordersProgress(version: string): boolean {
   const match = /^(\d+)\.(\d+)\.(\d+)/.exec(version);
   if (!match) return false;

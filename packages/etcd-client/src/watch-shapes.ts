@@ -2,15 +2,15 @@
 import type { KeyRange, KeyValue } from './kv-shapes.ts';
 
 export interface WatchOptions extends KeyRange {
-  /** The first revision to see; 0 or absent: everything after the watch was created. */
+  /** The first revision to deliver; 0 or absent: everything after the watch is created. */
   readonly startRevision?: number;
-  /** Deliver what a key held before each event. */
+  /** Include the previous key-value pair in each event. */
   readonly prevKv?: boolean;
-  /** Ask for progress batches from time to time while nothing changes. */
+  /** Request periodic progress batches while there are no events. */
   readonly progressNotify?: boolean;
-  /** Leave out puts. */
+  /** Filter out put events. */
   readonly noPut?: boolean;
-  /** Leave out deletes. */
+  /** Filter out delete events. */
   readonly noDelete?: boolean;
   readonly signal?: AbortSignal;
 }
@@ -19,7 +19,7 @@ export interface WatchEvent {
   readonly type: 'put' | 'delete';
   /** A delete sets only `key` and `modRevision`. */
   readonly kv: KeyValue;
-  /** Present when asked for, the key existed before and that version is not compacted. */
+  /** Present if it was requested, the key existed before, and that version is not compacted. */
   readonly prevKv: KeyValue | undefined;
 }
 
@@ -34,14 +34,14 @@ export type WatchBatch =
   | { readonly type: 'progress'; readonly revision: number };
 
 /**
- * A watch that survives its connections: after a loss it goes on, perhaps on another member, at the revision
- * after the last one it delivered. Iterate it once; leaving the loop ends it, as does its signal.
- * The iteration throws `CompactedError` when the next revision is gone: list again.
+ * A watch that survives connection loss: it resumes, possibly on another member, at the revision after the last one
+ * delivered. Iterate it once; leaving the loop or aborting its signal cancels it. The iteration throws `CompactedError`
+ * if the next revision has been compacted: relist.
  */
 export interface Watch extends AsyncIterable<WatchBatch> {
   /**
-   * Asks the server for a `progress` batch. A server that is still catching up drops the request, and a lost
-   * connection loses it: ask again. Only meaningful on a server for which `ordersProgress` is true.
+   * Requests a `progress` batch. A server that is still catching up drops the request, and a lost connection loses it:
+   * retry. Only meaningful on a server for which `ordersProgress` is true.
    */
   requestProgress(): void;
 }

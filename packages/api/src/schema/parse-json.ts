@@ -1,6 +1,6 @@
 /** Parses untrusted JSON. Its depth is limited, because later code walks it recursively. */
 
-/** Kubernetes stops at 10,000; no object of any kind comes near either. */
+/** Maximum nesting depth. Kubernetes allows 10,000; no object of any kind comes near either limit. */
 export const jsonMaxDepth = 1000;
 
 /** The index of the quote that closes the string beginning at `opening`. The text must be valid JSON. */

@@ -79,13 +79,13 @@ export interface Merging {
 
 export interface Field {
   readonly schema: Schema;
-  /** As that of a model. */
+  /** Same as a model's `description`. */
   readonly description?: string;
   /** Required in OpenAPI. A required scalar, list or map that is absent decodes to its zero value, as in Kubernetes' own decoder. */
   readonly required: boolean;
   /** Decodes to its zero value when absent, an object to `{}` (Kubernetes' embedded structs), though OpenAPI does not require it. */
   readonly filled: boolean;
-  /** The value that Go's encoder writes where the field is not set; undefined when it leaves the field out. */
+  /** The value that Go's encoder writes for an unset field; undefined if it omits the field. */
   readonly unset?: unknown;
   /** Whether the field's zero value means the same as its absence: both are decoded as absent. */
   readonly isLeftOutEmpty?: boolean;

@@ -51,7 +51,7 @@ export function keptMetadata(metadata: NamedMeta, old: NamedMeta): NamedMeta {
   };
 }
 
-/** A body's namespace and name must be those of the URL, or be left out. @throws ApiError BadRequest. */
+/** The body's namespace and name must match the URL, or be omitted. @throws ApiError BadRequest. */
 export function addressed<T extends KubeObject>(object: T, { kind, namespace, name }: Target): T {
   // A body may leave out what a stored object always has.
   const given: ObjectMeta = object.metadata;

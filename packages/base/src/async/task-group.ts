@@ -9,9 +9,9 @@ import { markHandled, messageOf } from '../errors.ts';
  * `close` is idempotent and resolves when every timer, socket, stream and child of the component is gone.
  */
 export interface Running {
-  /** Shuts down cleanly; a leader hands over first. Idempotent. */
+  /** Shuts down cleanly; a leader transfers leadership first. Idempotent. */
   close(): Promise<void>;
-  /** Resolves when the component ends by itself or after `close`; rejects when it failed and had to stop. */
+  /** Resolves when the component exits on its own or after `close`; rejects if it failed. */
   readonly stopped: Promise<void>;
 }
 
@@ -20,7 +20,7 @@ export interface TaskGroup {
   readonly signal: AbortSignal;
   /** Runs `task` in the background; a rejection (other than after abort) fails the group. */
   run(name: string, task: (signal: AbortSignal) => Promise<void>): void;
-  /** Aborts all tasks and waits until they returned. Idempotent. */
+  /** Aborts all tasks and waits for them to return. Idempotent. */
   close(): Promise<void>;
   /** Resolves after `close`; rejects with the first failure. */
   readonly stopped: Promise<void>;

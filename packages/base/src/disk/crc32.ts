@@ -32,7 +32,7 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return native && bytes.length >= nativeFromBytes ? native(bytes, previous) : crc32FromTables(bytes, previous);
 }
 
-/** The same without zlib. */
+/** Like `crc32`, but without zlib. */
 export function crc32FromTables(bytes: Uint8Array, previous = 0): number {
   const t = tables;
   let crc = ~previous;

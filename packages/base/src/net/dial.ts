@@ -42,7 +42,7 @@ export const dialTcp: Dial = ({ host, port }, { signal } = {}) =>
   });
 
 /**
- * Prepares a connection as the `socket` of a TLS client for an HTTP request. Since Node 22 a request refuses a socket
+ * Prepares a connection as the `socket` of a TLS client for an HTTP request. Since Node 22 a request rejects a socket
  * with unread bytes, and a fast server's handshake would leave some. So the socket is marked as connecting for one more
  * turn, which delays the handshake.
  */

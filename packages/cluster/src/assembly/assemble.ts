@@ -17,7 +17,7 @@ export interface Assembly {
   /** Reconciles the running components with a changed spec. */
   apply(spec: ClusterSpec): void;
   /**
-   * Resolves when all components of these kinds serve. Default: of all kinds.
+   * Resolves when all components of these kinds are ready. Default: all kinds.
    * @throws the error of any component that failed
    */
   ready(kinds?: readonly string[]): Promise<void>;
@@ -25,14 +25,14 @@ export interface Assembly {
   readonly failed: Promise<never>;
   /** The daemons that have been launched. */
   readonly processes: readonly RunningProcess[];
-  /** Names of the components that have been launched and do not serve yet. */
+  /** Names of the components that have been launched but are not ready yet. */
   readonly starting: readonly string[];
   readonly shared: Shared;
   /** Stops all components in reverse order. Idempotent. */
   close(): Promise<void>;
 }
 
-/** Begins to start all components of a cluster on this machine. The state directory must exist. */
+/** Starts bringing up all of a cluster's components on this machine. The state directory must exist. */
 export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions): Assembly {
   let spec = firstSpec;
   let outputs: Outputs = {};
@@ -92,7 +92,7 @@ interface StartOptions {
   readonly waitingFor: () => readonly string[];
 }
 
-/** Resolves when all have started. @throws OperatingError `NOT_READY`, naming those that have not */
+/** Resolves when all have started. @throws OperatingError `NOT_READY`, listing those that have not */
 export async function untilStarted(all: Promise<unknown>, { waitingFor, clock, logs }: StartOptions): Promise<void> {
   const over = new AbortController();
   const late = sleep(clock, startTimeoutMs, over.signal).then(() => {

@@ -55,7 +55,7 @@ const needsRootCertificates: ReadonlySet<string> = new Set(['apiserver', 'kubele
 
 /**
  * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` at startup, and its own 150
- * at the first use of TLS. Both take longer than the rest of its startup. A daemon that needs none is told to use
+ * at the first use of TLS. Both take longer than the rest of its startup. A daemon that needs none is configured to use
  * OpenSSL's root certificates instead, from an empty file.
  */
 export function environmentOf(kind: string, env: LaunchContext['env']): LaunchContext['env'] {

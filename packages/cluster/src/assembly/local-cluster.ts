@@ -39,7 +39,7 @@ export interface LocalClusterOptions extends Omit<AssemblyOptions, 'onEvent'>, P
 
 export type Progress =
   | { readonly type: 'process'; readonly event: ProcessEvent; readonly serves: string | undefined }
-  /** The runtime is chosen. `summary` says which isolation pods have and how to get more, without a full stop. */
+  /** Emitted once the runtime is chosen. `summary` describes pod isolation and how to improve it, without a full stop. */
   | { readonly type: 'runtime'; readonly summary: string }
   | { readonly type: 'ready' };
 

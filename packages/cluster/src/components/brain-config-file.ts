@@ -56,7 +56,7 @@ const retired = new Set([
   'proxy-write-timeout',
 ]);
 
-/** The flags that a file stands for. @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID`, listing every problem. */
+/** Converts a config file to flags. @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID`, listing every problem. */
 export function flagsOfConfigFile(file: string, table: OptionTable): readonly string[] {
   const document = parseDocument(contentOf(file));
   const problems = document.errors.map(({ message }) => message.split('\n')[0] ?? message);

@@ -14,7 +14,7 @@ import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } f
 const firstPort = 20_000;
 const portCount = 12_000;
 
-/** The config with all ports set. @param file where drawn ports are kept */
+/** Returns the config with all ports assigned. @param file where the assigned ports are persisted */
 export async function drawPorts(config: ClusterConfig, file: string, randomness: Randomness): Promise<ClusterConfig> {
   const drawn = readDrawn(file);
   const taken = new Set([...drawn.values(), ...portUses(config).map(({ port }) => port)]);

@@ -6,16 +6,16 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, OperatingError, allEnded } from '@flotilla/base';
 
-/** Dependencies name kinds and mean every component of that kind, of which the list may have none. They form no cycle. */
+/** Dependencies are given by kind and cover every component of that kind, if there is any. They must not form a cycle. */
 export interface ManagedComponent {
   /** Unique in the list. */
   readonly name: string;
   readonly kind: string;
-  /** It starts when these are ready, and stops before them. */
+  /** The component starts once these are ready, and stops before them. */
   readonly waitsFor: readonly string[];
-  /** It stops before these, but starts without waiting because it retries by itself. */
+  /** The component stops before these, but starts without waiting for them because it retries on its own. */
   readonly uses: readonly string[];
-  /** Time to stop, on top of what its dependents left of theirs. */
+  /** Shutdown grace period, in addition to whatever its dependents did not use of theirs. */
   readonly stopGraceMs: number;
 }
 

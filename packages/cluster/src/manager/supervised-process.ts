@@ -39,12 +39,12 @@ export type ProcessEvent =
 export interface SupervisedProcess {
   readonly spec: ProcessSpec;
   readonly state: ProcessState;
-  /** Undefined while the process does not run. */
+  /** Undefined while the process is not running. */
   readonly pid: number | undefined;
   readonly restarts: number;
-  /** Resolves when it was ready for the first time; rejects with `COMPONENT_FAILED` when it never will be. */
+  /** Resolves when the process first becomes ready; rejects with `COMPONENT_FAILED` if it never will. */
   readonly ready: Promise<void>;
-  /** Sends SIGTERM, and kills it if it still runs after `graceMs`. Idempotent. */
+  /** Sends SIGTERM, and kills the process if it is still running after `graceMs`. Idempotent. */
   close(graceMs: number): Promise<void>;
 }
 

@@ -13,7 +13,7 @@ export interface KubeconfigOptions extends Omit<KubeconfigContent, 'credential'>
   readonly credential: CertificateFiles | { readonly tokenFile: string; readonly uid: string };
 }
 
-/** Writes a kubeconfig with one cluster and one user. It embeds all that it needs. */
+/** Writes a self-contained kubeconfig with one cluster and one user. */
 export function writeKubeconfig({ file, authority, credential, ...content }: KubeconfigOptions): void {
   const base64 = (path: string): string => readFileSync(path).toString('base64');
   const kubeconfig = kubeconfigOf({

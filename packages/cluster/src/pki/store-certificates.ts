@@ -11,7 +11,7 @@ import { ownerProblem } from '../state/ownership.ts';
 import { replaceFile } from '../state/state-directory.ts';
 import { type CertificateFiles, certificateFiles } from './cluster-certificates.ts';
 
-/** A member, and the names and addresses under which it is reached. */
+/** A member, and the hostnames and addresses at which it is reachable. */
 export interface MemberHosts {
   readonly name: string;
   readonly hosts: readonly string[];
@@ -42,8 +42,8 @@ export interface StoreCertificates {
 }
 
 /**
- * The common name in all certificates that members show to each other: the same CA signs clients, and they are told apart by it
- * (`--peer-cert-allowed-cn`). One name for all, so that a member can be added without a change to the others.
+ * The common name in all peer certificates. The same CA signs client certificates, so this name distinguishes members
+ * from clients (`--peer-cert-allowed-cn`). All members share it, so one can be added without reconfiguring the others.
  */
 export const peerName = 'flotilla-member';
 
@@ -58,7 +58,7 @@ interface Planned {
 }
 
 /**
- * @throws OperatingError `CERTS_EXIST` for pairs that are there, `CA_UNUSABLE` for a CA that can't sign; then nothing was written.
+ * @throws OperatingError `CERTS_EXIST` if key pairs exist, `CA_UNUSABLE` if the CA can't sign; nothing is written in either case.
  */
 export async function makeStoreCertificates(options: StoreCertificatesOptions): Promise<StoreCertificates> {
   const { directory, overwrite, days, nowMs } = options;
@@ -103,7 +103,7 @@ export async function makeStoreCertificates(options: StoreCertificatesOptions): 
   };
 }
 
-/** Whether a directory has a CA already. */
+/** Whether a directory already has a CA. */
 export function hasAuthority(directory: string): boolean {
   return existsSync(certificateFiles(directory, 'ca').certificate);
 }

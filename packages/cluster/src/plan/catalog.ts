@@ -18,14 +18,14 @@ import * as worker from './worker.ts';
 
 export interface CatalogEntry<C = AnyComponent, Options = object> {
   readonly kind: string;
-  /** Its line in `flotilla --help`. Exactly the daemons have one. */
+  /** Its line in `flotilla --help`. Set for daemons, and only for them. */
   readonly summary?: string;
   readonly load: () => Promise<C>;
   /** The users that it needs in the API server. */
   readonly identities?: (spec: ClusterSpec) => readonly Identity[];
   /** Other certificates that it needs from the cluster's CA. */
   readonly certificates?: (spec: ClusterSpec) => readonly CertificateSpec[];
-  /** Its instances on one machine. Default: none; it is only run by hand. */
+  /** Plans its instances on one machine. Default: none; it is only run manually. */
   readonly plan?: (input: PlanInput) => readonly Planned<Options>[];
 }
 
@@ -37,7 +37,7 @@ function entry<C extends AnyComponent>(checked: CatalogEntry<C, NoInfer<OptionsO
 const credentials = () => import('../components/credentials.ts');
 const hostAccess = () => import('../components/gateway/host-access.ts');
 
-/** Components that are free to start are launched in this order. */
+/** Components whose dependencies are ready are launched in this order. */
 export const catalog: readonly CatalogEntry[] = [
   entry({
     kind: 'member-certificates',

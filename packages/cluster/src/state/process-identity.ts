@@ -5,7 +5,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
 
-/** A text that no other process has, nor had before the machine's last boot; undefined when there is no such process. */
+/** A string that identifies a process uniquely, even across reboots; undefined if there is no such process. */
 export function processIdentity(pid: number): string | undefined {
   try {
     if (process.platform !== 'linux') return startedAt(pid);

@@ -16,20 +16,20 @@ export interface RunningProcess {
 export interface RunningCluster {
   readonly cluster: string;
   readonly configFile: string;
-  /** The supervisor. */
+  /** The supervisor's PID. */
   readonly pid: number;
   readonly identity: string;
   /** URL of the API load balancer. */
   readonly server: string;
   readonly kubeconfig: string;
-  /** `host:port` of each member, for etcd clients; a URL where it speaks TLS. */
+  /** `host:port` of each member, for etcd clients; a URL if it serves TLS. */
   readonly brainEndpoints: readonly string[];
-  /** The files that clients need for members that speak TLS. */
+  /** The files that clients need to connect to members over TLS. */
   readonly storeCredential?: StoreTlsFiles | undefined;
   readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];
-  /** Whether the cluster was ready once. */
+  /** Whether the cluster has been ready at least once. */
   readonly ready: boolean;
-  /** A sentence that says what pods have here; empty until it is known. */
+  /** A sentence that describes pod isolation on this machine; empty until it is known. */
   readonly pods: string;
   readonly processes: readonly RunningProcess[];
 }
@@ -39,7 +39,7 @@ export function writeRunning(file: string, running: RunningCluster): void {
 }
 
 /**
- * The cluster that runs; undefined when none does, whatever the file says.
+ * Returns the running cluster; undefined if none is running, even if the file exists.
  * @throws OperatingError `STATE_BROKEN`, `STATE_NOT_OURS`
  */
 export function readRunning(file: string): RunningCluster | undefined {

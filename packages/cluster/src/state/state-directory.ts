@@ -52,7 +52,7 @@ export interface KeyPairFiles {
 
 export const defaultStateBase = '.flotilla';
 
-/** @param base the directory of all clusters' states */
+/** @param base the parent of all clusters' state directories */
 export function stateDirectory(cluster: string, base = defaultStateBase): StateDirectory {
   return stateDirectoryAt(resolve(base, cluster));
 }

@@ -10,7 +10,7 @@ import type { Node, Service, coreV1 } from '@flotilla/api';
 export interface CloudProvider {
   readonly instances?: Instances;
   readonly routes?: Routes;
-  /** Called at the start of each term. @param services returns all services, with everything that earlier leaders wrote. */
+  /** Called at the start of each term. @param services returns all Services, including every write of earlier leaders. */
   loadBalancers?(services: () => readonly Service[]): LoadBalancers;
 }
 
@@ -29,24 +29,24 @@ export interface Instances {
   stateOf(node: Node, signal: AbortSignal): Promise<'running' | 'shutDown' | 'gone'>;
 }
 
-/** Sends the packets for a range of pod addresses to a node. */
+/** Routes a pod CIDR to a node. */
 export interface Route {
   readonly nodeName: string;
   readonly cidr: string;
 }
 
 export interface Routes {
-  /** The routes of this cluster only: a listed route that no node needs is removed. */
+  /** Lists only this cluster's routes: any that no node needs is deleted. */
   list(signal: AbortSignal): Promise<readonly Route[]>;
   create(route: Route, node: Node, signal: AbortSignal): Promise<void>;
   remove(route: Route, signal: AbortSignal): Promise<void>;
 }
 
-/** A load balancer is named by the key of its service, `namespace/name`. Calls come one at a time. */
+/** A load balancer is identified by its Service's key, `namespace/name`. Calls are serialized. */
 export interface LoadBalancers {
-  /** The load balancers of this cluster only: a listed one that no service needs is removed. */
+  /** Lists only this cluster's load balancers: any that no Service needs is deleted. */
   list(signal: AbortSignal): Promise<readonly string[]>;
-  /** Creates or updates the load balancer that leads to these nodes. @returns the addresses at which clients reach it. */
+  /** Creates or updates the load balancer that targets these nodes. @returns the addresses at which clients reach it. */
   ensure(service: Service, nodes: readonly Node[], signal: AbortSignal): Promise<readonly coreV1.LoadBalancerIngress[]>;
   remove(key: string, signal: AbortSignal): Promise<void>;
 }

@@ -16,13 +16,13 @@ export interface LocalVolumes {
   remove(path: string): Promise<void>;
 }
 
-/** The settings of the controllers that an operator may change. */
+/** Operator-configurable settings of the controllers. */
 export interface ControllerSettings {
   /** How long a node may miss its heartbeats before it counts as unreachable. */
   readonly nodeMonitorGraceSeconds: number;
   /** How long pods stay on a node with a NoExecute taint for which they have no toleration. */
   readonly podEvictionSeconds: number;
-  /** Finished pods beyond this number are removed, oldest first. */
+  /** Terminated pods beyond this number are garbage-collected, oldest first. */
   readonly terminatedPodThreshold: number;
   /** Undefined if an external cloud controller manages nodes, routes and load balancers. */
   readonly cloud: CloudProvider | undefined;

@@ -11,15 +11,15 @@ import type { Clock } from '@flotilla/base';
 
 export interface ControllerHealth {
   readonly name: string;
-  /** Keys that wait for a worker. */
+  /** Number of keys waiting for a worker. */
   readonly depth: number;
-  /** Keys that are being worked on. */
+  /** Number of keys being processed. */
   readonly working: number;
-  /** The age of the oldest key that waits or is worked on, milliseconds; 0 when there is none. */
+  /** Age of the oldest queued or in-progress key, in milliseconds; 0 if there is none. */
   readonly oldestMs: number;
-  /** The time since the last successful reconcile, milliseconds; undefined before the first one. */
+  /** Time since the last successful reconcile, in milliseconds; undefined before the first one. */
   readonly sinceSuccessMs: number | undefined;
-  /** For how long every reconcile has failed, milliseconds; 0 when the last one went well. */
+  /** How long reconciles have been failing continuously, in milliseconds; 0 if the last one succeeded. */
   readonly failingMs: number;
   readonly isStuck: boolean;
 }

@@ -8,7 +8,7 @@ export interface ControllersHealthOptions {
   readonly controllers: { readonly isLeader: boolean; health(): readonly ControllerHealth[] };
 }
 
-/** A standby is ready too: it could lead at once. */
+/** A standby also reports ready, since it can take over immediately. */
 export async function serveControllersHealth({
   address,
   controllers,

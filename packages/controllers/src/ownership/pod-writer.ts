@@ -175,7 +175,7 @@ function uidOf({ metadata }: KubeObject): string {
   return metadata.uid ?? '';
 }
 
-/** The pod that the owner makes of a template. */
+/** Builds the owner's pod from a template. */
 export function podOfTemplate(owner: KubeObject, template: PodTemplateSpec, name: string): Pod {
   const { labels, annotations, finalizers } = template.metadata;
   const ownerReferences = [controllerReference(owner)];

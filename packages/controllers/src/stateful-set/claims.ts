@@ -50,7 +50,7 @@ export async function ensureClaims(
   return true;
 }
 
-/** The claims of one member, as they are made. */
+/** Builds the PersistentVolumeClaims of one StatefulSet replica. */
 export function memberClaims(set: StatefulSet, ordinal: number): readonly PersistentVolumeClaim[] {
   return (set.spec.volumeClaimTemplates ?? []).map((template) => {
     const { name, labels, annotations } = template.metadata;

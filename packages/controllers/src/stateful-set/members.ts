@@ -34,7 +34,7 @@ export interface Version {
   readonly revision: string;
 }
 
-/** The pod of that ordinal: its name, its host name within the service, and its own volumes. */
+/** Builds the pod with that ordinal: its name, its hostname within the Service, and its own volumes. */
 export function memberPod(set: StatefulSet, ordinal: number, { template, revision }: Version): Pod {
   const name = memberName(set, ordinal);
   const pod = podOfTemplate(set, template, name);

@@ -21,7 +21,7 @@ export interface KubeResponse {
 export interface KubeConnection {
   /** Returns the response, whatever its status. @throws OperatingError `API_UNREACHABLE` */
   send(request: KubeRequest): Promise<KubeResponse>;
-  /** Streams the response's body. @throws OperatingError as `statusError` gives it when the status is not 200 */
+  /** Streams the response's body. @throws OperatingError from `statusError` if the status is not 200 */
   stream(request: KubeRequest): Promise<IncomingMessage>;
   close(): void;
 }
