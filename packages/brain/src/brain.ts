@@ -34,21 +34,21 @@ const closeGraceMs = 500;
 const joinTimeoutMs = 5_000;
 
 export interface Brain extends Running {
-  /** The member's URLs for clients: the advertised URLs, with the ports that were really bound. */
+  /** The member's advertised client URLs, with the ports that were actually bound. */
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
   /**
-   * Resolves when this member has had its first write acknowledged (its own URLs, published to the cluster), and so has applied
-   * whatever was committed when it started. It answers clients from then on.
+   * Resolves when this member has had its first write acknowledged (its own URLs, published to the cluster), and so has
+   * applied whatever was committed when it started. It serves clients from then on.
    */
   readonly ready: Promise<void>;
   status(): BrainStatus;
 }
 
 /**
- * Starts a member. Resolves when it listens; {@link Brain.ready} tells when it serves.
- * @throws OperatingError for a port in use, for a data directory that is damaged, of another or a removed member, or in use, and
- *   for a cluster that can't be joined.
+ * Starts a member. Resolves once it is listening; {@link Brain.ready} resolves once it is serving.
+ * @throws OperatingError if a port is in use, the cluster can't be joined, or the data directory is corrupt, in use, or
+ * belongs to another or a removed member.
  */
 export async function startBrain(given: BrainOptions): Promise<Brain> {
   const { logger = silentLogger } = given;

@@ -7,7 +7,7 @@ import type { MemberEnvironment } from './member/environment.ts';
 /** A member that could not publish its URLs tries again after this time. */
 const publishRetryMs = 200;
 
-/** Tells the cluster this member's name and client URLs; resolves when that is committed and applied here. */
+/** Publishes this member's name and client URLs; resolves when that is committed and applied locally. */
 export async function publish(given: {
   readonly member: Member;
   readonly environment: MemberEnvironment;

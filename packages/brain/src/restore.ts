@@ -20,7 +20,7 @@ export interface RestoreMemberOptions {
   readonly bumpRevisionBy?: number;
 }
 
-/** @throws OperatingError when the file is no whole snapshot, or the data directory is not empty. */
+/** @throws OperatingError if the file is not a complete snapshot, or the data directory is not empty. */
 export async function restoreMember(
   settings: BrainSettings,
   { file, logger, bumpRevisionBy = 0 }: RestoreMemberOptions,

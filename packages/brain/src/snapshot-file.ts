@@ -12,11 +12,11 @@ const hashBytes = 32;
 const sectorBytes = 512;
 
 export interface SnapshotFileStatus extends SnapshotSummary {
-  /** Without the hash at the end. */
+  /** Excluding the trailing hash. */
   readonly sizeBytes: number;
 }
 
-/** Reads the summary of a snapshot file. @throws OperatingError `SNAPSHOT_DAMAGED` when it is no whole snapshot. */
+/** Reads the summary of a snapshot file. @throws OperatingError `SNAPSHOT_DAMAGED` if it is not a complete snapshot. */
 export async function snapshotStatus(file: string): Promise<SnapshotFileStatus> {
   const sizeBytes = await checkSnapshotFile(file);
   return { ...(await summarizeSnapshot(snapshotContent(file, sizeBytes))), sizeBytes };

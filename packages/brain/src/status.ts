@@ -8,7 +8,7 @@ export interface BrainStatus {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly name: string;
-  /** Members of its cluster, learners too, as far as it knows. */
+  /** Number of known cluster members, including learners. */
   readonly memberCount: number;
   /** 0n when none is known. */
   readonly leaderId: bigint;

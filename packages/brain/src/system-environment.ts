@@ -28,15 +28,15 @@ export interface BrainOptions {
   readonly settings: BrainSettings;
   /** Default: silent. */
   readonly logger?: Logger;
-  /** Default: the machine's. */
+  /** Default: the system clock. */
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly files?: Files;
   /** Default: LevelDB. */
   readonly openDatabase?: OpenDatabase;
-  /** Default: the machine's own folder of the state. */
+  /** Default: the state directory on the local disk. */
   readonly openStateDirectory?: (path: string) => StateDirectory;
-  /** A segment of the log is followed by a new one at this size, bytes. Default: 64 MiB. */
+  /** Size at which the log rolls over to a new segment, in bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
   /** Servers that already listen on the peer URLs, in the same order. The member takes them over. */
   readonly peerListeners?: readonly Server[];

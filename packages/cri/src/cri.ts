@@ -204,7 +204,7 @@ export interface Container {
 export interface ContainerStatus extends Container {
   /** Nanoseconds since the epoch; 0 before the start. */
   readonly started_at: bigint;
-  /** Nanoseconds since the epoch; 0 before the end. */
+  /** Nanoseconds since the epoch; 0 until it exits. */
   readonly finished_at: bigint;
   readonly exit_code: number;
   /**

@@ -16,11 +16,11 @@ export interface DnsOptions {
   /** The server does not close it. */
   readonly client: ApiClient;
   readonly address: string;
-  /** 0: any free port. */
+  /** 0 picks a free port. */
   readonly port: number;
   /** E.g. `cluster.local`. */
   readonly clusterDomain: string;
-  /** The addresses of the servers for all other names, in the order in which they are asked. */
+  /** The upstream servers for all other names, in the order in which they are queried. */
   readonly servers: () => Promise<readonly string[]>;
   /** The port of those servers. Default: 53. */
   readonly serverPort?: number;
@@ -30,11 +30,11 @@ export interface DnsOptions {
 
 export interface Dns extends Running {
   readonly port: number;
-  /** Resolves when the names of the cluster are known. */
+  /** Resolves when the cluster's records are loaded. */
   readonly synced: Promise<void>;
 }
 
-/** Rejects with Node's own errors when it can't listen, e.g. code `EACCES`. */
+/** Rejects with Node's own errors if it can't listen, e.g. code `EACCES`. */
 export async function startDns(options: DnsOptions): Promise<Dns> {
   const { address, port, clusterDomain, logger, clock = systemClock } = options;
   const group = createTaskGroup();

@@ -57,7 +57,7 @@ export interface KubeletOptions {
   readonly podCidr: string | undefined;
   /** The IPv6 node address and pod CIDR, in a dual-stack cluster. */
   readonly ipv6?: NodeIpv6 | undefined;
-  /** Routes to the pods of other nodes, for a kubelet on a machine of its own. Default: the kubelet sets no routes. */
+  /** Routes to the pods of other nodes, for a kubelet on its own machine. Default: the kubelet sets no routes. */
   readonly podRoutes?: PodRouteSettings | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
   readonly dns?: NodeDns;

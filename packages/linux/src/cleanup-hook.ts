@@ -10,7 +10,7 @@ import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
 export interface CleanupHook {
-  /** The script runs when no process holds this pipe any more. */
+  /** The script runs once no process holds this pipe. */
   readonly lifeline: Writable;
   /** Runs the script now, and resolves when it has finished. Idempotent. */
   execute(): Promise<void>;

@@ -43,7 +43,7 @@ function unescapeField(field: string): string {
   return field.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
 }
 
-/** True if `path` is `directory` or lies below it. */
+/** True if `path` is `directory` or is inside it. */
 export function isBelow(path: string, directory: string): boolean {
   const rest = relative(directory, path);
   return rest !== '..' && !rest.startsWith(`..${sep}`) && !isAbsolute(rest);

@@ -9,7 +9,7 @@ import { runProgram } from '@flotilla/base/child-process';
 import { newUserNamespaceArgs } from './user-namespace.ts';
 import { toolEnvironment } from './tools.ts';
 
-/** Removes a file or directory recursively; a missing one is no error. Rejects with Node's own errors. */
+/** Removes a file or directory recursively; a missing one is not an error. Rejects with Node's own errors. */
 export async function removeTree(path: string): Promise<void> {
   try {
     await rm(path, { recursive: true, force: true });

@@ -32,7 +32,7 @@ export function parseSignal(text: string): NodeJS.Signals | number {
 const firstRealTimeSignal = 34;
 const lastRealTimeSignal = 64;
 
-/** Sends a signal; a negative target is a process group. A target that is gone is no error. */
+/** Sends a signal; a negative target is a process group. A target that is gone is not an error. */
 export function sendSignal(target: number, signal: NodeJS.Signals | number): void {
   try {
     process.kill(target, signal);

@@ -28,7 +28,7 @@ export interface ImageLibrary {
   /** Finds an image by its id or any of its names. @throws OperatingError `IMAGE_NAME_INVALID` */
   find(image: string): { readonly image: Image; readonly stored: StoredImage } | undefined;
   /**
-   * Returns the id. The image is not removed before `use` has ended.
+   * Returns the id. The image is not removed until `use` has finished.
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
   pull(image: string, options: PullingOptions): Promise<string>;
@@ -39,7 +39,7 @@ export interface ImageLibrary {
    */
   load(file: string, name?: string): Promise<readonly string[]>;
   /**
-   * Removes an image with all its names. Containers keep the parts that they need. A missing image is no error.
+   * Removes an image with all its names. Containers keep the parts that they need. A missing image is not an error.
    * @throws OperatingError `IMAGE_NAME_INVALID`
    */
   remove(image: string): Promise<void>;

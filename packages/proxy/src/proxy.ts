@@ -36,11 +36,11 @@ export interface ProxyOptions {
   readonly mode?: ProxyMode;
   /** The addresses on which node ports and host ports are served. Default: 127.0.0.1. */
   readonly nodePortAddresses?: readonly string[];
-  /** Ranges of the cluster's pods. */
+  /** The cluster's pod CIDRs. */
   readonly clusterRanges?: readonly string[];
   /**
-   * Makes this a proxy outside of the cluster's network, for the machine that the cluster runs on: it reaches pods
-   * through this access, and serves only load balancers, node ports and host ports.
+   * Makes this a host-side proxy outside the cluster network: it reaches pods through this access, and serves only load
+   * balancers, node ports and host ports.
    */
   readonly clusterNetwork?: NetworkAccess;
   readonly logger: Logger;
@@ -48,9 +48,9 @@ export interface ProxyOptions {
 }
 
 export interface Proxy extends Running {
-  /** Resolves when the first table of services is in force: each port is listened on, here or by another proxy. */
+  /** Resolves once the first Service table is applied: every port has a listener, here or in another proxy. */
   readonly synced: Promise<void>;
-  /** The served routes, as `TCP 127.30.0.1:80`; `listening` is false while another proxy of the machine has the port. */
+  /** The served routes, as `TCP 127.30.0.1:80`; `listening` is false while another proxy on the machine holds the port. */
   routes: Dataplane['routes'];
 }
 
@@ -58,7 +58,7 @@ export interface Proxy extends Running {
 const retryMs = 1_000;
 const zoneLabel = 'topology.kubernetes.io/zone';
 
-/** @throws OperatingError `NFTABLES_UNAVAILABLE` when the mode asks for what is not there */
+/** @throws OperatingError `NFTABLES_UNAVAILABLE` if the mode needs nftables and it is unavailable */
 export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const { client, nodeName, mode = 'userspace', nodePortAddresses = ['127.0.0.1'], clusterNetwork, logger } = options;
   const { clock = systemClock, clusterRanges = [] } = options;

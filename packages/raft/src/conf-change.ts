@@ -28,7 +28,7 @@ export interface MemberChange {
  */
 export type Transition = 'auto' | 'implicit' | 'explicit';
 
-/** One step of the membership. `context` is the driver's, opaque to raft. */
+/** One membership change. `context` belongs to the driver and is opaque to raft. */
 export type ConfChange =
   | {
       readonly kind: 'change';
@@ -39,9 +39,9 @@ export type ConfChange =
     }
   | { readonly kind: 'leave'; readonly context: Uint8Array };
 
-/** The most members that one change names. */
+/** Maximum number of members in one change. */
 export const maxChangedMembers = 128;
-/** The most bytes of a context. */
+/** Maximum size of a context, in bytes. */
 export const maxContextBytes = 64 * 1024;
 
 /**
@@ -80,7 +80,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   return bytes;
 }
 
-/** The context is a copy. @throws ConfChangeFormatError for anything that `encodeConfChange` does not make. */
+/** The context is a copy. @throws ConfChangeFormatError for anything that `encodeConfChange` does not produce. */
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {

@@ -8,7 +8,7 @@
 import { configProblem, maxMembers } from './config.ts';
 import type { Config, NodeId } from './entry.ts';
 
-/** Thrown for bytes that are no configuration. */
+/** Thrown for a malformed configuration. */
 export class ConfigFormatError extends Error {
   override readonly name = 'ConfigFormatError';
   readonly code = 'CONFIG_FORMAT';
@@ -37,7 +37,7 @@ export function encodeConfig(config: Config): Uint8Array {
   return bytes;
 }
 
-/** @throws ConfigFormatError unless the bytes are what `encodeConfig` makes of a valid configuration. */
+/** @throws ConfigFormatError unless the bytes are the `encodeConfig` encoding of a valid configuration. */
 export function decodeConfig(bytes: Uint8Array): Config {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {

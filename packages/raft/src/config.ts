@@ -46,8 +46,8 @@ export function isJoint(config: Config): boolean {
 }
 
 /**
- * Says why `config` is invalid; `undefined` when it is valid. An empty configuration is valid: a joining member starts
- * with it.
+ * Returns why `config` is invalid; `undefined` when it is valid. An empty configuration is valid: a joining member
+ * starts with it.
  */
 export function configProblem(config: Config): string | undefined {
   const { voters, votersOutgoing, learners, learnersNext = [] } = config;

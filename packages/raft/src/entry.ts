@@ -3,17 +3,17 @@
  * Terms and indexes are safe integers, the first entry has index 1, and 0 means "none"; members are etcd's 64-bit ids.
  */
 
-/** A member's id. `noNode` (0n) stands for "nobody". */
+/** A member's id. `noNode` (0n) means no member. */
 export type NodeId = bigint;
 
-/** Nobody: no vote given, no leader known. */
+/** No member: no vote cast, or no known leader. */
 export const noNode: NodeId = 0n;
 
 /** One log record. A normal entry without data is the no-op that a new leader appends. */
 export interface Entry {
   readonly term: number;
   readonly index: number;
-  /** The data of a `confChange` is what `encodeConfChange` makes; raft reads it when the driver applies the entry. */
+  /** The data of a `confChange` comes from `encodeConfChange`; raft reads it when the driver applies the entry. */
   readonly type: 'normal' | 'confChange';
   readonly data: Uint8Array;
 }
@@ -24,7 +24,7 @@ export interface EntryId {
   readonly index: number;
 }
 
-/** The state that must be durable before messages that depend on it leave. `vote` is `noNode` when none was given in `term`. */
+/** The state that must be durable before messages that depend on it are sent. `vote` is `noNode` when none was cast in `term`. */
 export interface HardState {
   readonly term: number;
   readonly vote: NodeId;
@@ -33,22 +33,22 @@ export interface HardState {
 }
 
 /**
- * The voters and learners of a cluster; etcd's ConfState. In a joint configuration `votersOutgoing` holds the voters from before the change, and
- * a quorum needs a majority of each half. All lists are free of repetitions.
+ * The voters and learners of a cluster; etcd's ConfState. In a joint configuration `votersOutgoing` holds the voters
+ * from before the change, and a quorum needs a majority of each half. No list has duplicates.
  */
 export interface Config {
   readonly voters: readonly NodeId[];
   /** Empty outside a joint configuration. */
   readonly votersOutgoing: readonly NodeId[];
-  /** They receive the log and have no vote. */
+  /** Learners receive the log but do not vote. */
   readonly learners: readonly NodeId[];
-  /** Outgoing voters that become learners when the joint configuration is left. Left out when there are none. */
+  /** Outgoing voters that become learners when the joint configuration is left. Omitted if there are none. */
   readonly learnersNext?: readonly NodeId[];
-  /** The leader leaves the joint configuration by itself once it is applied. Left out when it does not. */
+  /** If set, the leader leaves the joint configuration automatically once it is applied. Otherwise omitted. */
   readonly autoLeave?: boolean;
 }
 
-/** Raft's knowledge of a snapshot: the entry it ends with and the members there. The data travels out of band. */
+/** A snapshot's metadata: its last entry and the configuration at that entry. The data is sent out of band. */
 export interface SnapshotMeta {
   readonly index: number;
   readonly term: number;

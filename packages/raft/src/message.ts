@@ -20,7 +20,7 @@ export interface AppendMessage extends Envelope {
   readonly commit: number;
 }
 
-/** Answer to an append or a snapshot. */
+/** Response to an append or a snapshot. */
 export interface AppendResponse extends Envelope {
   readonly type: 'appendResponse';
   /** Accepted: the log equals the leader's up to here, durably. Rejected: the `prevIndex` of the append. */
@@ -32,7 +32,7 @@ export interface AppendResponse extends Envelope {
   readonly hintTerm: number;
 }
 
-/** Leader to all. `round` is the newest ReadIndex round opened before this heartbeat left. */
+/** Leader to all. `round` is the newest ReadIndex round opened before this heartbeat was sent. */
 export interface HeartbeatMessage extends Envelope {
   readonly type: 'heartbeat';
   /** Never above what the receiver is known to hold. */
@@ -49,7 +49,7 @@ export interface VoteMessage extends Envelope {
   readonly type: 'vote' | 'preVote';
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader itself asked for this election: its followers need not wait for it to fall silent. */
+  /** The leader requested this election, so its followers need not wait for their election timeout. */
   readonly transfer: boolean;
   /** The last entry that the sender knows to be committed, if any. The transport must not drop this field. */
   readonly committed?: EntryId;
@@ -64,7 +64,7 @@ export interface VoteResponse extends Envelope {
 
 /**
  * Leader to a follower whose next entry is compacted. The driver streams the state separately, and passes the message
- * to the receiver's `step` once the data has arrived. `snapshot` is the oldest state that helps; the driver may send a
+ * to the receiver's `step` once the data has arrived. `snapshot` is the oldest usable state; the driver may send a
  * newer one in its place (`Raft.snapshotMeta`).
  */
 export interface SnapshotMessage extends Envelope {
@@ -72,7 +72,7 @@ export interface SnapshotMessage extends Envelope {
   readonly snapshot: SnapshotMeta;
 }
 
-/** Leader to the member it hands leadership to: campaign at once. */
+/** Leader to the transferee: campaign immediately. */
 export interface TimeoutNowMessage extends Envelope {
   readonly type: 'timeoutNow';
 }

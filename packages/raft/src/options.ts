@@ -7,12 +7,12 @@ import type { Limits, Member } from './member.ts';
 import { becomeFollower } from './member.ts';
 import { configAtStart } from './membership.ts';
 
-/** The state that survived a restart. Leave `snapshot` out, or give it index 0, when the log starts at entry 1. */
+/** The state that survived a restart. Omit `snapshot`, or give it index 0, when the log starts at entry 1. */
 export interface InitialState {
   readonly hardState?: HardState;
   /** The compaction point: the entry before `entries[0]`. Its config wins over `RaftOptions.config` when its index is not 0. */
   readonly snapshot?: SnapshotMeta;
-  /** The durable log after the compaction point, unbroken. Raft keeps them in memory until `compact`. */
+  /** The contiguous durable log after the compaction point. Raft keeps the entries in memory until `compact`. */
   readonly entries?: readonly Entry[];
   /** The last entry that the state machine holds; at least the compaction point. */
   readonly applied?: number;
@@ -22,29 +22,29 @@ export interface InitialState {
 
 export interface RaftOptions {
   readonly id: NodeId;
-  /** The configuration that the cluster began with; without members for one that joins a running cluster. */
+  /** The cluster's initial configuration; empty for a member that joins a running cluster. */
   readonly config: Config;
-  /** Ticks without a leader before a campaign; each wait is drawn from [this, twice this). More than `heartbeatTimeoutTicks`. */
+  /** Ticks without a leader before a campaign, randomized in [this, twice this). Must exceed `heartbeatTimeoutTicks`. */
   readonly electionTimeoutTicks: number;
-  /** Ticks between heartbeats. Default 1. */
+  /** Ticks between heartbeats. Default: 1. */
   readonly heartbeatTimeoutTicks?: number;
-  /** Evenly distributed numbers in [0, 1); the only source of chance. */
+  /** Uniform in [0, 1); the only source of randomness. */
   readonly random: () => number;
-  /** The most unacknowledged appends to one follower. Default: 256. */
+  /** Maximum number of unacknowledged appends per follower. Default: 256. */
   readonly maxInflightMessages?: number;
-  /** The most bytes of unacknowledged entries to one follower. Default: 64 MiB. */
+  /** Maximum size of unacknowledged entries per follower. Default: 64 MiB. */
   readonly maxInflightBytes?: number;
-  /** Bytes of entries in one append; a single larger entry still travels. Default 1 MiB. */
+  /** Maximum size of the entries in one append; a single larger entry is still sent. Default: 1 MiB. */
   readonly maxMessageBytes?: number;
-  /** Bytes of committed entries in one Ready; a single larger entry is still handed out. Default 16 MiB. */
+  /** Maximum size of the committed entries in one Ready; a single larger entry is still returned. Default: 16 MiB. */
   readonly maxCommittedBytes?: number;
-  /** Bytes of uncommitted entries in a leader's log; proposals beyond are dropped. Default 64 MiB. */
+  /** Maximum size of a leader's uncommitted entries; further proposals are dropped. Default: 64 MiB. */
   readonly maxUncommittedBytes?: number;
-  /** Reads waiting for confirmation on a leader; more are dropped. Default 65,536. */
+  /** Maximum number of reads awaiting confirmation on a leader; further reads are dropped. Default: 65,536. */
   readonly maxPendingReads?: number;
   /** Whether a pre-vote is held before the term is raised. Default: true. */
   readonly preVote?: boolean;
-  /** A leader without a quorum steps down, and followers that hear a leader refuse votes. Default true. */
+  /** A leader without a quorum steps down, and followers that hear from a leader reject votes. Default: true. */
   readonly checkQuorum?: boolean;
   readonly initial?: InitialState;
 }

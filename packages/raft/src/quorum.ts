@@ -25,7 +25,7 @@ export function quorumIndex<Voter>(halves: Halves<Voter>, indexOf: (voter: Voter
   return Math.min(incoming, majorityIndex(halves.votersOutgoing, indexOf));
 }
 
-/** How an election stands, given each voter's answer so far (`undefined`: none yet). */
+/** The state of an election, given each voter's response so far (`undefined`: none yet). */
 export function voteResult(halves: Halves<NodeId>, voteOf: (id: NodeId) => boolean | undefined): VoteResult {
   const incoming = majorityVote(halves.voters, voteOf);
   const outgoing = majorityVote(halves.votersOutgoing, voteOf);

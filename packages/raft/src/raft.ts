@@ -8,8 +8,8 @@ import type { Ready, Role } from './ready.ts';
 export type Acceptance = 'accepted' | 'noLeader' | 'dropped';
 
 /**
- * The outcome of a conf change. `pending`: ask again when the one before is applied, or when a new leader has committed an
- * entry of its term. `dropped`: leadership is being handed over. `invalid`: `nextConfig` says why.
+ * The outcome of a conf change. `pending`: retry once the previous one is applied, or when a new leader has committed
+ * an entry of its term. `dropped`: leadership is being transferred. `invalid`: `nextConfig` gives the reason.
  */
 export type ConfChangeAcceptance = 'accepted' | 'notLeader' | 'pending' | 'dropped' | 'invalid';
 
@@ -31,13 +31,13 @@ export interface RaftStatus {
   readonly commit: number;
   readonly applied: number;
   readonly lastIndex: number;
-  /** The end of the unbroken durable log. */
+  /** The end of the contiguous durable log. */
   readonly syncedIndex: number;
   /** The compaction point; entries after it are in memory. */
   readonly compactedIndex: number;
-  /** The member that leadership is being handed to, or `noNode`. */
+  /** The target of a leadership transfer, or `noNode`. */
   readonly transferee: NodeId;
-  /** Every member as the leader sees it, itself included while it is one; empty on others. */
+  /** The leader's view of every member, including itself while it is a member; empty on non-leaders. */
   readonly progress: ReadonlyMap<NodeId, ProgressStatus>;
   /** As of the last applied conf change. */
   readonly config: Config;
@@ -53,14 +53,14 @@ export interface Raft {
   readonly commit: number;
   readonly lastIndex: number;
   /**
-   * The end of the unbroken durable log. It goes down when a leader overwrites entries, or a snapshot replaces the log.
+   * The end of the contiguous durable log. It decreases when a leader overwrites entries, or a snapshot replaces the log.
    */
   readonly syncedIndex: number;
   /** As of the last applied conf change. */
   readonly config: Config;
-  /** One unit of time has passed. */
+  /** Advances logical time by one tick. */
   tick(): void;
-  /** A message for this member arrived. */
+  /** Processes a message addressed to this member. */
   step(message: Message): void;
   /** Proposes one entry for each item of `data`; none may be empty. A follower forwards them all in one message. */
   propose(data: readonly Uint8Array[]): Acceptance;
@@ -70,41 +70,40 @@ export interface Raft {
    */
   proposeConfChange(change: ConfChange): ConfChangeAcceptance;
   /**
-   * Asks which index must be applied before a read is linearizable. The answer is a `ReadState` with the same context,
-   * and may never come. Contexts must be unique across members and restarts.
+   * Requests the index that must be applied before a read is linearizable. The response is a `ReadState` with the same
+   * context, and may never arrive. Contexts must be unique across members and restarts.
    */
   readIndex(context: string): Acceptance;
-  /** Hands leadership to a voter; gives up after an election timeout. Meanwhile proposals are dropped. */
+  /** Transfers leadership to a voter; aborts after an election timeout. Proposals are dropped in the meantime. */
   transferLeadership(to: NodeId): 'accepted' | 'notLeader' | 'notVoter';
-  /** Campaign now, with a pre-vote where that is on. Without effect on a leader, a non-voter, and a candidate whose own vote is not durable yet. */
+  /** Campaigns now, with a pre-vote if enabled. No effect on a leader, a non-voter, or a candidate whose vote is not durable yet. */
   campaign(): void;
   /**
-   * Tells raft that the process of `leader` is dead. This member may then vote without waiting for the election
-   * timeout.
+   * Reports that the process of `leader` is dead. This member may then vote without waiting for the election timeout.
    */
   releaseLeader(leader: NodeId): void;
-  /** Forgets the log up to `index`, which is applied and durable in the state machine. */
+  /** Discards the log up to `index`, which must be applied and durable in the state machine. */
   compact(index: number): void;
   /** Describes a snapshot of the state at `index`, which lies between the compaction point and the last applied entry. */
   snapshotMeta(index: number): SnapshotMeta;
   /** Reports whether the snapshot sent to `id` arrived. Call it once for each snapshot message. */
   reportSnapshot(id: NodeId, ok: boolean): void;
-  /** Messages to `id` were lost. */
+  /** Reports that messages to `id` were lost. */
   reportUnreachable(id: NodeId): void;
   hasReady(): boolean;
   ready(): Ready | undefined;
-  /** The write of this Ready is durable. */
+  /** Reports that the write of this Ready is durable. */
   synced(ready: Ready): void;
-  /** The state machine has applied everything up to `index`. */
+  /** Reports that the state machine has applied everything up to `index`. */
   applied(index: number): void;
   /**
-   * The state machine has applied everything up to this committed `confChange` entry: its change takes effect now. To be
-   * called for each, in order, before `applied` goes past it. Returns the configuration that holds from this entry on; it
-   * belongs to the state at this index. @throws ConfChangeFormatError for an entry of a newer version: the member must stop.
+   * Reports that the state machine has applied everything up to this committed `confChange` entry, which takes effect now. Call it for each
+   * one, in order, before `applied` passes it. Returns the configuration from this entry on, part of the state at this index.
+   * @throws ConfChangeFormatError for an entry of a newer version: the member must stop.
    */
   applyConfChange(entry: Entry): Config;
   /**
-   * Like `applyConfChange`, for a change that the state machine refuses. Every member must refuse it. Nothing changes.
+   * Like `applyConfChange`, for a change that the state machine rejects. Every member must reject it. Nothing changes.
    */
   rejectConfChange(entry: Entry): Config;
   status(): RaftStatus;

@@ -24,17 +24,17 @@ export interface ReadState {
 }
 
 export interface Ready {
-  /** Install this state (its data was received with the snapshot message) and restart the log behind it, before `entries`. */
+  /** Install this state (its data was received with the snapshot message) and restart the log after it, before `entries`. */
   readonly snapshot: SnapshotMeta | undefined;
   /** Append these to the log. First remove any existing entries from `entries[0].index` on. */
   readonly entries: readonly Entry[];
-  /** Write this with the entries. Comes alone without `mustSync` when only the commit index moved: it may then be written lazily, or not at all. */
+  /** Write this with the entries. If only the commit index changed, it comes without `mustSync`, and may be written lazily or not at all. */
   readonly hardState: HardState | undefined;
-  /** Snapshot, entries or a new term or vote are to be made durable, then acknowledged with `synced(ready)`. */
+  /** The snapshot, entries, or a new term or vote must be made durable, then acknowledged with `synced(ready)`. */
   readonly mustSync: boolean;
-  /** May leave at once, in parallel with the write. */
+  /** May be sent immediately, in parallel with the write. */
   readonly messages: readonly Message[];
-  /** May leave only when the write of this Ready is durable: votes and acknowledgements. Empty without `mustSync`. */
+  /** Votes and acknowledgements, to be sent only once this Ready's write is durable. Empty without `mustSync`. */
   readonly messagesAfterSync: readonly Message[];
   /** Apply these in order. A quorum has synced them, but this member may not have yet. */
   readonly committed: readonly Entry[];

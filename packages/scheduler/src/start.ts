@@ -34,11 +34,11 @@ import { runScheduler } from './scheduler.ts';
 export interface StartSchedulerOptions {
   /** The caller closes the client, after the scheduler. */
   readonly client: ApiClient;
-  /** The name in elections; differs from process to process. */
+  /** The identity in leader election; unique per process. */
   readonly identity: string;
-  /** How long after a leader's death another may lead, seconds. Default: that of the configuration, or 15. */
+  /** Seconds after a leader's death until another may take over. Default: the configuration's value, or 15. */
   readonly leaseTtlSeconds?: number | undefined;
-  /** Default: one profile, `default-scheduler`, with the standard's plugins. */
+  /** Default: one profile, `default-scheduler`, with the default plugins. */
   readonly configuration?: SchedulerConfiguration | undefined;
   readonly metrics?: SchedulerMetrics | undefined;
   readonly clock?: Clock;
@@ -48,11 +48,11 @@ export interface StartSchedulerOptions {
 
 export interface RunningScheduler extends Running {
   readonly isLeader: boolean;
-  /** All pods of the cluster, as far as scheduling reads them. A standby knows them too. */
+  /** All pods of the cluster, as far as scheduling reads them. Also available on a standby. */
   pods(): readonly Pod[];
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` for a configuration that can't be carried out */
+/** @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` for an invalid configuration */
 export async function startScheduler(options: StartSchedulerOptions): Promise<RunningScheduler> {
   const {
     client,

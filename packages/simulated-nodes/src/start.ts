@@ -52,7 +52,7 @@ export interface SimulatedNodes extends Running {
   readonly names: readonly string[];
   /** Resolves when all nodes are registered. */
   readonly ready: Promise<void>;
-  /** A node that is paused is silent: no heartbeat, and its pods stay as they are. */
+  /** Pauses a node: it sends no heartbeats, and its pods are not updated. */
   pause(name: string): void;
   resume(name: string): void;
 }

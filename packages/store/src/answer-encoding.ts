@@ -11,10 +11,10 @@ type TxnResponse = etcdserverpb.TxnResponse.$Properties;
 
 const txnTags = { succeeded: 0x10, responses: 0x1a } as const;
 
-/** Entries whose answers are encoded here. */
+/** Entry types whose responses are encoded here. */
 export type AnsweredType = 'put' | 'deleteRange' | 'txn';
 
-/** @param header the bytes of the answer's `ResponseHeader`, which `response` lacks. */
+/** @param header the encoded `ResponseHeader`, which `response` lacks. */
 export function encodeAnswer(type: AnsweredType, response: EntryResponse, header: Uint8Array): Uint8Array {
   switch (type) {
     case 'put': {

@@ -25,11 +25,11 @@ export interface MembershipView {
   /** The members, by id. */
   readonly members: ReadonlyMap<bigint, MemberRecord>;
   readonly removed: ReadonlySet<bigint>;
-  /** Raft's configuration as of the last applied conf change; undefined in a state that knows none yet. */
+  /** Raft's configuration as of the last applied conf change; undefined if the state has none yet. */
   readonly config: Uint8Array | undefined;
 }
 
-/** The members with which a cluster begins. */
+/** A cluster's initial members. */
 export interface InitialMembership {
   readonly members: readonly { readonly id: bigint; readonly peerUrls: readonly string[] }[];
   readonly config: Uint8Array;

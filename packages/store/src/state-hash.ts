@@ -11,7 +11,7 @@ import { RecordCursor } from './mvcc/page.ts';
 import { StateMachine } from './state-machine.ts';
 import type { Store } from './store.ts';
 
-/** The hash of everything: keys with all their versions, leases, members, users, roles, revisions. Takes as long as there is state. */
+/** The hash of everything: keys with all their versions, leases, members, users, roles, revisions. Linear in the state's size. */
 export function hashState(store: Store): number {
   assert(store instanceof StateMachine, 'only a store of this package has a hash');
   const { revision, compactRevision, appliedIndex, appliedTerm } = store;
@@ -50,7 +50,7 @@ function authOf({ auth }: Store): unknown {
   return [auth.enabled, auth.revision, users, roles];
 }
 
-/** Hashes the revisions from the last compaction up to one; yields the hash so far after each page. */
+/** Hashes the revisions from the last compaction up to the given one; yields the hash so far after each page. */
 export function* hashRevisions(
   store: Store,
   { upTo, seed = 0 }: { readonly upTo: number; readonly seed?: number },

@@ -372,7 +372,7 @@ export class StateMachine implements Store {
   }
 }
 
-/** A store without files, for tests and simulations: empty, whole in memory, compacted at once. */
+/** A store without files, for tests and simulations: empty, entirely in memory, and compacted immediately. */
 export function createStore(): Store {
   return new StateMachine();
 }

@@ -31,7 +31,7 @@ export type EntryResponse =
   | etcdserverpb.AlarmResponse.$Properties
   | etcdserverpb.AuthenticateResponse.$Properties;
 
-/** The outcome of one entry; `isFrom` tells whose it was. A no-op has type `noop` and request id 0. */
+/** The outcome of one entry; `isFrom` identifies its proposer. A no-op has type `noop` and request id 0. */
 export interface Applied {
   readonly type: EntryType | 'noop';
   readonly requestId: number;
@@ -47,7 +47,7 @@ export interface AlarmView {
 export interface Store {
   /** The revision of the last change; 1 in an empty store. */
   readonly revision: number;
-  /** The newest revision that a compaction named; -1 before the first, as etcd reports it. */
+  /** The revision of the latest compaction; -1 before the first, as etcd reports it. */
   readonly compactRevision: number;
   /** Index of the last applied entry; 0 in an empty store. */
   readonly appliedIndex: number;
@@ -63,27 +63,27 @@ export interface Store {
   /** Reports compactions to `observer` from now on. There is only one observer at a time. */
   observeCompactions(observer: CompactionObserver): void;
   /**
-   * Applies committed entries in order; the first must follow the last applied one. Watch events of the whole
-   * call leave before it returns.
+   * Applies committed entries in order; the first must follow the last applied one. All resulting watch events are sent
+   * before it returns.
    * @throws OperatingError `UNKNOWN_ENTRY` for an entry of a newer version: the member must stop.
    */
   apply(entries: readonly CommittedEntry[]): readonly Applied[];
   /**
-   * Applies a committed conf change in its place in the order.
-   * @param entry its data is the entry that the conf change carries; of length 0 where raft made the change by itself.
-   * @param settle is told whether the state accepts the change, and gives the configuration that holds from this entry on:
-   *   both are written in one step.
+   * Applies a committed conf change in log order.
+   * @param entry its data is the entry that the conf change carries; empty if raft generated the change itself.
+   * @param settle receives whether the state accepts the change, and returns the configuration that holds from this
+   * entry on: both are written in one step.
    * @throws OperatingError `UNKNOWN_ENTRY` as `apply`.
    */
   applyConfChange(entry: CommittedEntry, settle: (isAccepted: boolean) => Uint8Array): Applied;
   /**
-   * Answers from local state. For a linearizable read, the caller must first wait for the read index.
+   * Reads from local state. For a linearizable read, the caller must first wait for the read index.
    * @param caller the user; ignored while authentication is off
    */
   range(request: etcdserverpb.RangeRequest.$Properties, caller?: Caller): Outcome<RangeResponse>;
   /**
-   * As {@link range}, answered with the bytes of the whole `RangeResponse`.
-   * @param headerOf makes the bytes of its header; asked at most once.
+   * Like {@link range}, but returns the encoded `RangeResponse`.
+   * @param headerOf encodes its header; called at most once.
    */
   encodedRange(
     request: etcdserverpb.RangeRequest.$Properties,
@@ -91,16 +91,16 @@ export interface Store {
     caller?: Caller,
   ): Outcome<Uint8Array>;
   /**
-   * As {@link encodedRange}, a slice at a time: each step reads some of it, and entries may be applied between two
-   * steps. The answer is as of one revision, the newest of the first step unless the request names another; only a
-   * compaction beyond that makes it a later one.
-   * @param limits what a step reads at most. Default: about two milliseconds of work
+   * Like {@link encodedRange}, but in slices: each step reads one, and entries may be applied between steps. The
+   * response is as of one revision, the latest at the first step unless the request specifies another; only a
+   * compaction past it moves it to a later one.
+   * @param limits the maximum that one step reads. Default: about two milliseconds of work
    */
   slicedRange(
     request: etcdserverpb.RangeRequest.$Properties,
     headerOf: (revision: number) => Uint8Array,
     options?: { readonly caller?: Caller | undefined; readonly limits?: SliceLimits },
   ): SlicedRange;
-  /** As {@link range}, for a txn that `isReadOnlyTxn`. */
+  /** Like {@link range}, for a txn that satisfies `isReadOnlyTxn`. */
   readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<TxnResponse>;
 }

@@ -51,7 +51,7 @@ export interface LeaderElectorOptions {
   /** The candidate's name, unique to each process. */
   readonly identity: string;
   readonly ttlSeconds: number;
-  /** The work of a term: runs until its signal is aborted. An error other than `LeaderFenced` ends the elector. */
+  /** The work of a term: runs until its signal is aborted. An error other than `LeaderFenced` stops the elector. */
   onStartedLeading(term: LeaderTerm): Promise<void>;
   onStoppedLeading?(): void;
   readonly clock?: Clock;

@@ -119,6 +119,6 @@ export interface Transport {
   patch(ref: ResourceRef, patch: Patch, options: WriteOptions): Promise<unknown>;
   /** Returns the object, or for most kinds a Status if it was removed at once. */
   delete(ref: ResourceRef, body: DeleteOptions, options: WriteOptions): Promise<unknown>;
-  /** Ends all calls and closes the connections. */
+  /** Cancels all calls and closes the connections. */
   close(): void;
 }

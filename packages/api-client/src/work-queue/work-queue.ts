@@ -36,7 +36,7 @@ export interface WorkQueue {
   /** The next key, as soon as there is one; undefined when the queue is closed or the signal aborted. `done` must follow. */
   next(signal?: AbortSignal): Promise<string | undefined>;
   done(key: string): void;
-  /** Drops the waiting keys, and ends all calls of `next`. Idempotent. */
+  /** Drops the waiting keys, and resolves all pending `next` calls. Idempotent. */
   close(): void;
 }
 

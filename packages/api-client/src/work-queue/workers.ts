@@ -10,7 +10,7 @@ import { AssertionFailure, type Logger, messageOf, silentLogger } from '@flotill
 import { isConflict, isLeaderFenced, isTooManyRequests } from '../transport/errors.ts';
 import type { WorkQueue } from './work-queue.ts';
 
-/** Asks to reconcile the key again after a delay. */
+/** Requests another reconcile of the key after a delay. */
 export interface Requeue {
   readonly requeueAfterMs: number;
 }

@@ -40,14 +40,14 @@ export class Authentication {
     this.#clientCertAuth = clientCertAuth;
   }
 
-  /** The current knowledge of users. Do not keep it across an await. */
+  /** The current view of users and roles. Do not hold it across an await. */
   get state(): AuthView {
     return this.#machine.store.auth;
   }
 
   /**
-   * Returns the caller. While authentication is off it returns undefined at once. The promise gives undefined for a
-   * call without credentials.
+   * Returns the caller. Returns undefined synchronously while authentication is disabled. The promise resolves to
+   * undefined for a call without credentials.
    * @throws RpcError (as a rejection) `invalid auth token`.
    */
   callerOf(context: CallContext): Promise<Caller | undefined> | undefined {

@@ -21,7 +21,7 @@ import { type ClusterMember, type Membership, byId } from '../cluster/membership
 
 /** A cluster as one of its members describes it. */
 export interface KnownCluster {
-  /** The member that gave this answer. */
+  /** The member that sent this response. */
   readonly from: bigint;
   readonly clusterId: bigint;
   /** Empty when that member is itself joining, and has no state yet. */

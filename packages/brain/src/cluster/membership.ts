@@ -19,10 +19,10 @@ export interface ClusterMember {
 
 export interface Membership {
   readonly clusterId: bigint;
-  /** The members that are known before the state says more, sorted by id. */
+  /** The members known before the state is available, sorted by id. */
   readonly members: readonly ClusterMember[];
   readonly self: ClusterMember;
-  /** True: the cluster began with these members. False: this member joined a running cluster. */
+  /** True if these are the cluster's initial members; false if this member joined a running cluster. */
   readonly isInitial: boolean;
 }
 

@@ -216,13 +216,13 @@ export type BrainOptionValues = OptionValues<typeof brainOptionTable>;
 export interface BrainSettings extends MemberTlsSettings {
   readonly name: string;
   readonly dataDir: string;
-  /** As the flags say; a member that joins, or that has a data directory, learns more before it starts (`settleMembership`). */
+  /** As given by the flags; `settleMembership` updates it for a member that joins or has a data directory. */
   readonly membership: Membership;
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
   /** How the members of a new cluster are discovered. Absent if the flags list them. */
   readonly discovery: Discovery | undefined;
-  /** The member makes itself the only one. */
+  /** Forces a new cluster with this member as its only one. */
   readonly forceNewCluster: boolean;
   /** Nothing is synced to disk. */
   readonly unsafeNoFsync: boolean;

@@ -47,7 +47,7 @@ export class Campaigning {
     this.consider();
   }
 
-  /** Looks whether a campaign is due; to be called when a leader is lost, a member connects, or a tick has passed. */
+  /** Checks whether a campaign is due. Call it when a leader is lost, when a member connects, and on every tick. */
   consider(): void {
     const { raft, clock, randomness } = this.#options;
     if (raft.leader !== noNode) {

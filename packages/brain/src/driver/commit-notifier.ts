@@ -35,7 +35,7 @@ export class CommitNotifier {
     this.#options = options;
   }
 
-  /** Notes a message from another member. If it is a forwarded request, that member's clients wait for news. */
+  /** Records a message from another member. If it is a forwarded request, that member's clients are waiting for the commit. */
   received({ type, from }: Message): void {
     if (type !== 'propose' && type !== 'readIndex') return;
     this.#interestedUntilMs.set(from, this.#options.clock.monotonicMs() + interestMs);

@@ -20,21 +20,21 @@ export interface DepartureOptions {
   readonly self: NodeId;
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'config'>;
-  /** Lists the other members even before the state does, and says which may be told that they were removed. */
+  /** Lists the other members even before the state does, and decides which may be notified of their removal. */
   readonly peerList: Pick<PeerList, 'others' | 'mayDismiss'>;
   readonly transport: PeerTransport;
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly signal: AbortSignal;
-  /** This member was removed for good: writes it down, and stops the member. */
+  /** Called when this member was permanently removed: persists that, and stops the member. */
   readonly leave: () => void;
 }
 
 export class Departure {
   readonly #options: DepartureOptions;
   #askedMs = -Infinity;
-  /** Members that have not answered yet. */
+  /** Members that have not responded yet. */
   readonly #asking = new Set<NodeId>();
   #hasLeft = false;
 
@@ -42,14 +42,14 @@ export class Departure {
     this.#options = options;
   }
 
-  /** A voter says that this member was removed. */
+  /** Called when a voter confirms that this member was removed. */
   leave(): void {
     if (this.#hasLeft) return;
     this.#hasLeft = true;
     this.#options.leave();
   }
 
-  /** To be called with every tick. */
+  /** Call this on every tick. */
   consider(): void {
     const { clock, electionTimeoutMs } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -60,7 +60,7 @@ export class Departure {
     for (const id of known.length > 0 ? known : peerList.others) void this.#ask(id);
   }
 
-  /** Answers whether the asking member was removed, as far as this member can confirm it as a voter. */
+  /** Reports whether the requesting member was removed, as far as this member can confirm it as a voter. */
   answer(from: NodeId): Uint8Array {
     return encodeValue({ isRemoved: this.#options.peerList.mayDismiss(from) });
   }

@@ -30,7 +30,7 @@ export class ForwardedProposals {
   /** The run of each source. */
   #runs = new Map<string, Run>();
 
-  /** Whether a message may be given to raft, which is in `term`; true once for each message. */
+  /** Whether a message may be passed to raft, which is in `term`; true once per message. */
   takes({ term, data }: Pick<ProposeMessage, 'term' | 'data'>, currentTerm: number): boolean {
     if (term < currentTerm) return false;
     if (term > this.#term) {

@@ -30,9 +30,9 @@ export class PeerList {
   readonly #options: PeerListOptions;
   #peers = new Map<NodeId, Peer>();
   readonly #strangers = new Map<NodeId, Peer>();
-  /** Removed members → until when they are kept. */
+  /** Removed members → the time until which they are kept. */
   readonly #leaving = new Map<NodeId, number>();
-  /** Member → the monotonic time since which it is reachable. */
+  /** Member → the monotonic time since which it has been reachable. */
   readonly #aliveSinceMs = new Map<NodeId, number>();
   /** The last conf change that was applied in this run. */
   #reconfiguredAt = 0;
@@ -50,7 +50,7 @@ export class PeerList {
     return machine.store.membership.members.get(self.id)?.peerUrls ?? self.peerUrls;
   }
 
-  /** All members as far as this one knows. */
+  /** All members known to this one. */
   get members(): readonly KnownMember[] {
     const { membership, machine } = this.#options;
     const { config, members } = machine.store.membership;
@@ -63,7 +63,7 @@ export class PeerList {
     return this.members.map(({ id }) => id).filter((id) => id !== this.#options.membership.self.id);
   }
 
-  /** To be called when members or the leader have changed. */
+  /** Call this when the membership or the leader has changed. */
   refresh(): void {
     if (this.#stopped) return;
     const { membership, transport } = this.#options;
@@ -76,7 +76,7 @@ export class PeerList {
     transport.setPeers([...peers.values()]);
   }
 
-  /** A member counts as removed only if a voter says so. Until a voter knows, the others may need its vote. */
+  /** A member counts as removed only if a voter confirms it. Until a voter knows, the others may need its vote. */
   standing(peer: Peer): 'member' | 'removed' {
     if (this.mayDismiss(peer.id)) return 'removed';
     // A removed member may still have a vote. After a restart it is unknown here, because its record is gone.
@@ -101,12 +101,12 @@ export class PeerList {
     return !members.has(id) && !removed.has(id);
   }
 
-  /** A member can be reached again. */
+  /** Called when a member is reachable again. */
   alive(id: NodeId): void {
     this.#aliveSinceMs.set(id, this.#options.clock.monotonicMs());
   }
 
-  /** Since when a member can be reached, monotonic; undefined when it can't. */
+  /** The monotonic time since which a member has been reachable; undefined if it is unreachable. */
   aliveSinceMs(id: NodeId): number | undefined {
     return this.#options.transport.connected(id) ? this.#aliveSinceMs.get(id) : undefined;
   }

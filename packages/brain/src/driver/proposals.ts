@@ -62,7 +62,7 @@ interface Pending {
 
 export class Proposals {
   readonly #options: ProposalsOptions;
-  /** Names this run, so that entries of an earlier one never answer calls of this one. */
+  /** Identifies this run, so that entries from an earlier run never complete calls of this one. */
   readonly #source: EntrySource;
   #counter = 0;
   #queue: Pending[] = [];
@@ -76,12 +76,12 @@ export class Proposals {
     this.#source = sourceOf({ memberId: options.self, run });
   }
 
-  /** How many wait for their answers. */
+  /** Number of pending proposals. */
   get pendingCount(): number {
     return this.#queue.length + this.#sent.size;
   }
 
-  /** How many failed, in all. */
+  /** Total number of failed proposals. */
   get failedCount(): number {
     return this.#failed;
   }
@@ -89,13 +89,13 @@ export class Proposals {
   /**
    * Proposes an entry; resolves with its outcome when it is applied here.
    * @param caller the user who made the request. Default: anonymous
-   * @throws RpcError (as a rejection) when it is refused, lost or too late: then it may or may not have happened.
+   * @throws RpcError (as a rejection) if it is rejected, lost or times out; it may or may not have been applied.
    */
   submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
     return this.#options.quota.hasSpaceFor(type, body) ? this.#submit(type, body, caller) : this.#refuseWithoutSpace();
   }
 
-  /** Raises the alarm first: a refused client may look for the alarm. */
+  /** Raises the alarm first: a rejected client may check for it. */
   async #refuseWithoutSpace(): Promise<never> {
     await this.#submit('alarm', this.#options.quota.alarm);
     throw toRpcError('noSpace');
@@ -122,7 +122,7 @@ export class Proposals {
     return full || applyLag() > maxApplyLag ? 'tooManyRequests' : undefined;
   }
 
-  /** Hands what waits to raft, in batches. */
+  /** Hands the pending proposals to raft, in batches. */
   flush(raft: Raft): void {
     while (this.#queue.length > 0) {
       const batch = this.#nextBatch();
@@ -147,7 +147,7 @@ export class Proposals {
     return this.#queue.slice(0, count);
   }
 
-  /** An entry was applied; if it is ours, its call is answered. */
+  /** Called when an entry is applied; completes its call if this member proposed it. */
   applied(data: Uint8Array, { requestId, outcome }: Applied): void {
     if (!isFrom(data, this.#source)) return;
     const pending = this.#sent.get(requestId);
@@ -172,7 +172,7 @@ export class Proposals {
     this.#sent.clear();
   }
 
-  /** Fails what has waited too long. Both lists are in order of arrival. */
+  /** Fails the proposals that have timed out. Both lists are in arrival order. */
   expire(nowMs: number): void {
     const { requestTimeoutMs, timeoutReason } = this.#options;
     for (const pending of this.#sent.values()) {
@@ -189,7 +189,7 @@ export class Proposals {
     }
   }
 
-  /** Fails everything. */
+  /** Fails all pending proposals. */
   failAll(code: StoreErrorCode): void {
     for (const pending of [...this.#sent.values(), ...this.#queue]) this.#reject(pending, code);
     this.#sent.clear();
@@ -203,7 +203,7 @@ export class Proposals {
     pending.reject(toRpcError(code));
   }
 
-  /** As in etcd, a request that was refused when applied counts as a success, because it was answered. */
+  /** As in etcd, a request that is rejected when applied counts as a success, because it got a response. */
   #measure({ type, startedMs }: Pending, success: boolean): void {
     const { durations, clock } = this.#options;
     durations.add(type, { success, ms: clock.monotonicMs() - startedMs });

@@ -53,7 +53,7 @@ export class ReconfigurationRules {
     return this.#healthyCount(voters) - 1 < 1 + Math.floor((voters.size - 1) / 2) ? 'unhealthy' : undefined;
   }
 
-  /** Says why a promotion is refused. Call it on the leader. @param body the body of the promoting entry */
+  /** Returns why a promotion is rejected. Call it on the leader. @param body the body of the promoting entry */
   rejectedPromotion({ id: leader, progress }: RaftStatus, body: Uint8Array): StoreErrorCode | undefined {
     const id = BigInt.asUintN(64, toId(etcdserverpb.MemberPromoteRequest.decode(body).ID));
     const match = progress.get(id)?.match;

@@ -18,15 +18,15 @@ const helloBytes = 3;
 const handshakeType = 22;
 
 export interface PortMuxOptions extends ListenOptions {
-  /** With it, clients must speak TLS; absent: clear text. */
+  /** If set, clients must use TLS; otherwise the port is plaintext. */
   readonly tls?: ServerTls | undefined;
-  /** Clear text is served beside TLS. */
+  /** Serves plaintext as well as TLS. */
   readonly clearTextToo?: boolean;
-  /** Serves what speaks HTTP/2; closed with the front. Absent: only HTTP/1.1 is spoken. */
+  /** Serves HTTP/2 connections, and is closed with the port. If absent, only HTTP/1.1 is served. */
   readonly grpc?: RpcServer;
-  /** Serves what speaks HTTP/1.1. Absent: its connections are ended without an answer. */
+  /** Serves HTTP/1.1 requests. If absent, such connections are closed without a response. */
   readonly onRequest?: http.RequestListener;
-  /** May take up the offer of another protocol; a request whose offer nobody takes up is like any other. */
+  /** May accept a protocol upgrade; a declined one is served as an ordinary request. */
   readonly onUpgrade?: UpgradeListener;
 }
 
@@ -35,11 +35,11 @@ export interface PortMux {
   readonly port: number | undefined;
   /** Starts to serve connections, including those that were accepted earlier. */
   serve(): void;
-  /** Takes no new connections, lets calls finish for `graceMs`, then ends all. */
+  /** Stops accepting connections, gives calls `graceMs` to finish, then closes all connections. */
   close(graceMs: number): Promise<void>;
 }
 
-/** @throws OperatingError when the address can't be bound, with what to do. */
+/** @throws OperatingError with a remedy if the address can't be bound. */
 export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
   const { grpc, onRequest, onUpgrade, tls, clearTextToo = false } = options;
   const httpServer = http.createServer(onRequest);

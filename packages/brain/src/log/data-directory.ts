@@ -21,7 +21,7 @@ export interface DataDirectoryOptions<State> {
   readonly identity: MemberIdentity;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Opens the state, which is made when it is new and must be there otherwise. */
+  /** Opens the state, creating it for a new member; otherwise it must exist. */
   readonly openState: (place: StatePlace) => Promise<State>;
   readonly segmentBytes?: number;
   readonly witnessLagMs?: number;
@@ -48,7 +48,7 @@ export interface DataDirectory<State> {
 const logName = 'log';
 const stateName = 'state';
 
-/** @throws OperatingError when the directory is damaged, incomplete, of another member, or of one that was removed. */
+/** @throws OperatingError if the directory is corrupt, incomplete, or belongs to another or a removed member. */
 export async function openDataDirectory<State>(options: DataDirectoryOptions<State>): Promise<DataDirectory<State>> {
   await makeDirectory(options.files, options.directory);
   await rejectRemoved(options.files, options.directory, options.identity.memberId);

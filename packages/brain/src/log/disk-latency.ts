@@ -16,7 +16,7 @@ export class DiskLatency {
     return this.#toProve === 0 && this.#averageMs <= fastMs;
   }
 
-  /** A write with its sync has taken this long. */
+  /** Records the duration of a write and its sync. */
   took(durationMs: number): void {
     this.#averageMs += (durationMs - this.#averageMs) / provingWrites;
     if (durationMs >= hungMs) this.#toProve = provingWrites;

@@ -67,18 +67,18 @@ export interface DurableLog {
   readonly synced: EntryId;
   readonly hardState: HardState;
   readonly segmentCount: number;
-  /** A write has found no room on the disk, and is tried again and again. */
+  /** True while a write is being retried because the disk is full. */
   readonly waitsForSpace: boolean;
-  /** From now on a write that finds no room fails, including a write that is already waiting. */
+  /** From now on, a write fails if the disk is full, including one that is already waiting. */
   giveUpWaiting(): void;
   /** Appends a batch. Its entries replace any existing ones from their first index on. One call at a time. */
   append(batch: LogBatch): Promise<void>;
   /**
    * Like `append`, but blocks the caller if the write is expected to be short.
-   * @returns undefined when the batch is durable already
+   * @returns undefined if the batch is already durable
    */
   appendNow(batch: LogBatch): Promise<void> | undefined;
-  /** A snapshot that ends with this entry has become the state: the log begins anew behind it. */
+  /** Restarts the log after this entry, the last one of a snapshot that has replaced the state. */
   restart(at: EntryId): Promise<void>;
   /** Removes the segments that hold nothing above `index`. */
   truncateFront(index: number): Promise<void>;

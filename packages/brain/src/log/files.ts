@@ -4,21 +4,21 @@
  * any byte.
  */
 
-/** Bytes, and where they go in the file. They must not change until the write has returned. */
+/** Bytes, and their position in the file. They must not change until the write has returned. */
 export interface FileWrite {
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** How often they are written, one behind the other. Default: once. */
+  /** Number of consecutive copies to write. Default: 1. */
   readonly times?: number;
 }
 
 /** An open file. Positions are explicit; there is no file offset. */
 export interface OpenFile {
   /**
-   * Does all writes in their order, then makes content and size of the file durable (fdatasync), whoever wrote them: without
-   * writes it is just the sync.
-   * @throws with the code `ENOSPC` or `EDQUOT` only when there was no room for a write and no sync was tried: all of it can be done
-   *   again. After any other failure nobody knows what the file holds.
+   * Performs the writes in order, then syncs the file's content and size (fdatasync), including earlier writes. With no
+   * writes it only syncs.
+   * @throws with code `ENOSPC` or `EDQUOT` only if a write ran out of space and no sync was attempted: the whole call
+   * can be retried. After any other failure the file's content is unknown.
    */
   write(writes: readonly FileWrite[]): Promise<void>;
   /**
@@ -26,21 +26,21 @@ export interface OpenFile {
    * if the implementation never blocks.
    */
   writeNow?(writes: readonly FileWrite[]): boolean;
-  /** Cuts the file off at `size`, durably. */
+  /** Durably truncates the file to `size`. */
   truncate(size: number): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface Files {
-  /** Makes a directory and its parents. The caller must sync them to make the names durable. */
+  /** Creates a directory and its parents. The caller must sync them to make the names durable. */
   makeDirectory(path: string): Promise<void>;
   /** Names in a directory; empty when there is no such directory. */
   list(path: string): Promise<readonly string[]>;
   /** The whole content, or undefined when there is no such file. */
   read(path: string): Promise<Uint8Array | undefined>;
-  /** @throws when the file is missing (`existing`) or there already (`create`). */
+  /** @throws if the file is missing (`existing`) or already exists (`create`). */
   open(path: string, mode: 'create' | 'existing'): Promise<OpenFile>;
-  /** Removes a file or a directory with all in it; no error when there is none. */
+  /** Removes a file, or a directory recursively; a missing one is not an error. */
   remove(path: string): Promise<void>;
   /** Makes creations and removals in a directory durable. */
   syncDirectory(path: string): Promise<void>;

@@ -17,7 +17,7 @@ export const mailboxBytes = headBytes + maxParts * numbersAPart * Float64Array.B
 export class Mailbox {
   readonly #head: Int32Array<SharedArrayBuffer>;
   readonly #numbers: Float64Array<SharedArrayBuffer>;
-  /** The buffer in which offsets count. */
+  /** The buffer that offsets refer to. */
   #bytes: SharedArrayBuffer | undefined;
 
   constructor(memory: SharedArrayBuffer) {
@@ -35,12 +35,12 @@ export class Mailbox {
     Atomics.notify(this.#head, bellAt);
   }
 
-  /** Whether the thread is to end. */
+  /** Whether the thread should exit. */
   get ends(): boolean {
     return Atomics.load(this.#head, endAt) === 1;
   }
 
-  /** Lets the thread end, once it has done what was asked. */
+  /** Lets the thread exit once it has finished the requested work. */
   end(): void {
     Atomics.store(this.#head, endAt, 1);
     this.ring();
@@ -57,7 +57,7 @@ export class Mailbox {
     if (bytes instanceof Uint8Array && bytes.buffer instanceof SharedArrayBuffer) this.#bytes = bytes.buffer;
   }
 
-  /** Leaves a write for the thread; false when it must go by message. The caller rings. */
+  /** Posts a write for the thread; false if it must be sent as a message instead. The caller rings the bell. */
   put(fd: number, writes: FlatWrites): boolean {
     const parts = writes.length / 3;
     if (parts > maxParts) return false;
@@ -78,7 +78,7 @@ export class Mailbox {
 
   /**
    * Takes the waiting write out of the mailbox. It reads number by number, because destructuring with defaults makes V8
-   * deoptimise this again and again.
+   * deoptimise this repeatedly.
    */
   take(): { readonly fd: number; readonly writes: FlatWrites } | undefined {
     if (Atomics.exchange(this.#head, fullAt, 0) === 0) return undefined;

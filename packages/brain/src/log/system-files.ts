@@ -25,7 +25,7 @@ export interface SystemFilesOptions {
   readonly syncs?: boolean;
 }
 
-/** Files with a thread of their own, which ends when the last open file is closed. */
+/** Files backed by a dedicated thread, which exits when the last open file is closed. */
 export function createSystemFiles(options: SystemFilesOptions = {}): Files {
   // Beside this file, in the bundle too.
   const { thread = new URL('./file-thread.js', import.meta.url), syncs = true } = options;

@@ -8,7 +8,7 @@ import type { Files } from '../log/files.ts';
 import type { BrainMetrics } from '../metrics/metrics.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 
-/** A member's dependencies on the outside. */
+/** A member's external dependencies. */
 export interface MemberEnvironment {
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -16,13 +16,13 @@ export interface MemberEnvironment {
   readonly files: Files;
   /** Default: LevelDB. */
   readonly openDatabase?: OpenDatabase;
-  /** Default: the machine's own folder of the state. */
+  /** Default: the state directory on the local disk. */
   readonly openStateDirectory?: (path: string) => StateDirectory;
-  /** A segment of the log is followed by a new one at this size, bytes. Default: 64 MiB. */
+  /** Size at which the log rolls over to a new segment, in bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
-  /** Default: the one for production. */
+  /** Default: the production value. */
   readonly lag?: Lag;
-  /** Default: Raft's core. The simulator gives a core that it can observe. */
+  /** Default: the raft core. The simulator passes one that it can observe. */
   readonly createRaft?: (options: RaftOptions) => Raft;
   /** The free space of the disk with the data directory. Default: always enough. */
   readonly diskSpace?: DiskSpace;
@@ -32,6 +32,6 @@ export interface MemberEnvironment {
   readonly soon: (callback: () => void) => void;
   readonly startTransport: (receiver: PeerReceiver) => PeerTransport;
   readonly metrics: BrainMetrics;
-  /** Called once when the member can't go on. */
+  /** Called once if the member can't continue. */
   readonly onFailure: (error: Error) => void;
 }

@@ -43,14 +43,14 @@ export interface Member {
   readonly authentication: Authentication;
   readonly requestTimeoutMs: number;
   readonly electionTimeoutMs: number;
-  /** A received snapshot is becoming the state. */
+  /** True while a received snapshot is being installed. */
   readonly installsSnapshot: boolean;
-  /** The log or the applied state has found no room on the disk, and waits for it. */
+  /** True while the log or the applied state is waiting for disk space. */
   readonly waitsForSpace: boolean;
   readonly metrics: BrainMetrics;
-  /** Lets another member lead, if this one does and another can. */
+  /** Transfers leadership, if this member leads and another one can take over. */
   handOver(): Promise<void>;
-  /** Ends everything; what still waits for an answer fails. */
+  /** Stops the member; pending requests fail. */
   close(): Promise<void>;
 }
 

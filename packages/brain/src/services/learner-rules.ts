@@ -19,7 +19,7 @@ export function isLearner({ machine, settings }: Pick<Member, 'machine' | 'setti
   return (machine.store.membership.members.get(self.id) ?? self).isLearner;
 }
 
-/** The same handlers, of which a learner refuses most. */
+/** Wraps the handlers so that a learner rejects most of them. */
 export function rejectedByLearners<T extends ServiceTable>(
   member: Pick<Member, 'machine' | 'settings'>,
   { table, handlers }: { readonly table: T; readonly handlers: Handlers<T> },

@@ -38,7 +38,7 @@ export function encodeFrames(messages: readonly Message[]): readonly Uint8Array[
   return frames;
 }
 
-/** As `encodeFrames`; the same entries for the next member are not encoded again. */
+/** Like `encodeFrames`, but reuses the encoding when the same entries are sent to the next member. */
 export function createFrameEncoder(): (messages: readonly Message[]) => readonly Uint8Array[] {
   let last: { readonly messages: readonly Message[]; readonly frames: readonly Uint8Array[] } | undefined;
   return (messages) => {
@@ -309,7 +309,7 @@ function idOf(value: unknown): NodeId {
   return BigInt(`0x${value}`);
 }
 
-/** A question or answer between members: plain data; ids travel as text. */
+/** Encodes a peer request or response: plain data, with ids as strings. */
 export function encodeValue(value: unknown): Uint8Array {
   return packr.pack(value);
 }

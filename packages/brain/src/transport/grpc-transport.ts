@@ -18,7 +18,7 @@ export interface GrpcTransportOptions {
   readonly logger: Logger;
   readonly onSent: (to: NodeId, bytes: number) => void;
   readonly onDropped: (to: NodeId) => void;
-  /** Called with the time between a question and its answer. */
+  /** Called with the round-trip time of a request. */
   readonly onRoundTrip: (to: NodeId, seconds: number) => void;
   readonly onConnected: (to: NodeId) => void;
   readonly onDisconnected: (to: NodeId, how: Disconnection) => void;

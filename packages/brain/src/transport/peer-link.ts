@@ -28,7 +28,7 @@ export interface PeerAddress {
   readonly id: NodeId;
   readonly host: string;
   readonly port: number;
-  /** Default: clear text. */
+  /** Default: plaintext. */
   readonly tls?: boolean;
 }
 

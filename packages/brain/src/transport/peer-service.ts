@@ -18,13 +18,13 @@ const ask: BytesUnary = { kind: 'unary', path: '/flotilla.v1.Peer/Ask', request:
 
 export const peerService = {
   /**
-   * Frames of raft messages from the caller; one value back says that the caller is welcome, and how far the
-   * other's own log goes.
+   * Streams frames of raft messages from the caller; a single reply accepts the caller and reports the receiver's log
+   * length.
    */
   Exchange: exchange,
-  /** The snapshot message, then the state in chunks; one empty frame back when it was taken. */
+  /** The snapshot message, then the state in chunks; one empty frame acknowledges it. */
   Snapshot: snapshot,
-  /** A question that another member can answer, most of them only the leader. */
+  /** A request to another member; most can be served only by the leader. */
   Ask: ask,
   /** The cluster and its members, for a joining member that has no id yet. */
   Members: members,

@@ -1,7 +1,7 @@
 /** The network between members, as the driver uses it. gRPC implements it, and so does the simulated network. */
 import type { Message, NodeId, SnapshotMessage } from '@flotilla/raft';
 
-/** State that travels beside a snapshot message. */
+/** The state that accompanies a snapshot message. */
 export interface SnapshotTransfer {
   readonly message: SnapshotMessage;
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -19,13 +19,13 @@ export interface PeerTransport {
    * URLs changed is reopened. The list is empty before the first call.
    */
   setPeers(peers: readonly Peer[]): void;
-  /** Queues the messages of one turn. What can't be queued is dropped, and its receiver reported unreachable. */
+  /** Queues the messages of one turn. A message that can't be queued is dropped, and its receiver reported unreachable. */
   send(messages: readonly Message[]): void;
-  /** Streams a snapshot; rejects when it did not arrive whole. */
+  /** Streams a snapshot; rejects if it did not arrive in full. */
   sendSnapshot(transfer: SnapshotTransfer, signal: AbortSignal): Promise<void>;
-  /** Asks a member (the leader, as far as known); rejects when it can't be reached or does not lead. */
+  /** Sends a request to the presumed leader; rejects if that member is unreachable or is not the leader. */
   ask(to: NodeId, question: Uint8Array, signal: AbortSignal): Promise<Uint8Array>;
-  /** Whether messages to a member can leave now. */
+  /** Whether messages to a member can be sent now. */
   connected(to: NodeId): boolean;
   close(): Promise<void>;
 }
@@ -44,11 +44,11 @@ export interface PeerReceiver {
   /** The last entry that this member has synced; announced with every connection. */
   lastSyncedIndex(): number;
   receive(messages: readonly Message[]): void;
-  /** Messages to a member were dropped. */
+  /** Called when messages to a member were dropped. */
   unreachable(id: NodeId): void;
-  /** A connection to a member broke and its port refuses: its process is dead. */
+  /** Called when a member's connection broke and its port refuses connections: its process is dead. */
   dead(id: NodeId): void;
-  /** A member can be reached again. */
+  /** Called when a member is reachable again. */
   alive(id: NodeId): void;
   /**
    * Decides whether a member may connect. An unknown member may, because this member may be behind and need its
@@ -57,13 +57,13 @@ export interface PeerReceiver {
   standing(peer: Peer): 'member' | 'removed';
   /** Checks the log length that a connecting member reports. Returns a reason if that member must stop. */
   admit(from: NodeId, lastIndex: number): string | undefined;
-  /** Another member found that this one must stop. */
+  /** Called when another member has determined that this one must stop. */
   expelled(reason: string): void;
-  /** Another member knows that this one was removed from the cluster. */
+  /** Called when another member reports that this one was removed from the cluster. */
   removed(): void;
   /** The members, for a joining member. Empty until the state knows them, because the flags may be out of date. */
   members(): readonly KnownMember[];
-  /** Whether a change of the members is in the log, and not applied. */
+  /** Whether the log has an unapplied membership change. */
   isChanging(): boolean;
   receiveSnapshot(transfer: SnapshotTransfer): Promise<void>;
   answer(from: NodeId, question: Uint8Array): Promise<Uint8Array>;

@@ -28,7 +28,7 @@ export function namesInExpressions(name: string): readonly string[] {
   return words.has(name) ? [escaped, name] : [escaped];
 }
 
-/** @returns undefined for what `escapeName` never returns. */
+/** @returns undefined for a string that `escapeName` never produces. */
 export function unescapeName(escaped: string): string | undefined {
   if (!escaped.includes('__')) return escaped;
   const word = escaped.slice(2, -2);

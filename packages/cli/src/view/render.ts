@@ -47,7 +47,7 @@ function podSection({ pods }: ClusterView): string {
   ]);
 }
 
-/** How many pods have got a node between two looks. */
+/** Number of pods that were scheduled between two observations. */
 export function scheduledBetween(before: ClusterView, after: ClusterView): number {
   const hadNode = new Set(before.pods.filter(({ node }) => node !== '').map(podKey));
   return after.pods.filter((pod) => pod.node !== '' && !hadNode.has(podKey(pod))).length;
@@ -57,7 +57,7 @@ export function podKey({ namespace, name }: PodView): string {
   return `${namespace}/${name}`;
 }
 
-/** Returns the changes between two looks, a line each. */
+/** Returns the changes between two observations, one per line. */
 export function renderChanges(before: ClusterView, after: ClusterView): readonly string[] {
   const lines: string[] = [];
   const note = (was: string | undefined, is: string | undefined, line: string): void => {

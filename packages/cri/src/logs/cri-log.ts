@@ -24,7 +24,7 @@ const pieceMaxBytes = 16 * 1024;
 
 /**
  * Formats the complete lines of `raw`, the partial entries of an overlong last line, and the rest too if `ended` is
- * set. `consumedBytes` says how much of `raw` the entries cover.
+ * set. `consumedBytes` reports how much of `raw` the entries cover.
  */
 export function formatEntries(
   raw: Buffer,

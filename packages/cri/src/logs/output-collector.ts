@@ -230,7 +230,7 @@ export class OutputCollector {
     }
   }
 
-  /** True when something got into the log. */
+  /** True if anything was written to the log. */
   #drain(fd: number, { stream, ended, untilMs }: Drain): boolean {
     const before = this.#position[stream];
     for (let last = false; !last;) {
@@ -279,7 +279,7 @@ export class OutputCollector {
     this.#record();
   }
 
-  /** After the end of a container only the part that the log can keep is read. */
+  /** After a container has exited, only as much as the log can keep is read. */
   #skipToNewest(fd: number, stream: LogStream): void {
     const { size } = fstatSync(fd);
     let start = size;
@@ -296,7 +296,7 @@ export class OutputCollector {
     }
   }
 
-  /** All files of the log together. */
+  /** Total size of all log files. */
   #keptBytes(): number {
     const { logMaxBytes, logMaxFiles } = this.#options.limits;
     return logMaxBytes * logMaxFiles;

@@ -9,9 +9,9 @@ export interface ClusterRecords {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
-  /** The services that have this address as their own. */
+  /** The Services that own this address. */
   servicesAt(address: string): readonly Service[];
-  /** The slices that have an endpoint with this address. */
+  /** The EndpointSlices that have an endpoint with this address. */
   slicesAt(address: string): readonly EndpointSlice[];
 }
 

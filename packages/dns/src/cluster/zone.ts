@@ -21,12 +21,12 @@ export interface NameQuestion {
 }
 
 export type Found =
-  /** Without records of that type: the name exists, and has others. */
+  /** The name exists, but has no records of that type. */
   | { readonly type: 'records'; readonly answers: readonly Answer[]; readonly additionals?: readonly Answer[] }
   /** The name is an alias of another name, which may be outside of the cluster. */
   | { readonly type: 'alias'; readonly target: string }
   | { readonly type: 'unknown' }
-  /** The name is not one of the cluster's. Other servers may know it. */
+  /** The name is outside the cluster's zone. Other servers may know it. */
   | { readonly type: 'elsewhere' };
 
 export interface Zone {

@@ -1,7 +1,7 @@
 /** Finds the Ingresses for this controller: the class of an Ingress names its controller. */
 import type { Ingress, IngressClass } from '@flotilla/api';
 
-/** The value of `spec.controller` in our classes. */
+/** The value of `spec.controller` in our IngressClasses. */
 export const controllerName = 'flotilla.dev/ingress-controller';
 const defaultAnnotation = 'ingressclass.kubernetes.io/is-default-class';
 /** The annotation that named the class before the field `ingressClassName` existed. */

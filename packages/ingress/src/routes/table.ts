@@ -36,7 +36,7 @@ interface Host {
   fallback: Backend | undefined;
 }
 
-/** If two Ingresses claim the same host and path, the older one gets it. */
+/** If two Ingresses claim the same host and path, the older one wins. */
 export function routeTable(ingresses: readonly Ingress[]): RouteTable {
   const hosts = new Map<string, Host>();
   /** For hosts that no rule names. An Ingress without rules is made for them, so it comes first. */

@@ -20,7 +20,7 @@ export interface Threshold {
 
 export interface EvictionSettings {
   readonly thresholds: readonly Threshold[];
-  /** The longest time that a pod gets to end after a threshold with a grace period. */
+  /** Maximum termination grace period of a pod that is evicted for a soft threshold. */
   readonly maxPodGraceSeconds: number;
   /** How long a pressure condition stays after the pressure has ended. */
   readonly pressureTransitionMs: number;
@@ -46,7 +46,7 @@ export function wantsMore({ below, reclaim }: Threshold, { available, capacity }
   return available < amountIn(below, capacity) + amountIn(reclaim, capacity);
 }
 
-/** Parses the flags. @throws OperatingError `INVALID_OPTIONS`, naming every problem */
+/** Parses the flags. @throws OperatingError `INVALID_OPTIONS`, listing every problem */
 export function evictionSettings(flags: EvictionFlags): EvictionSettings {
   const problems: string[] = [];
   const read = <T>(flag: ListFlag, sign: '<' | '=', valueOf: (text: string) => T): Map<Signal, T> => {

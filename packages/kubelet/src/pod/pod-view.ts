@@ -16,10 +16,10 @@ export interface SandboxView {
 export interface ContainerView {
   readonly id: string;
   readonly name: string;
-  /** How often the container was started before this one. */
+  /** Number of earlier starts of the container. */
   readonly attempt: number;
   readonly sandboxId: string;
-  /** Names the image exactly; empty without one. */
+  /** Identifies the exact image; empty if there is none. */
   readonly imageRef: string;
   readonly state: ContainerState;
   readonly startedAtMs: number;

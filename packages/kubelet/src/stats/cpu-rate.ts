@@ -3,14 +3,14 @@
  * dominate. A younger counter is measured from its start.
  */
 
-/** A counter as it was read. */
+/** One sample of a counter. */
 export interface CpuReading {
   readonly atMs: number;
   readonly totalNs: bigint;
 }
 
 export interface CpuRate {
-  /** Billionths of a processor. */
+  /** CPU usage in nanocores. */
   readonly nanoCores: number;
   readonly windowMs: number;
 }

@@ -32,7 +32,7 @@ export interface AtomicFilesOptions {
   prepare?(directory: string): Promise<void>;
 }
 
-/** Does nothing when the directory has these files. @returns whether something was written */
+/** Does nothing if the directory already has these files. @returns whether anything was written */
 export async function writeFilesAtOnce(
   directory: string,
   files: VolumeFiles,

@@ -10,7 +10,7 @@ const maxMs = 300_000;
 const resetMs = 600_000;
 
 export interface RestartBackoff {
-  /** How long a container that exited at `finishedAtMs` still waits; 0 when it may start. */
+  /** Remaining backoff of a container that exited at `finishedAtMs`; 0 if it may start. */
   waitMs(name: string, at: { readonly finishedAtMs: number; readonly nowMs: number }): number;
   /** The current delay, for messages. */
   delayMs(name: string): number;

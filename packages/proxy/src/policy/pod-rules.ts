@@ -18,13 +18,13 @@ import { type Allowed, type Permission, type PortPermission, allowedBy } from '.
 export interface PolicyInput {
   readonly policies: readonly NetworkPolicy[];
   readonly namespaces: readonly Namespace[];
-  /** Those of the whole cluster. */
+  /** All pods of the cluster. */
   readonly pods: readonly Pod[];
   readonly nodeName: string;
   readonly family: IpFamily;
 }
 
-/** A pod that policies isolate. A direction that is undefined is open. */
+/** A pod that NetworkPolicies isolate. An undefined direction is unrestricted. */
 export interface PodRules {
   readonly address: string;
   readonly ingress: Allowed | undefined;

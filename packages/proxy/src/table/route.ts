@@ -14,25 +14,25 @@ export interface Route {
   readonly protocol: Protocol;
   readonly host: string;
   readonly port: number;
-  /** The object for events about the route: a service, or a pod with host ports. */
+  /** The involved object of events about the route: a Service, or a pod with host ports. */
   readonly owner: Service | Pod;
   /** The kind of the route's address: a cluster IP, an address for clients outside of the cluster, or a node's address for one pod. */
   readonly kind: 'cluster' | 'external' | 'host';
-  /** Whether the owner has named the address itself, so that the address may belong to something else. */
+  /** Whether the owner specified the address itself, in which case it may belong to something else. */
   readonly isSelfChosen?: boolean;
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];
-  /** The endpoints for new connections of clients in the cluster, if these clients may use more endpoints than others. */
+  /** The endpoints for new connections from in-cluster clients, if those may use more endpoints than external ones. */
   readonly insideEndpoints?: readonly Endpoint[];
-  /** Whether clients get no answer instead of a refusal when there is no endpoint here, because another node may serve them. */
+  /** Whether traffic is dropped instead of refused when there is no local endpoint, because another node may serve it. */
   readonly isSilent?: boolean;
-  /** Keys of the endpoints whose connections may live on. */
+  /** Keys of the endpoints whose connections may stay open. */
   readonly alive: ReadonlySet<string>;
   /** The address ranges of allowed clients; undefined: all. */
   readonly sourceRanges?: readonly string[] | undefined;
   /** The port that is served instead if this user may not use `port`. */
   readonly substitutePort?: number;
-  /** How long a client keeps its endpoint, milliseconds; undefined without session affinity. */
+  /** Session affinity timeout, in milliseconds; undefined without session affinity. */
   readonly affinityMs: number | undefined;
 }
 

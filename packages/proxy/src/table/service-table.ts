@@ -30,13 +30,13 @@ export interface ServiceTableInput {
   readonly nodePortAddresses: readonly string[];
   /** The node whose clients these routes are for; undefined for clients outside of the cluster. */
   readonly node?: NodePlace | undefined;
-  /** Whether services are also served at their cluster IPs; a proxy outside of the cluster's network leaves those out. Default: true. */
+  /** Whether Services are also served at their cluster IPs; a proxy outside the cluster network omits those. Default: true. */
   readonly clusterAddresses?: boolean;
 }
 
 const serviceNameLabel = 'kubernetes.io/service-name';
 
-/** If two services claim the same address and port, the one to which they were allocated gets them, or else the older one. */
+/** If two Services claim the same address and port, the one they were allocated to wins, or else the older one. */
 export function serviceTable(input: ServiceTableInput): RouteTable {
   const { services, slices, pods = [], nodePortAddresses } = input;
   const slicesOf = new Map<string, EndpointSlice[]>();

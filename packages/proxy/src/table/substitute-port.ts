@@ -8,14 +8,14 @@ import { codeOf } from '@flotilla/base';
 const firstFreePort = 1024;
 const offset = 8000;
 
-/** Undefined for a port that needs no substitute, and where the service itself has the higher port too. */
+/** Undefined if the port needs no substitute, or if the Service itself also uses the higher port. */
 export function substitutePortOf({ spec }: Service, { port, protocol = 'TCP' }: ServicePort): number | undefined {
   const isTaken = spec.ports?.some((other) => other.port === port + offset && (other.protocol ?? 'TCP') === protocol);
   return port >= firstFreePort || isTaken === true ? undefined : port + offset;
 }
 
 /**
- * True if this process may not bind the port. Only trying tells, because sysctls and capabilities count as well as the
+ * True if this process may not bind the port. It has to try, because sysctls and capabilities matter as well as the
  * user.
  */
 export function isPortRefused(port: number): Promise<boolean> {

@@ -8,18 +8,18 @@ import { type PortGuard, guardPort, watchGuard } from './port-guard.ts';
 
 export interface PortHolderOptions {
   readonly clock: Clock;
-  /** The protocol, the address and the port, in one word. */
+  /** The protocol, address and port, as one string. */
   readonly portName: string;
-  /** Begins to listen; rejects with Node's own errors. */
+  /** Starts listening; rejects with Node's own errors. */
   bind(): Promise<void>;
   /** Called when the port is unavailable for a reason that waiting will not fix. */
   denied(denial: Denial): void;
 }
 
 export interface PortHolder {
-  /** Resolves when the port is held. */
+  /** Resolves when the port is bound. */
   readonly bound: Promise<void>;
-  /** Stops trying. Resolves when no attempt is under way any more; the caller then closes what it bound. */
+  /** Stops retrying. Resolves once no attempt is in flight; the caller then closes whatever it bound. */
   close(): Promise<void>;
 }
 

@@ -4,7 +4,7 @@ import type { ContainerdRuntimeOptions } from './containerd-runtime.ts';
 
 /**
  * Connects to containerd over CRI v1.
- * @throws OperatingError `RUNTIME_UNAVAILABLE` if containerd does not answer
+ * @throws OperatingError `RUNTIME_UNAVAILABLE` if containerd does not respond
  */
 export async function openContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { startContainerdRuntime } = await import('./containerd-runtime.ts');

@@ -30,7 +30,7 @@ const preparedBy: Partial<Record<ExtensionPoint, ExtensionPoint>> = { preFilter:
 
 /**
  * Reads the arguments of all plugins and loads those that are files.
- * @throws OperatingError `INVALID_OPTIONS`, naming every problem
+ * @throws OperatingError `INVALID_OPTIONS`, listing every problem
  */
 export async function planProfile(profile: ProfileConfiguration, directory: string): Promise<ProfilePlan> {
   const { plugins: sets, pluginConfig, schedulerName } = profile;
@@ -121,7 +121,7 @@ async function makerOf(
   return undefined;
 }
 
-/** Makes the plugins for one leader's term. @throws OperatingError `INVALID_PROFILE` */
+/** Creates the plugins for one leader's term. @throws OperatingError `INVALID_PROFILE` */
 export function composeProfile({ schedulerName, plugins }: ProfilePlan, context: PluginContext): Profile {
   return createProfile(
     schedulerName,

@@ -63,7 +63,7 @@ export interface SchedulerConfiguration {
   readonly election: string | undefined;
   /** The file of `clientConnection.kubeconfig`; the flag overrides it. */
   readonly kubeconfig: string | undefined;
-  /** Names of plugins that are files are relative to this directory. */
+  /** Plugin file paths are relative to this directory. */
   readonly directory: string;
 }
 
@@ -168,7 +168,7 @@ const schema = record({
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS`, naming every problem */
+/** @throws OperatingError `INVALID_OPTIONS`, listing every problem */
 export async function readConfiguration(path: string): Promise<SchedulerConfiguration> {
   const problems: Problem[] = [];
   let document: unknown;

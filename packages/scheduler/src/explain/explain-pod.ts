@@ -26,7 +26,7 @@ export type NodeExplanation =
       readonly total: number;
     };
 
-/** Nodes that fit come first, the best on top. A pod that has a node is judged as if it were new. */
+/** Feasible nodes come first, best first. A pod that is already bound is evaluated as if it were new. */
 export function explainPod(
   pod: Pod,
   nodes: NodeTable,

@@ -24,7 +24,7 @@ interface Rejected {
 /** A node that a later filter refuses has passed the earlier ones, so the later filters come first. */
 const advisers = [withRemedy, unlabeled, leastShort, fullOfPods, portTaken, cordoned, tainted, unselected];
 
-/** @returns undefined when no single change can be named */
+/** @returns undefined if no single change would make the pod fit */
 export function nearestMiss(pod: Pod, nodes: NodeTable, { rejections }: Diagnosis): string | undefined {
   for (const adviser of advisers) {
     const advice = adviser({ pod, nodes, rejections });

@@ -16,11 +16,11 @@ export type SimulatedPod =
 
 export interface Simulation {
   readonly pods: readonly SimulatedPod[];
-  /** How many further pods fit after all of these; at most `most`. */
+  /** How many more pods fit after all of these; at most `most`. */
   readonly more: number;
 }
 
-/** A pod, and the claims that are made with it. */
+/** A pod, and the claims that are created with it. */
 export interface ComingPod {
   readonly pod: Pod;
   readonly claims: readonly PersistentVolumeClaim[];
@@ -29,10 +29,10 @@ export interface ComingPod {
 export interface SimulationInput {
   /** The cluster that the profile's plugins read. The simulation adds claims and volumes to it. */
   readonly snapshot: ClusterSnapshot;
-  /** Claims that are made before the pods. */
+  /** Claims that are created before the pods. */
   readonly claims: readonly PersistentVolumeClaim[];
   readonly pods: readonly ComingPod[];
-  /** Makes the further pods that are counted, from 0; undefined to count none. */
+  /** Creates the additional pods to count, numbered from 0; undefined to count none. */
   readonly further: ((index: number) => ComingPod) | undefined;
   /** One for each `schedulerName` of the pods. */
   readonly profiles: readonly Profile[];

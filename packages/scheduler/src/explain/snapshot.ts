@@ -27,7 +27,7 @@ export interface ClusterSnapshot {
   readonly caches: ReadonlyMap<string, Indexer<KubeObject>>;
 }
 
-/** Objects of other kinds are left out. */
+/** Objects of other kinds are ignored. */
 export function snapshotOf(objects: Iterable<KubeObject>): ClusterSnapshot {
   const caches = new Map(schedulingKinds.map(({ plural }) => [plural, createIndexer<KubeObject>({})]));
   for (const object of objects) {
@@ -47,7 +47,7 @@ export async function readSnapshot(client: ApiClient, signal?: AbortSignal): Pro
   return snapshotOf((await Promise.all(schedulingKinds.map(list))).flat());
 }
 
-/** All nodes, with the pods that count on them. */
+/** All nodes, with the pods accounted to them. */
 export function tableOf({ caches }: ClusterSnapshot): NodeTable {
   const table = new NodeTable();
   // Each cache holds only objects of its own kind.
@@ -59,7 +59,7 @@ export function tableOf({ caches }: ClusterSnapshot): NodeTable {
   return table;
 }
 
-/** The nodes that waiting pods were promised. */
+/** The nominated nodes of pending pods. */
 export function nominationsOf({ caches }: ClusterSnapshot): Nominations {
   const nominations = new Nominations();
   for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {

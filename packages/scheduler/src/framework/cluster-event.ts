@@ -18,27 +18,27 @@ export type ClusterEvent =
   | NodeEvent<'nodeAllocatableChanged'>
   | NodeEvent<'nodeSchedulableChanged'>
   /**
-   * The store shows a pod on a node. A placed pod whose labels or requests change, or whose deletion begins, makes two events: its
-   * old version is removed, and its new version is placed.
+   * The store shows a pod on a node. A placed pod whose labels or requests change, or whose deletion begins, produces
+   * two events: its old version is removed, and its new version is placed.
    */
   | { readonly type: 'podPlaced'; readonly pod: Pod; readonly node: string }
-  /** A pod no longer counts on a node that it had, or that it was promised. */
+  /** A pod is no longer accounted to its assigned or nominated node. */
   | {
       readonly type: 'podRemoved';
       readonly pod: Pod;
       readonly node: string;
-      /** The pods that were promised a place on the node: they have the first right to the freed room. */
+      /** The pods nominated to the node, which have first claim on the freed capacity. */
       readonly nominated?: readonly Pod[];
     }
   | { readonly type: 'namespaceLabelsChanged' }
-  /** A claim, volume, storage class, CSIDriver, CSINode or CSIStorageCapacity came or changed. */
+  /** A PVC, PersistentVolume, StorageClass, CSIDriver, CSINode or CSIStorageCapacity was added or changed. */
   | { readonly type: 'storageChanged'; readonly object: KubeObject };
 
 export type ClusterEventType = ClusterEvent['type'];
 
 /**
- * The answer to "could this event make that pod schedulable?" A wrong yes costs a cycle; a wrong no costs up to five
- * minutes. The table already includes the event.
+ * Decides whether an event could make a pod schedulable. A false positive costs a cycle; a false negative costs up to
+ * five minutes. The table already includes the event.
  */
 export type QueueingHint<T extends ClusterEventType> = (
   pod: Pod,

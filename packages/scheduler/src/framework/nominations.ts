@@ -40,12 +40,12 @@ export class Nominations {
     if (there?.size === 0) this.#byNode.delete(nomination.node);
   }
 
-  /** The node that a pod was promised. */
+  /** A pod's nominated node. */
   nodeOf(key: string): string | undefined {
     return this.#byKey.get(key)?.node;
   }
 
-  /** The keys of the pods that were promised a node. */
+  /** The keys of the pods nominated to a node. */
   keysOn(node: string): readonly string[] {
     return [...(this.#byNode.get(node) ?? [])].map(({ key }) => key);
   }
@@ -54,7 +54,7 @@ export class Nominations {
     return [...(this.#byNode.get(node) ?? [])].map(({ pod }) => pod);
   }
 
-  /** The places that nominated pods would take on a row. Only pods that go before `pod` count. */
+  /** The placements that nominated pods would take on a row. Only pods that rank ahead of `pod` count. */
   placesBefore(pod: Pod, nodes: NodeTable, row: number): readonly Place[] {
     if (this.#byNode.size === 0) return [];
     const places: Place[] = [];

@@ -23,11 +23,11 @@ export interface QueuedPod {
   readonly pod: Pod;
   /** The time when it was first queued, monotonic milliseconds. */
   readonly queuedMs: number;
-  /** How often the pod was tried. */
+  /** Number of scheduling attempts. */
   readonly attempts: number;
 }
 
-/** The result of preFilter: nothing to check, the state for `filter`, or that no node can take the pod. */
+/** The result of preFilter: nothing to check, the state for `filter`, or that no node is feasible. */
 export type PreFilterResult<S> =
   | { readonly outcome: 'skip' }
   /** `rows`: the only nodes that may fit, if the plugin knows them already. */
@@ -36,19 +36,19 @@ export type PreFilterResult<S> =
 
 export type PreScoreResult<S> = { readonly outcome: 'skip' } | { readonly outcome: 'score'; readonly state: S };
 
-/** The input of postFilter: a pod that no node takes. */
+/** The input of postFilter: a pod that fits on no node. */
 export interface UnschedulablePod {
   readonly pod: Pod;
   readonly nodes: NodeTable;
   readonly diagnosis: Diagnosis;
-  /** The node on which an earlier postFilter began to make room for the pod. */
+  /** The node that an earlier postFilter nominated for the pod. */
   readonly promisedNode: string | undefined;
-  /** Asks all filters about one node, as the table is at that moment. @returns the rejection, undefined when the pod fits */
+  /** Runs all filters on one node, against the current table. @returns the rejection, undefined when the pod fits */
   check(row: number): PluginRejection | undefined;
 }
 
 export type PostFilterResult =
-  /** The pod is promised a node. `makeRoom` evicts the `victims` pods while other pods are scheduled. */
+  /** The pod is nominated to a node. `makeRoom` evicts the `victims` while other pods are scheduled. */
   | {
       readonly outcome: 'nominate';
       readonly node: string;
@@ -64,7 +64,7 @@ export type PostFilterResult =
 export type PermitAnswer = { readonly outcome: 'allow' } | { readonly outcome: 'deny'; readonly reason: string };
 export type PermitResult =
   | PermitAnswer
-  /** The pod keeps its reservation until the plugin answers, for at most `timeoutMs`. */
+  /** The pod keeps its reservation until the plugin decides, for at most `timeoutMs`. */
   | { readonly outcome: 'wait'; readonly timeoutMs: number; readonly answer: Promise<PermitAnswer> };
 
 /** A pod and the node that was chosen for it. */
@@ -81,26 +81,26 @@ export interface Plugin<F = undefined, S = undefined> {
   readonly events?: EventsOfInterest;
 
   /**
-   * A text with everything about the pod that `filter` and `score` read. Undefined for a pod whose answers are not
-   * worth keeping, because preFilter names its few nodes.
+   * A string that covers everything `filter` and `score` read from the pod. Undefined for a pod whose results are not
+   * worth caching, because preFilter narrows it to a few nodes.
    */
   signature?(pod: Pod, nodes: NodeTable): string | undefined;
-  /** Keeps a pod out of the queue; the pod's own update brings it in. */
+  /** Keeps a pod out of the queue until the pod itself is updated. */
   preEnqueue?(pod: Pod): Rejection | undefined;
   /** Negative when `a` goes first. A profile has exactly one. */
   queueSort?(a: QueuedPod, b: QueuedPod): number;
   preFilter?(pod: Pod, nodes: NodeTable): PreFilterResult<F>;
-  /** Whether one node can take the pod. Must read the table it is given: preemption passes a changed one. */
+  /** Whether the pod fits on one node. Must read the table it is given: preemption passes a modified one. */
   filter?(pod: Pod, nodes: NodeTable, row: number, state: F): Rejection | undefined;
-  /** Runs when no node fits; may make room on one. */
+  /** Runs when no node is feasible; may free capacity on one. */
   postFilter?(unschedulable: UnschedulablePod): PostFilterResult;
-  /** @param fitting gives the nodes that fit; none to a plugin with a signature, which must not depend on them */
+  /** @param fitting returns the feasible nodes; none for a plugin with a signature, which must not depend on them */
   preScore?(pod: Pod, nodes: NodeTable, fitting: () => Int32Array): PreScoreResult<S>;
-  /** How good one node is, a whole number: higher is better. 0 to 100, unless normalizeScore brings it there. */
+  /** Scores one node with an integer; higher is better. 0 to 100, unless normalizeScore maps it to that range. */
   score?(pod: Pod, nodes: NodeTable, row: number, state: S): number;
-  /** True only if no node that fits gets a higher normalized score than this one. A cycle may then score no node at all. */
+  /** True only if no feasible node gets a higher normalized score than this one. A cycle may then skip scoring. */
   isUnbeaten?(row: number, state: S): boolean;
-  /** Brings the scores of all fitting nodes to 0 to 100, in place. Equal scores stay equal. */
+  /** Normalizes the scores of all feasible nodes to 0 to 100, in place. Equal scores stay equal. */
   normalizeScore?(scores: Float64Array): void;
   /** Reserves resources in the scheduler's memory. A rejection undoes all reserves so far. */
   reserve?(placement: Placement): Rejection | undefined;
@@ -108,7 +108,7 @@ export interface Plugin<F = undefined, S = undefined> {
   unreserve?(placement: Placement): void;
   permit?(placement: Placement): PermitResult;
   preBind?(placement: Placement, signal: AbortSignal): Promise<void>;
-  /** Writes the placement. The first plugin of a profile that has it binds. */
+  /** Writes the binding. The profile's first plugin that implements it is used. */
   bind?(placement: Placement, signal: AbortSignal): Promise<void>;
   /** Informs the plugin that the pod was bound. */
   postBind?(placement: Placement): void;

@@ -9,14 +9,14 @@ export interface Rejection {
    */
   readonly reasons: readonly string[];
   /**
-   * Whether evicting pods could change the answer. If not, as for a node with the wrong name, preemption skips the
+   * Whether evicting pods could change the result. If not, as for a node with the wrong name, preemption skips the
    * node.
    */
   readonly resolvable: boolean;
-  /** The missing amounts, where the cause is one of resources: for the explanation of a pod that waits. */
+  /** The missing amounts, if the cause is insufficient resources; used to explain a pending pod. */
   readonly shortfalls?: readonly Shortfall[];
   /**
-   * The change that would make the pod fit. The text follows "Node a comes closest: " in the explanation of a waiting
+   * The change that would make the pod fit. The text follows "Node a comes closest: " in the explanation of a pending
    * pod.
    */
   readonly remedy?: string;
@@ -28,7 +28,7 @@ export interface Shortfall {
   readonly missing: number;
 }
 
-/** A node's answer "no", with the plugin that gave it. */
+/** A node's rejection, with the plugin that issued it. */
 export interface PluginRejection {
   /** The plugin's name. */
   readonly plugin: string;
@@ -39,8 +39,8 @@ export interface PluginRejection {
 export interface Diagnosis {
   /** `0/N nodes are available: …` */
   readonly message: string;
-  /** The plugins whose events may bring the pod back. */
+  /** The plugins whose events may requeue the pod. */
   readonly rejectedBy: ReadonlySet<string>;
-  /** Row → rejection; undefined for rows that are no candidates. */
+  /** Row → rejection; undefined for rows that are not candidates. */
   readonly rejections: readonly (PluginRejection | undefined)[];
 }

@@ -53,7 +53,7 @@ export class SchedulingCycles {
   readonly #plugins: readonly AnyPlugin[];
   readonly #byThemselves: readonly Required<WeightedPlugin>[];
   readonly #others: readonly Required<WeightedPlugin>[];
-  /** The filters among the other plugins, whose answers are not cached. */
+  /** The filters among the other plugins, whose results are not cached. */
   readonly #otherFilters: readonly AnyPlugin[];
   readonly #answers = createBoundedMap<string, NodeResultCache>(keptSignatures);
   readonly #feasibleNodes = new FeasibleNodes();
@@ -76,7 +76,7 @@ export class SchedulingCycles {
   #answer(question: Question): CycleResult {
     const { nodes, nominations } = this.#input;
     const { pod, answers, prepared, stopwatch } = question;
-    /** Nodes that would fit if others had not been promised the place. */
+    /** Nodes that would be feasible but for other pods' nominations. */
     const nominated = new Map<number, PluginRejection>();
     const isFree = (row: number): boolean => {
       const places = nominations.placesBefore(pod, nodes, row);
@@ -99,7 +99,7 @@ export class SchedulingCycles {
   }
 
   /**
-   * Returns a function that checks whether one node can take the pod, counting the pods nominated there. The function
+   * Returns a function that checks whether the pod fits on one node, counting the pods nominated there. The function
    * caches nothing, so the table may change between calls.
    */
   checkFor(pod: Pod): (row: number) => PluginRejection | undefined {
@@ -196,7 +196,7 @@ export class SchedulingCycles {
     return undefined;
   }
 
-  /** Begins the contest with the nodes that fit, and their kept scores. @returns their rows */
+  /** Starts scoring with the feasible nodes and their cached scores. @returns their rows */
   #enterFitting({ pod, answers, stopwatch }: Question, { filters, rows }: AskedFilters): Int32Array {
     const interrupted = stopwatch?.turnTo('Filter');
     const { nodes } = this.#input;

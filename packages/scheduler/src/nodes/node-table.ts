@@ -86,12 +86,12 @@ export class NodeTable {
     return this.#nodeCount;
   }
 
-  /** Rows are numbered from 0 to below `rowsEnd`; some are no candidates. */
+  /** Rows are numbered from 0 to below `rowsEnd`; some are not candidates. */
   get rowsEnd(): number {
     return this.#rows.length;
   }
 
-  /** Counts the changes of Node objects that scheduling can notice. */
+  /** Counts the Node changes that are relevant to scheduling. */
   get nodesVersion(): number {
     return this.#nodesVersion;
   }
@@ -139,23 +139,23 @@ export class NodeTable {
     return this.#rows[row]?.podCapacity ?? 0;
   }
 
-  /** Every pod that counts somewhere. */
+  /** Every pod that is accounted to a node. */
   placed(): Iterable<Place> {
     return this.#places.values();
   }
 
-  /** The pods that count on a row. */
+  /** The pods accounted to a row. */
   podsOn(row: number): ReadonlySet<Place> {
     return this.#row(row).places;
   }
 
-  /** The node on which a pod counts. @param key the pod's `namespace/name` */
+  /** The node that a pod is accounted to. @param key the pod's `namespace/name` */
   placeOf(key: string): string | undefined {
     const place = this.#places.get(key);
     return place && this.#rows[place.row]?.name;
   }
 
-  /** Row → how many of the selected pods it has. Valid until the table changes. */
+  /** Row → its number of selected pods. Valid until the table changes. */
   countsOf(selection: PodSelection): PodsByRow {
     return this.#counts.of(selection, this.#places.values());
   }
@@ -206,13 +206,13 @@ export class NodeTable {
     this.#releaseIfEmpty(number);
   }
 
-  /** Counts a pod on a node; a pod that counted elsewhere moves. @param key the pod's `namespace/name` */
+  /** Accounts a pod to a node, moving it from any other. @param key the pod's `namespace/name` */
   putPod(key: string, pod: Pod, node: string): void {
     this.removePod(key);
     this.#count({ key, pod, row: this.#rowFor(node), requests: requestsOf(pod) }, 1);
   }
 
-  /** @returns whether the pod counted anywhere. */
+  /** @returns whether the pod was accounted to any node. */
   removePod(key: string): boolean {
     const place = this.#places.get(key);
     if (!place) return false;
@@ -222,8 +222,8 @@ export class NodeTable {
   }
 
   /**
-   * Runs a function that removes or adds pods of rows, looks how a filter would decide, and undoes its changes itself.
-   * They are not reported as changes. The function must leave the table as it found it.
+   * Runs a function that temporarily removes or adds pods on rows to see how a filter would decide. These are not
+   * reported as changes. The function must leave the table as it found it.
    */
   tryOut<T>(run: (trial: Trial) => T): T {
     this.#trials++;

@@ -5,11 +5,11 @@
 import type { ResourceList } from '@flotilla/api';
 import { type PodRequests, amountOf } from './pod-requests.ts';
 
-/** One resource over all nodes: cpu in thousandths, everything else in whole units. */
+/** One resource across all nodes: CPU in millicores, everything else in whole units. */
 export interface ResourceColumn {
   readonly allocatable: Float64Array;
   readonly requested: Float64Array;
-  /** As `requested`, with assumed amounts for containers that name none. */
+  /** Like `requested`, with default amounts for containers that request none. */
   readonly scoring: Float64Array;
 }
 

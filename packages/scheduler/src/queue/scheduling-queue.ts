@@ -36,9 +36,9 @@ export interface SchedulingQueueOptions {
   readonly clock: Clock;
   readonly backoffInitialMs?: number;
   readonly backoffMaxMs?: number;
-  /** After this long an unschedulable pod is tried again even without an event. */
+  /** After this long an unschedulable pod is retried even without an event. */
   readonly unschedulableMaxMs?: number;
-  /** Called for each pod that enters a place. */
+  /** Called for each pod that enters a sub-queue. */
   readonly onIncoming?: ((place: keyof QueueSizes, cause: MoveCause) => void) | undefined;
 }
 
@@ -59,21 +59,20 @@ export interface QueueSizes {
 }
 
 export interface SchedulingQueue {
-  /** How many pods wait in each place. */
+  /** Number of pods in each sub-queue. */
   readonly sizes: QueueSizes;
   /**
-   * Takes a new pod, or the new state of one that waits. A change of the spec or the labels causes a new try at once; a
-   * change of the status does not.
+   * Adds a pod, or updates a queued one. A spec or label change triggers an immediate retry; a status change does not.
    */
   put(pod: Pod): void;
   remove(key: string): void;
   /** The next pod to try; undefined when none is due. */
   pop(): QueuedPod | undefined;
-  /** Gives back a pod that no node took. */
+  /** Requeues a pod that fit on no node. */
   rejected(queued: QueuedPod, rejectedBy: ReadonlySet<string>): void;
-  /** Gives back a pod whose binding failed. */
+  /** Requeues a pod whose binding failed. */
   retry(queued: QueuedPod): void;
-  /** Tries an unschedulable pod again after its back-off, whatever its plugins wait for. Other pods stay where they are. */
+  /** Retries an unschedulable pod after its backoff, whichever events its plugins wait for. Other pods are not moved. */
   reconsider(key: string): void;
   /** Moves the unschedulable pods that the event may help. */
   notify(event: ClusterEvent): void;

@@ -24,7 +24,7 @@ export class Drive {
   syncSlowness = 1;
   /** The next sync fails, once. */
   failsNextSync = false;
-  /** How often a sync has failed, and how often there was no room. */
+  /** Number of failed syncs and of disk-full errors. */
   failures = 0;
   rejections = 0;
   #stalledUntilMs = 0;
@@ -49,7 +49,7 @@ export class Drive {
     this.#isFull = false;
   }
 
-  /** The time by which all present requests are done. Requests that began while the drive was slow or stalled end after that time. */
+  /** The time by which all current requests are done. Requests that began while the drive was slow or stalled end after that time. */
   get busyUntilMs(): number {
     return this.#busyUntilMs;
   }
@@ -59,7 +59,7 @@ export class Drive {
     return this.speed.syncMs * slowest;
   }
 
-  /** Whether the drive has no fault and no request under way. */
+  /** Whether the drive has no fault and no request in flight. */
   get isAtRest(): boolean {
     const idle = Math.max(this.#busyUntilMs, this.#stalledUntilMs) <= this.#scheduler.nowMs;
     return idle && this.slowness * this.syncSlowness === 1 && !this.isFull && !this.failsNextSync;

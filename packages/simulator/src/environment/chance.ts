@@ -22,12 +22,12 @@ export class Chance {
     return new Chance(seededRandomness(this.below(2 ** 32)));
   }
 
-  /** A whole number in [0, count). */
+  /** An integer in [0, count). */
   below(count: number): number {
     return Math.floor(this.randomness.next() * count);
   }
 
-  /** A whole number in [from, to]. */
+  /** An integer in [from, to]. */
   within(from: number, to: number): number {
     return from + this.below(to - from + 1);
   }

@@ -105,7 +105,7 @@ export const markNames = [
 
 export type MarkName = (typeof markNames)[number];
 
-/** How often each mark was reached; those that were not are missing. */
+/** How often each mark was reached; unreached marks are absent. */
 export type MarkCounts = ReadonlyMap<MarkName, number>;
 
 export class Marks {

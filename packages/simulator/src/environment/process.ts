@@ -19,7 +19,7 @@ export class Process {
   #isAlive = true;
   #isPaused = false;
   #diedWithoutAWord = false;
-  /** Events that came during a pause of the process. */
+  /** Events that arrived while the process was paused. */
   #waiting: (() => void)[] = [];
   #wallOffsetMs = 0;
 
@@ -65,7 +65,7 @@ export class Process {
 
   readonly endOfTurn = (callback: () => void): void => void this.after(this.#turnMs, callback);
 
-  /** Calls back after `delayMs` of simulated time, if the process still lives, and not while it is paused. */
+  /** Calls back after `delayMs` of simulated time, if the process is still alive, and not while it is paused. */
   after(delayMs: number, callback: () => void): Timer {
     let canceled = false;
     const act = (): void => {
@@ -101,7 +101,7 @@ export class Process {
     this.#isPaused = true;
   }
 
-  /** Events that came during the pause are served one after the other, each in a turn of its own. */
+  /** Events that arrived during the pause are handled in order, each in its own turn. */
   resume(): void {
     this.#isPaused = false;
     const waiting = this.#waiting;
@@ -113,7 +113,7 @@ export class Process {
     this.#wallOffsetMs += byMs;
   }
 
-  /** Whether the machine lost power, so that the other ends of its connections were not told. */
+  /** Whether the machine lost power, so that the other ends of its connections were not notified. */
   get diedWithoutAWord(): boolean {
     return this.#diedWithoutAWord;
   }

@@ -23,7 +23,7 @@ export class Scheduler {
   #order = 0;
   #happened = 0;
 
-  /** Milliseconds since the run began; a fraction counts. */
+  /** Milliseconds since the run began; may be fractional. */
   get nowMs(): number {
     return this.#nowMs;
   }
@@ -48,7 +48,7 @@ export class Scheduler {
     };
   }
 
-  /** Lets time pass until `done` says so, or nothing is left to happen before `limitMs`. */
+  /** Advances time until `done` returns true, or no event is left before `limitMs`. */
   run(options: { readonly limitMs: number; readonly done: () => boolean }): Promise<void> {
     const { limitMs, done } = options;
     return new Promise((resolve, reject) => {

@@ -6,7 +6,7 @@ import type { RunReport } from '../run/run-seed.ts';
 
 export interface FarmOptions {
   readonly seeds: readonly number[];
-  /** Default: one for each processor. */
+  /** Default: one per CPU. */
   readonly threads?: number;
   /** Called once for each seed, in the order of the seeds. */
   readonly onReport: (report: RunReport) => void;
@@ -15,7 +15,7 @@ export interface FarmOptions {
 /** A run makes much short-lived garbage, so a large young generation saves collections. */
 const resourceLimits = { maxYoungGenerationSizeMb: 96 };
 
-/** Runs the seeds; one that is named twice is run twice. @throws what ends a thread. */
+/** Runs the seeds; one that is listed twice runs twice. @throws the error that terminates a thread. */
 export async function runSeeds({ seeds, threads = availableParallelism(), onReport }: FarmOptions): Promise<void> {
   const left = [...seeds.entries()];
   const early = new Map<number, RunReport>();

@@ -18,7 +18,7 @@ export interface KeyspaceState {
   readonly leases: ReadonlySet<string>;
 }
 
-/** Keys [key, end); without `end` the one key. */
+/** Keys [key, end); a single key without `end`. */
 export interface KeyInterval {
   readonly key: string;
   readonly end: string | undefined;
@@ -29,7 +29,7 @@ export type KeyOperation =
   | ({ readonly kind: 'delete' } & KeyInterval)
   | ({ readonly kind: 'range' } & KeyInterval);
 
-/** A condition of a transaction; revisions and versions are 0 for a key that is not there. */
+/** A condition of a transaction; revisions and versions are 0 for a key that does not exist. */
 export interface Compare {
   readonly key: string;
   readonly target: 'value' | 'modRevision' | 'createRevision' | 'version';
@@ -51,7 +51,7 @@ export interface KeyRow extends KeyState {
   readonly key: string;
 }
 
-/** The answer of one operation: the rows read, or the number of keys deleted. */
+/** The result of one operation: the rows read, or the number of keys deleted. */
 export type KeyAnswer =
   | { readonly kind: 'put' }
   | { readonly kind: 'delete'; readonly deleted: number }
@@ -60,7 +60,7 @@ export type KeyAnswer =
 export interface EtcdOutput {
   /** The store's revision when it was served. */
   readonly revision: number;
-  /** False when a compare failed, or the lease was there already (grant) or not there (put, revoke). */
+  /** False if a compare failed, or the lease already existed (grant) or did not exist (put, revoke). */
   readonly succeeded: boolean;
   readonly answers: readonly KeyAnswer[];
 }
@@ -98,7 +98,7 @@ export function execute(state: KeyspaceState, input: EtcdInput): { state: Keyspa
 export interface LogFacts {
   /** Value → the revision that wrote it, for all values that were written. */
   readonly written: ReadonlyMap<string, number>;
-  /** Leases that were granted at some time: the history has no grants, and has the ends only of leases with keys. */
+  /** Leases that were granted at some point: the history has no grants, and records the end only of leases with keys. */
   readonly leases: Iterable<string>;
 }
 
@@ -111,9 +111,8 @@ export function plainEtcdModel(): Model<EtcdInput, EtcdOutput, KeyspaceState> {
 }
 
 /**
- * Compares everything, for histories of a store that numbers its revisions. What the given history says about revisions
- * (who made one, and what it put where) rules out wrong guesses about the operations of unknown outcome before they are
- * made.
+ * Compares everything, for histories of a store that numbers its revisions. The revisions in the given history (which
+ * operation produced each, and what it wrote) prune wrong guesses about operations of unknown outcome.
  * @param log facts from the store's own log, if available. They decide the operations of unknown outcome.
  */
 export function revisionAwareEtcdModel(

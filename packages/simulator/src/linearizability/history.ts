@@ -17,15 +17,15 @@ export type History<Input, Output> = readonly Operation<Input, Output>[];
 export interface Model<Input, Output, State> {
   readonly initial: State;
   /**
-   * The state after `input`; undefined when the object could not have given this output. With an unknown output any is
-   * possible, and the same state object means that nothing changed.
+   * The state after `input`; undefined when the object could not have produced this output. With an unknown output any
+   * is possible, and the same state object means that nothing changed.
    */
   step(state: State, input: Input, output: Output | undefined): State | undefined;
   /** Equal for equal states, different for different ones. */
   fingerprint(state: State): string;
 }
 
-/** Splits a history into histories of objects that know nothing of each other: it is linearizable if each of them is. */
+/** Splits a history into histories of independent objects: it is linearizable if each of them is. */
 export function partition<Input, Output>(
   history: History<Input, Output>,
   partOf: (input: Input) => string,

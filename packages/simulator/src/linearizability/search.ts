@@ -15,17 +15,17 @@ import type { History, Model, Operation } from './history.ts';
 
 export type Verdict<Input, Output> =
   | { readonly kind: 'linearizable' }
-  /** The longest order that was found, and the candidates for the next operation, of which none fitted. */
+  /** The longest order that was found, and the candidates for the next operation, none of which fit. */
   | {
       readonly kind: 'violated';
       readonly order: History<Input, Output>;
       readonly stuck: History<Input, Output>;
     }
-  /** Given up after the allowed number of steps. */
+  /** The search gave up after the maximum number of steps. */
   | { readonly kind: 'undecided' };
 
 export interface SearchOptions {
-  /** Calls of the model before the search gives up. Default: 500,000. */
+  /** Maximum number of model calls before the search gives up. Default: 500,000. */
   readonly maxSteps?: number;
 }
 

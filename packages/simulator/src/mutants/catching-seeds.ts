@@ -1,5 +1,5 @@
 /**
- * Mutant → a seed that caught it when `make mutants` was run last. After a change of the code, the same seed may give a
+ * Mutant → a seed that caught it when `make mutants` was last run. After a code change, the same seed may give a
  * different run.
  */
 export const catchingSeeds: Readonly<Record<string, number>> = {

@@ -23,7 +23,7 @@ export interface Catch {
 export interface Hunter {
   /**
    * The first of the seeds that catches the mutant; without a mutant, the first that fails anyway. One hunt at a time.
-   * @throws when the hunter's process ends.
+   * @throws when the hunter's process exits.
    */
   hunt(mutant: Mutant | undefined, seeds: readonly number[]): Promise<Catch | undefined>;
   close(): void;
@@ -46,7 +46,7 @@ const has: Readonly<Record<SeedTrait, (plan: Plan) => boolean>> = {
   elections: ({ candidates }) => candidates > 0,
 };
 
-/** Whether the place is still there: a mutant without one would prove nothing. */
+/** Whether the patched code still exists: otherwise the mutant would prove nothing. */
 export function fits(mutant: Mutant): boolean {
   return bodyAround(readFileSync(new URL(mutant.file, packages), 'utf8'), mutant) !== undefined;
 }

@@ -7,7 +7,7 @@ import type { ProfileName } from '../plan/profiles.ts';
 
 export interface Mutant {
   readonly name: string;
-  /** The file of the compiled code, below `packages/`. */
+  /** The compiled file, relative to `packages/`. */
   readonly file: string;
   /** Occurs exactly once there, within a function. */
   readonly find: string;
@@ -16,7 +16,7 @@ export interface Mutant {
   readonly profile?: ProfileName;
   /** The seeds that have this trait are tried first. */
   readonly needs?: SeedTrait;
-  /** The seeds with this plot are tried first. */
+  /** The seeds with this scenario are tried first. */
   readonly scenario?: ScenarioName;
 }
 

@@ -30,12 +30,12 @@ export class Network {
   readonly plan: NetworkPlan;
   /** `from to` → nothing gets through. */
   readonly #cut = new Set<string>();
-  /** `from to` → the factor by which the way is slower. */
+  /** `from to` → the factor by which the link is slower. */
   readonly #slow = new Map<string, number>();
-  /** `from to` → a firewall answers in the other's place: connections are reset, new ones are refused. */
+  /** `from to` → a firewall rejects the traffic: connections are reset, and new ones are refused. */
   readonly #rejected = new Set<string>();
   readonly #connections = new Set<Connection>();
-  /** Faults of single parcels happen only while this is set. */
+  /** Per-message faults happen only while this is set. */
   isUnreliable = true;
 
   constructor(options: {
@@ -163,7 +163,7 @@ export class Lane {
   }
 }
 
-/** A connection between two processes: what one end sends, the other gets, until either end is gone. */
+/** A connection between two processes: each end receives what the other sends, until either end is gone. */
 export class Connection {
   readonly #network: Network;
   readonly #ends: readonly [Process, Process];
@@ -214,7 +214,7 @@ export class Connection {
     for (const callback of this.#onBroken) callback();
   }
 
-  /** The operating system resets the connections of a dead process, if the machine has power and the way is open. */
+  /** The operating system resets the connections of a dead process, if the machine has power and the link is up. */
   #reset(dead: 0 | 1): void {
     if (this.#ends[dead].diedWithoutAWord) {
       // The other end does not answer. The sender gives up after a while.

@@ -18,7 +18,7 @@ export interface HealingBounds {
 
 export interface HealedDrives {
   readonly drives: readonly Pick<Drive, 'busyUntilMs' | 'longestSyncMs'>[];
-  /** When everything healed. */
+  /** The time at which all faults healed. */
   readonly nowMs: number;
 }
 
@@ -60,7 +60,7 @@ export function healingBounds(
 /** The facts about a member that this check needs. */
 export interface Walker {
   readonly name: string;
-  /** The last entry that it has applied; -1 while it does not run. */
+  /** Its last applied entry; -1 while it is not running. */
   readonly appliedIndex: number;
   /** Whether the member waits for its operator, and so will not catch up. */
   readonly isLost: boolean;

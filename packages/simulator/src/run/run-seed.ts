@@ -39,11 +39,11 @@ import { CatchingUp, healingBounds } from './healing.ts';
 import { Nemesis } from './nemesis.ts';
 import { Scenarios } from './scenarios.ts';
 
-/** Plain data: it also travels between threads. */
+/** Plain data, so that it can be passed between threads. */
 export interface RunReport {
   readonly seed: number;
   readonly profile: ProfileName;
-  /** The first promise that was broken; undefined when all held. */
+  /** The first violated property; undefined if all held. */
   readonly violation: string | undefined;
   /** Whether enough happened for the run to prove something. */
   readonly counts: boolean;

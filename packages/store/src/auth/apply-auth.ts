@@ -189,7 +189,7 @@ function decodeHash(text: string): Uint8Array | undefined {
   return base64.test(text) ? new Uint8Array(Buffer.from(text, 'base64')) : undefined;
 }
 
-/** The permissions of a role as the wire carries them; the role root has all. */
+/** A role's permissions in wire format; the root role has all. */
 export function permissionsOf({ name, permissions }: Role): authpb.Permission.$Properties[] {
   if (name === root) return [{ permType: authpb.Permission.Type.READWRITE, key: noBytes, range_end: Buffer.of(0) }];
   return permissions.map(toMessage);

@@ -39,26 +39,26 @@ export interface RequestedKeys {
 
 /** Callbacks for changes of sessions. They run while the change is applied. */
 export interface AuthObserver {
-  /** A user proved its password, and holds this token from now on. */
+  /** Called when a user has authenticated with a password, and holds this token from now on. */
   authenticated(session: { readonly user: string; readonly token: string }): void;
-  /** Tokens of this user are void. */
+  /** Called when this user's tokens are invalidated. */
   invalidated(user: string): void;
-  /** All tokens are void. */
+  /** Called when all tokens are invalidated. */
   disabled(): void;
 }
 
-/** A read-only view of users and roles, with the questions about a caller. A caller that is `undefined` is anonymous. */
+/** A read-only view of users and roles, with permission checks for a caller. A caller that is `undefined` is anonymous. */
 export interface AuthView {
   readonly enabled: boolean;
   readonly revision: number;
   user(name: string): User | undefined;
   role(name: string): Role | undefined;
-  /** In order of bytes. */
+  /** Sorted bytewise. */
   userNames(): readonly string[];
   roleNames(): readonly string[];
-  /** Why the caller may not do what root may; undefined: it may. */
+  /** Why the caller is denied root operations; undefined if it is allowed. */
   rejectedAdmin(caller: Caller | undefined): StoreErrorCode | undefined;
-  /** Why the caller may not read or write these keys; undefined: it may. */
+  /** Why the caller may not read or write these keys; undefined if it may. */
   rejectedKeys(caller: Caller | undefined, keys: RequestedKeys, access: 'read' | 'write'): StoreErrorCode | undefined;
   observe(observer: AuthObserver): () => void;
 }

@@ -58,7 +58,7 @@ function rejectedOp(access: Access, op: RequestOp): Rejected {
   return op.request_txn ? rejectedTxn(access, op.request_txn) : undefined;
 }
 
-/** A lease that does not exist, and one without keys, is never refused. */
+/** A lease that does not exist, or has no keys, is never rejected. */
 export function rejectedLeaseKeys({ auth, leases, caller }: Access, id: bigint, access: 'read' | 'write'): Rejected {
   if (id === 0n || auth.rejectedAdmin(caller) === undefined) return undefined;
   for (const key of leases.keys(id)) {

@@ -38,28 +38,28 @@ export interface Lessor {
   promote(options: { extendMs: number }): void;
   demote(): void;
   /**
-   * The granted TTL in seconds. `expired`: its revoke is under way, wait for {@link revoked} and answer TTL 0. `lowered`:
-   * not renewed, because the log may say that less than the TTL is left; write the whole TTL down, tell {@link restored}
-   * and try again. While not primary: `notPrimary`.
+   * The granted TTL in seconds. `expired`: it is being revoked; wait for {@link revoked} and respond with TTL 0.
+   * `lowered`: not renewed, because the log may record less than the full TTL; checkpoint the full TTL, call {@link
+   * restored} and retry. While not primary: `notPrimary`.
    */
   renew(id: bigint): Renewal;
   /** Whole seconds left, at least 0; undefined for an unknown lease or while not primary. */
   remainingSeconds(id: bigint): number | undefined;
   /** Ids of all leases, soonest expiry first (by id while not primary). */
   listByExpiry(): readonly bigint[];
-  /** Up to `limit` leases that are past their expiry; each is given out again only after 3 s. */
+  /** Up to `limit` leases that are past their expiry; each is returned again only after 3 s. */
   expired(nowMs: number, limit: number): readonly bigint[];
   /**
-   * Up to `limit` leases that will have fallen by {@link checkpointStepMs} within `withinMs`, with what they have left
-   * now. The caller writes a checkpoint for them. A lease is returned again only after that checkpoint and a further
-   * fall, or after 3 s.
+   * Up to `limit` leases whose remaining time will have dropped by {@link checkpointStepMs} within `withinMs`, with
+   * their current remaining time. The caller checkpoints them. A lease is returned again only after that checkpoint and
+   * a further drop, or after 3 s.
    */
   fallen(nowMs: number, options: { readonly withinMs: number; readonly limit: number }): readonly LeaseRemainder[];
-  /** All leases that have less left than the log says; as {@link fallen}. */
+  /** Like {@link fallen}, for all leases with less time left than the log records. */
   allFallen(nowMs: number): readonly LeaseRemainder[];
-  /** Identifies the latest lowering of a lease; undefined if its whole TTL is in the log. */
+  /** Identifies the latest lowering of a lease; undefined if its full TTL is in the log. */
   lowering(id: bigint): number | undefined;
-  /** Reports that the whole TTL, proposed after that lowering, is in the log. */
+  /** Reports that the full TTL, proposed after that lowering, is in the log. */
   restored(id: bigint, lowering: number): void;
   /** Resolves when the lease is revoked, this lessor is demoted, or `signal` is aborted. */
   revoked(id: bigint, signal?: AbortSignal): Promise<void>;
@@ -72,8 +72,8 @@ const expiriesPerSecond = 750;
 const retryMs = 3000;
 
 /**
- * A lease's remaining time is written down whenever it has fallen by this step, so a change of leader extends the lease by one step at
- * most. Clients renew a lease at each third of its TTL. A smaller step would cost every lease that is kept alive two entries a renewal.
+ * A lease's remaining time is checkpointed whenever it has dropped by this step, so a leader change extends the lease by at most
+ * one step. Clients renew a lease every third of its TTL. A smaller step would cost every live lease two entries per renewal.
  */
 export function checkpointStepMs({ ttlSeconds }: Pick<Lease, 'ttlSeconds'>): number {
   return Math.max(1000, ttlSeconds * 400);
@@ -256,7 +256,7 @@ function spread(expiries: readonly Due[]): Due[] {
 }
 
 /**
- * The shortest TTL a server grants, seconds: one and a half election timeouts, rounded up.
+ * The minimum lease TTL, in seconds: one and a half election timeouts, rounded up.
  * @param heartbeatMs length of a tick.
  */
 export function minLeaseTtlSeconds(options: { electionTicks: number; heartbeatMs: number }): number {
@@ -264,8 +264,8 @@ export function minLeaseTtlSeconds(options: { electionTicks: number; heartbeatMs
 }
 
 /**
- * Completes a grant before it is proposed, so that every member applies the same one: raises the TTL to the minimum, and
- * draws a positive 63-bit id if the client gave none.
+ * Completes a grant before it is proposed, so that every member applies the same one: raises the TTL to the minimum,
+ * and picks a positive 63-bit id if the client gave none.
  */
 export function completeLeaseGrant(
   request: etcdserverpb.LeaseGrantRequest.$Properties,

@@ -12,7 +12,7 @@ export interface Lease {
   readonly id: bigint;
   /** Granted TTL, seconds. */
   readonly ttlSeconds: number;
-  /** The time that was left at the last checkpoint, at most the TTL. Without a checkpoint: the whole TTL. */
+  /** The remaining time at the last checkpoint, at most the TTL. The full TTL if there is no checkpoint. */
   readonly remainingMs: number;
 }
 

@@ -8,9 +8,9 @@
 export class OperationCounts {
   ranges = 0;
   puts = 0;
-  /** Keys and values of all puts. */
+  /** Total size of the keys and values of all puts. */
   putBytes = 0;
-  /** Deletes of intervals, each counted once whatever it held, and of each key of a revoked lease. */
+  /** Range deletes, each counted once regardless of its size, plus one for each key of a revoked lease. */
   deletes = 0;
   /** Runs of more than one operation. */
   txns = 0;
@@ -23,7 +23,7 @@ export class OperationCounts {
     this.putBytes += bytes;
   }
 
-  /** Adds what another has counted. */
+  /** Adds another instance's counts. */
   add(other: Readonly<OperationCounts>): void {
     this.ranges += other.ranges;
     this.puts += other.puts;
@@ -33,7 +33,7 @@ export class OperationCounts {
     this.compacted += other.compacted;
   }
 
-  /** A run of operations that belong together has ended. */
+  /** Marks the end of a run of related operations. */
   endRun(): void {
     const operations = this.ranges + this.puts + this.deletes;
     if (operations - this.#counted > 1) this.txns++;

@@ -34,9 +34,9 @@ export interface RestoredState extends EntryPosition {
 
 /**
  * @param options.bumpRevisionBy at least 0.
- * @param chunks a snapshot as `exportSnapshot` gives it; anything may follow it.
- * @throws OperatingError `SNAPSHOT_DAMAGED`, `STATE_DAMAGED`, or `REVISION_TOO_LARGE` for a bump beyond the safe integers; and then
- *   what was written is no state.
+ * @param chunks a snapshot from `exportSnapshot`; anything may follow it.
+ * @throws OperatingError `SNAPSHOT_DAMAGED`, `STATE_DAMAGED`, or `REVISION_TOO_LARGE` for a bump beyond the safe
+ * integers; whatever was written is then not a valid state.
  */
 export async function restoreState(options: RestoreOptions, chunks: AsyncIterable<Uint8Array>): Promise<RestoredState> {
   const { directory: path, memberId, clusterId } = options;

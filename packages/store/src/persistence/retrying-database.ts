@@ -19,9 +19,9 @@ import { decodeHead, headKey, openRow, stateDamaged } from './format/rows.ts';
 import type { OpenDatabase, RowChange, StateDatabase, StateSnapshot } from './database/state-database.ts';
 import type { StateDirectory } from './state-directory.ts';
 
-/** The rule for writes that find no room on the disk of the state. */
+/** The policy for state writes when the disk is full. */
 export interface DiskSpacePolicy {
-  /** Repeats the failed `write` for as long as the disk is full. @throws the last error of `write` */
+  /** Retries the failed `write` for as long as the disk is full. @throws the last error of `write` */
   repeat<T>(failed: unknown, write: () => Promise<T>): Promise<T>;
 }
 

@@ -6,14 +6,14 @@ import { SnapshotReader } from './snapshot-stream.ts';
 
 export interface SnapshotSummary {
   readonly revision: number;
-  /** Changes of keys that are not compacted away, and everything else that has a row: leases, users, alarms, members. */
+  /** Uncompacted key changes, plus everything else that has a row: leases, users, alarms, members. */
   readonly keyCount: number;
   /** A hash over the keys and values of all rows, in their order: equal for snapshots of the same state. */
   readonly hash: number;
 }
 
 /**
- * @param chunks a snapshot as `exportSnapshot` gives it; anything may follow it.
+ * @param chunks a snapshot from `exportSnapshot`; anything may follow it.
  * @throws OperatingError `SNAPSHOT_DAMAGED`, `STATE_DAMAGED`
  */
 export async function summarizeSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotSummary> {

@@ -31,7 +31,7 @@ export interface StateDirectory {
   readonly path: string;
   /** The record, or undefined when there is none. */
   readCurrent(): Promise<Uint8Array | undefined>;
-  /** Replaces the record: after a crash it is the old one or, once this resolved, surely the new one. */
+  /** Atomically replaces the record: a crash leaves the old or the new one, and always the new one once this has resolved. */
   writeCurrent(record: Uint8Array): Promise<void>;
   /** Names of the generations' directories. */
   generations(): Promise<readonly string[]>;
@@ -41,7 +41,7 @@ export interface StateDirectory {
    * and makes no copy, when the files kept changing.
    */
   copyGeneration(name: string, copy: string): Promise<boolean>;
-  /** Bytes of a generation's files. */
+  /** Size of a generation's files, in bytes. */
   sizeOf(name: string): Promise<number>;
 }
 
@@ -85,7 +85,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
   };
 }
 
-/** The folder's twin in memory; what it holds lives as long as the object. */
+/** The in-memory twin of the state directory; its content lives as long as the object. */
 export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf }: MemoryDatabases): StateDirectory {
   let current: Uint8Array | undefined;
   const prefix = `${path}/`;

@@ -44,7 +44,7 @@ export interface OpenStateOptions {
   readonly directory: string;
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** The members of a new cluster, used until the state knows its own. A member that joins a running cluster leaves it out. */
+  /** The members of a new cluster, used until the state knows its own. A member that joins a running cluster omits it. */
   readonly initialMembership?: InitialMembership | undefined;
   readonly clock: Clock;
   /** Called when the state could not be written or read in the background. The member must then stop. */
@@ -53,18 +53,18 @@ export interface OpenStateOptions {
   readonly onWrite?: (durationMs: number) => void;
   /** Called once the files are locked to this process, before their rows are read. */
   readonly onLocked?: () => void;
-  /** How long what was applied may wait to be written, milliseconds. Default: a second. */
+  /** Maximum delay before applied state is written, in milliseconds. Default: 1 s. */
   readonly lagMs?: number;
   /** Default: a database on disk. */
   readonly openDatabase?: OpenDatabase;
-  /** Default: the machine's own files. */
+  /** Default: the local file system. */
   readonly openDirectory?: (path: string) => StateDirectory;
   /**
    * Schedules the next slice of a compaction, and so sets its pace. The previous slice took `tookMs`. Default:
    * `setImmediate`.
    */
   readonly defer?: (slice: () => void, tookMs: number) => void;
-  /** Waits for room on a full disk, and repeats the failed write. Default: a full disk is a failure like any other. */
+  /** Waits for space on a full disk, and retries the failed write. Default: a full disk is a failure like any other. */
   readonly diskSpace?: DiskSpacePolicy;
 }
 
@@ -81,21 +81,21 @@ export interface ExportedSnapshot extends EntryPosition {
   close(): Promise<void>;
 }
 
-/** A snapshot being received into a generation of its own. */
+/** A snapshot being received into its own generation. */
 export interface IncomingSnapshot {
   /** @throws OperatingError `SNAPSHOT_DAMAGED` or `STATE_DAMAGED`: call `abort` then. */
   write(chunk: Uint8Array): Promise<void>;
   /**
-   * Checks and syncs the whole, makes it current and opens it; then closes the old state, and removes it.
-   * @param replace must go over to the new state at once: until then the old one can be read
+   * Verifies and syncs the snapshot, makes it current and opens it; then closes the old state, and removes it.
+   * @param replace must switch to the new state immediately: until then the old one can be read
    * @throws OperatingError `SNAPSHOT_DAMAGED`: it is aborted, and the old state stays current.
    */
   finish(replace: (opened: OpenedState) => void): Promise<void>;
-  /** Removes what was received. Idempotent; without effect after `finish`. */
+  /** Removes the received data. Idempotent; no effect after `finish`. */
   abort(): Promise<void>;
 }
 
-/** The files under a store. One writer: batches are written in order, one at a time, off the path of requests. */
+/** The files under a store. One writer: batches are written in order, one at a time, off the request path. */
 export interface StateFiles {
   /**
    * Reports that the member's own log is synced up to `index`, so state up to there may be written. If synced entries
@@ -103,16 +103,16 @@ export interface StateFiles {
    * synced here.
    */
   logSyncedTo(index: number): void;
-  /** The last entry whose state is surely on disk: the log may be truncated up to its index. */
+  /** The last entry whose state is durable: the log may be truncated up to its index. */
   readonly durable: EntryPosition;
   /** Writes and syncs all that `logSyncedTo` allows. */
   flush(): Promise<void>;
-  /** Resolves when what the compaction of `revision` dropped is gone from the disk too, or when these files are closed. */
+  /** Resolves when the data dropped by the compaction at `revision` is also gone from disk, or when these files are closed. */
   compacted(revision: number): Promise<void>;
-  /** Gives back the space of what was deleted; reads and writes go on. */
+  /** Reclaims the space of deleted data; reads and writes continue. */
   defragment(): Promise<void>;
   /**
-   * Hashes what is stored up to a revision, as {@link StoredHash} says, once it is on disk.
+   * Hashes the stored data up to a revision (see {@link StoredHash}), once it is on disk.
    * @throws OperatingError `STATE_DAMAGED` when a row does not match its checksum.
    */
   hash(range: HashRange): Promise<Outcome<StoredHash>>;
@@ -120,9 +120,9 @@ export interface StateFiles {
   reached(revision: number): Promise<void>;
   /** Resolves when an exported snapshot is as of that entry or a later one. */
   reachedEntry(index: number): Promise<void>;
-  /** Bytes of the files on disk, as last measured. */
+  /** Size of the files on disk as last measured, in bytes. */
   readonly sizeBytes: number;
-  /** Bytes of the rows in use. */
+  /** Size of the rows in use, in bytes. */
   readonly sizeInUseBytes: number;
   /** The state as of the last batch that was written. */
   exportSnapshot(): ExportedSnapshot;
@@ -155,10 +155,10 @@ interface Dependencies {
 const receiveBatchBytes = 1024 * 1024;
 
 /**
- * Opens the applied state of a member, or makes an empty one on the first start. What a crash leaves of that start is refused later:
- * the caller removes it.
+ * Opens the applied state of a member, or creates an empty one on the first start. If that start crashes, its leftovers
+ * are rejected later: the caller removes them.
  * @throws OperatingError `STATE_DAMAGED`, `STATE_FOREIGN` (another cluster's or member's), `STATE_FORMAT` or
- *   `STATE_LOCKED`, with the file, the reason and the remedy.
+ * `STATE_LOCKED`, with the file, the reason and the remedy.
  */
 export async function openState(options: OpenStateOptions): Promise<OpenedState> {
   const { clusterId, memberId, clock, onFailure } = options;

@@ -39,7 +39,7 @@ const sourceBytes = 12;
 const authRevisionAt = sourceAt + sourceBytes;
 const nameLengthAt = authRevisionAt + 8;
 const headerBytes = nameLengthAt + 2;
-/** The longest name of a caller that an entry can carry, as UTF-8. */
+/** Maximum length of a caller's name in an entry, in UTF-8 bytes. */
 export const maxCallerNameBytes = 2 ** 16 - 1;
 
 /** Type → its number on disk. Numbers are never used again; 20 to 31 are those of users. */
@@ -82,7 +82,7 @@ export function isAuthEntry(type: EntryType): type is AuthEntryType {
   return isAboutAuth && type !== 'authenticate';
 }
 
-/** Entries that carry a change of the membership. */
+/** Entries that carry a membership change. */
 export type MembershipEntryType = 'memberAdd' | 'memberUpdate' | 'memberRemove' | 'memberPromote';
 
 export function isMembershipEntry(type: EntryType): type is MembershipEntryType {

@@ -129,13 +129,13 @@ export interface StoreError {
   readonly code: StoreErrorCode;
 }
 
-/** The error of a code as the wire carries it. */
+/** Converts an error code to its gRPC error. */
 export function toRpcError(code: StoreErrorCode): RpcError {
   const { status, text } = etcdErrors[code];
   return new RpcError(status, text);
 }
 
-/** An error as a watch's cancel reason gives it: etcd's text without status. */
+/** Formats an error as a watch's cancel reason: etcd's text without the status. */
 export function textOf(code: StoreErrorCode): string {
   return etcdErrors[code].text;
 }
@@ -145,7 +145,7 @@ export interface Answer<R> {
   readonly ok: true;
   /** The protobuf message without its header. */
   readonly response: R;
-  /** The `revision` of the answer's header. */
+  /** The `revision` of the response header. */
   readonly revision: number;
 }
 

@@ -14,7 +14,7 @@ import { readUint64, writeUint64 } from '../encoding/bytes.ts';
 
 export interface LeaseRemainder {
   readonly id: bigint;
-  /** The time that the lease has left. A value of the whole TTL cancels an earlier checkpoint. */
+  /** The lease's remaining time. The full TTL cancels an earlier checkpoint. */
   readonly remainingMs: number;
 }
 

@@ -14,7 +14,7 @@ type TxnRequest = etcdserverpb.TxnRequest.$Properties;
 type RequestOp = etcdserverpb.RequestOp.$Properties;
 type LeaseGrantRequest = etcdserverpb.LeaseGrantRequest.$Properties;
 
-/** The longest TTL that etcd grants, seconds. */
+/** The maximum lease TTL that etcd grants, in seconds. */
 export const maxLeaseTtlSeconds = 9_000_000_000;
 
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
@@ -70,12 +70,12 @@ export function checkLeaseGrant(request: LeaseGrantRequest): StoreError | undefi
   return clampInteger(request.TTL) > maxLeaseTtlSeconds ? error('leaseTtlTooLarge') : undefined;
 }
 
-/** Whether no branch can write: such a txn needs no entry. A nested txn always goes through the log, as in etcd. */
+/** True if no branch writes: such a txn needs no log entry. A nested txn always goes through the log, as in etcd. */
 export function isReadOnlyTxn(request: TxnRequest): boolean {
   return opsOf(request).every((op) => Boolean(op.request_range));
 }
 
-/** Whether the txn may be answered from local state without a quorum: every operation is a serializable range. */
+/** Whether the txn may be served from local state without a quorum: every operation is a serializable range. */
 export function isSerializableTxn(request: TxnRequest): boolean {
   return opsOf(request).every((op) => op.request_range?.serializable === true);
 }

@@ -19,11 +19,11 @@ import { WatcherIndex } from './watcher-index.ts';
 
 export interface WatchHubOptions {
   readonly clock: Clock;
-  /** Adds jitter to the automatic progress answers. */
+  /** Adds jitter to the periodic progress notifications. */
   readonly randomness: Randomness;
-  /** Interval of the automatic progress answers. Default: 10 minutes. */
+  /** Interval of the periodic progress notifications. Default: 10 minutes. */
   readonly progressIntervalMs?: number;
-  /** Bytes of events that may wait in one stream. Default: 8 MiB and 4 KiB for each of its watchers. */
+  /** Maximum size of the events queued in one stream. Default: 8 MiB, plus 4 KiB per watcher. */
   readonly maxQueuedBytes?: number;
   /** Runs a later slice of work after pending I/O was served. Default: `setImmediate`. */
   readonly defer?: (slice: () => void) => void;
@@ -35,7 +35,7 @@ export interface WatchHub {
   openStream(options: WatchStreamOptions): WatchStream;
   readonly streamCount: number;
   readonly watcherCount: number;
-  /** The number of watchers that still lack changes which are applied already. */
+  /** The number of watchers that are behind the applied state. */
   readonly slowWatcherCount: number;
   /**
    * The events that streams have taken so far, counted once for each watcher, and how many of them still wait for a
@@ -43,9 +43,9 @@ export interface WatchHub {
    */
   readonly takenEvents: number;
   readonly pendingEvents: number;
-  /** Goes on with the store of a received snapshot; watchers catch up in it, or learn that they cannot. */
+  /** Switches to the store of a received snapshot; watchers catch up from it, or are notified that they cannot. */
   replaceStore(store: Store): void;
-  /** Ends every stream, with the error if there is one, and every timer. */
+  /** Ends every stream, with the error if there is one, and cancels every timer. */
   close(error?: Error): void;
 }
 

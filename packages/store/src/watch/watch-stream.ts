@@ -29,9 +29,9 @@ export interface WatchStreamOptions {
 
 /** One Watch call. */
 export interface WatchStream {
-  /** @param rejection if given, the request creates no watcher and is answered with this reason */
+  /** @param rejection if given, the request creates no watcher and is rejected with this reason */
   receive(request: etcdserverpb.WatchRequest.$Properties, rejection?: string): void;
-  /** Ends the call, with the status of the error if there is one; what waited is not sent any more. */
+  /** Ends the call, with the status of the error if there is one; queued responses are dropped. */
   close(error?: Error): void;
 }
 

@@ -46,8 +46,8 @@ export interface ClientStream<ReqIn> {
   /** Bytes that were written and not yet flushed to the kernel. */
   readonly waitingBytes: number;
   /**
-   * Sends a message at the end of the turn. Returns false when the server is not reading fast enough. The caller must
-   * then wait for {@link drained}, because further writes are kept in memory. Encoded bytes must not change any more.
+   * Sends a message at the end of the turn. Returns false when the server is not reading fast enough. The caller must then wait
+   * for {@link drained}, because further writes are kept in memory. Encoded bytes must not be modified afterwards.
    */
   write(message: ReqIn): boolean;
   /** Like `write`, but sends at once, together with all earlier writes. */

@@ -53,7 +53,7 @@ export interface RpcServerOptions {
 }
 
 export interface RpcServer {
-  /** Adds the implementation of a service. Methods without a handler answer UNIMPLEMENTED. */
+  /** Adds the implementation of a service. Methods without a handler return UNIMPLEMENTED. */
   add<T extends ServiceTable>(table: T, handlers: Handlers<T>): void;
   /** Serves an HTTP/2 connection from its first byte, and takes ownership of the socket. */
   accept(socket: Duplex): void;

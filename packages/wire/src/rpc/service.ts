@@ -112,12 +112,12 @@ export interface RequestStream<Req> extends AsyncIterable<Req> {
 export interface ResponseSink<ResIn> {
   /**
    * Sends a response. Returns false when the client reads too slowly. The caller must then wait for {@link drained},
-   * because further writes are kept in memory. The bytes of an {@link Encoded} must not change any more.
+   * because further writes are kept in memory. The bytes of an {@link Encoded} must not be modified afterwards.
    */
   write(response: ResIn | Encoded): boolean;
   /**
    * Writes several similar responses. Present where that is cheaper than separate calls of {@link write}. Pass at most
-   * some tens of KiB.
+   * a few tens of KiB.
    */
   writeRun?(run: EncodedRun): boolean;
   /** Resolves when the backlog is small again, or when the call is over. */
@@ -136,7 +136,7 @@ export type PushHandler<Input, ResIn> = (
   context: CallContext,
 ) => Promise<void> | void;
 
-/** A handler in the push form; made by {@link pushed}. */
+/** A handler in the push form; created by {@link pushed}. */
 export class Pushed<Input, ResIn> {
   readonly handler: PushHandler<Input, ResIn>;
 
@@ -163,7 +163,7 @@ export type HandlerOf<M> =
         ? BidiHandler<Req, ResIn> | Pushed<RequestStream<Req>, ResIn>
         : never;
 
-/** An implementation of a service. A method left out answers UNIMPLEMENTED. */
+/** An implementation of a service. An omitted method returns UNIMPLEMENTED. */
 export type Handlers<T extends ServiceTable> = { readonly [K in keyof T]?: HandlerOf<T[K]> };
 
 /** The part of a protobufjs message class that a codec uses. */

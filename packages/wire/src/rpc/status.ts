@@ -30,7 +30,7 @@ export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly status: StatusCode;
   readonly trailers: Trailers;
-  /** True if the call certainly reached no handler: the caller may make it again, whatever the call does. */
+  /** True if the call certainly reached no handler: it is safe to retry, even if it is not idempotent. */
   readonly wasNeverSent: boolean;
 
   constructor(

@@ -12,20 +12,20 @@ export interface StoredBatch {
   readonly sync: boolean;
 }
 
-/** The disks of a machine in memory. */
+/** An in-memory stand-in for a machine's disks. */
 export interface MemoryDatabases {
   readonly open: OpenDatabase;
   /** Directory → the batches of the database there, which the holder may change while it is closed. */
   readonly batches: Map<string, StoredBatch[]>;
-  /** Makes a second database of what is in one. */
+  /** Copies a database. */
   copy(from: string, to: string): void;
-  /** Bytes of the rows of a database that is open. */
+  /** Size of an open database's rows, in bytes. */
   sizeOf(directory: string): number;
 }
 
 /**
- * @param options.keepsBatches whether each batch can be taken away later; unless it must be, a database takes as much memory
- *   as it has rows, however often they change.
+ * @param options.keepsBatches whether individual batches can be discarded later; if not, a database's memory use
+ * depends only on its rows, however often they change.
  */
 export function createMemoryDatabases({ keepsBatches = true } = {}): MemoryDatabases {
   const batches = new Map<string, StoredBatch[]>();

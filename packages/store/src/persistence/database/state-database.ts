@@ -26,7 +26,7 @@ export interface StateSnapshot {
 
 /** Once it is closed, every call fails. */
 export interface StateDatabase {
-  /** Reads without awaiting. */
+  /** Reads synchronously. */
   get(key: Uint8Array): Uint8Array | undefined;
   /**
    * Applies all changes or none; batches take effect in order. With `sync`, this batch and all earlier ones are durable
@@ -43,7 +43,7 @@ export interface StateDatabase {
 
 export interface OpenDatabaseOptions {
   readonly directory: string;
-  /** False: a database must be there. */
+  /** If false, the database must exist. */
   readonly createIfMissing: boolean;
 }
 

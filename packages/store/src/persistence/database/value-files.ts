@@ -20,7 +20,7 @@ const openFilesMax = 16;
 
 /** A file that is being written. It is an interface so that a test can make a write fail. */
 export interface ValueWriter {
-  /** Resolves when the values lie behind all earlier ones, durably. */
+  /** Resolves when the values are durably appended after all earlier ones. */
   append(values: readonly Uint8Array[]): Promise<void>;
   close(): Promise<void>;
 }
