@@ -88,6 +88,14 @@ void t.test(
   },
 );
 
+void t.test('components of different kinds may share a name, as a node called admin does', async (t) => {
+  const plans = [plan('admin', { kind: 'kubelet' }), plan('admin')];
+  const { manager, finish } = scripted(plans);
+  t.same(await finish(), ['start admin', 'start admin']);
+  manager.apply(plans);
+  t.same(await finish(), []);
+});
+
 void t.test('a failed start holds its dependents back, until a new list does without it', async (t) => {
   const dependent = plan('api', { waitsFor: ['sandbox'] });
   const { manager, finish } = scripted([plan('sandbox'), dependent]);

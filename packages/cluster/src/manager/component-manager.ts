@@ -8,7 +8,7 @@ import { type Clock, OperatingError, allEnded } from '@flotilla/base';
 
 /** Dependencies are given by kind and cover every component of that kind, if there is any. They must not form a cycle. */
 export interface ManagedComponent {
-  /** Unique in the list. */
+  /** Unique among those of its kind. Users choose some names, so a node may be called like another component. */
   readonly name: string;
   readonly kind: string;
   /** The component starts once these are ready, and stops before them. */
@@ -56,12 +56,14 @@ interface Slot<Plan, Instance> {
   state: { readonly type: 'pending' | 'ready' } | { readonly type: 'failed'; readonly error: unknown };
 }
 
+const idOf = ({ kind, name }: ManagedComponent): string => `${kind}/${name}`;
+
 export function createComponentManager<Plan extends ManagedComponent, Instance extends ComponentInstance>(
   options: ComponentManagerOptions<Plan, Instance>,
 ): ComponentManager<Plan, Instance> {
   const { launch, onReady, clock } = options;
   let slots: readonly Slot<Plan, Instance>[] = [];
-  /** Names whose old instance is still stopping. It may hold ports and files that its successor needs. */
+  /** Components whose old instance is still stopping. It may hold ports and files that its successor needs. */
   const stopping = new Set<string>();
   const retirements: Promise<void>[] = [];
   const waiters = new Set<() => void>();
@@ -72,7 +74,7 @@ export function createComponentManager<Plan extends ManagedComponent, Instance e
 
   function reconcile(): void {
     for (const slot of closing ? [] : slots) {
-      const isWaiting = !slot.instance && slot.state.type === 'pending' && !stopping.has(slot.plan.name);
+      const isWaiting = !slot.instance && slot.state.type === 'pending' && !stopping.has(idOf(slot.plan));
       if (isWaiting && areReady(slot.plan.waitsFor)) void start(slot);
     }
     for (const wake of waiters) wake();
@@ -93,19 +95,19 @@ export function createComponentManager<Plan extends ManagedComponent, Instance e
 
   function retire({ plan, instance }: Slot<Plan, Instance>): void {
     if (!instance) return;
-    stopping.add(plan.name);
+    stopping.add(idOf(plan));
     const closed = instance.close(plan.stopGraceMs);
     // `close` reports a failure.
     retirements.push(closed);
     const release = (): void => {
-      stopping.delete(plan.name);
+      stopping.delete(idOf(plan));
       reconcile();
     };
     closed.then(release, release);
   }
 
   function slotFor(plan: Plan): Slot<Plan, Instance> {
-    const old = slots.find((slot) => slot.plan.name === plan.name);
+    const old = slots.find((slot) => idOf(slot.plan) === idOf(plan));
     return old && isDeepStrictEqual(old.plan, plan) ? old : { plan, instance: undefined, state: { type: 'pending' } };
   }
 
