@@ -27,9 +27,9 @@ interface BenchOptions {
   readonly cgroupParent?: string | undefined;
 }
 
-/** The directory's name holds a blank, as a user's may. */
+/** The directory's name has a space and a comma, as a user's may. */
 export async function openSandboxBench({
-  directory = mkdtempSync(join(tmpdir(), 'flotilla sandbox-')),
+  directory = mkdtempSync(join(tmpdir(), 'flotilla, sandbox-')),
   cgroupParent,
 }: BenchOptions = {}): Promise<SandboxBench> {
   const namespaces = await openClusterNamespaces({ cgroupParent });

@@ -55,6 +55,7 @@ const makeContainer = (
 ): string => `root=$1 table=$2 volumes=$4
 hostname "$3"
 shift 4
+cd "$root/.."
 mount -a -T "$table"
 ${follows ? 'mount --make-rprivate "$root"' : ''}
 ${image ? mountImage(image) : ''}cd "$root"

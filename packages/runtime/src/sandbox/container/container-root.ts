@@ -65,7 +65,7 @@ export interface RootContext extends ContainerContext {
 
 export interface ContainerRoot {
   readonly path: string;
-  /** An fstab for `mount -a` that completes the root. */
+  /** An fstab that completes the root, for `mount -a` in the parent directory of `path`. */
   readonly mountTable: string;
 }
 
@@ -175,7 +175,8 @@ function machineMount(source: string, { root, volumes }: MachineView): TableMoun
     .filter(({ path }) => path.startsWith(`${source}/`) && !existsSync(path));
   if (missing.length === 0) return { source, target, options: readOnlyBind(source) };
   for (const volume of missing) makeTarget(root, volume);
-  const layers = [target, source].map((layer) => layer.replace(/[\\:]/g, '\\$&')).join(':');
+  // A relative path, because the kubelet's directory may contain a comma or a quote, which `mount` takes as syntax.
+  const layers = `root/image${source}:${source}`;
   return { source: 'overlay', target, type: 'overlay', options: `ro,nosuid,nodev,lowerdir=${layers}` };
 }
 
