@@ -6,7 +6,7 @@ import { get } from 'node:https';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { configMaps, deployments, pods } from '@flotilla/api';
+import { configMaps, deployments, nodes, pods } from '@flotilla/api';
 import type { Cluster, startCluster as StartCluster } from '@flotilla/sdk/cluster';
 import t from 'tap';
 
@@ -31,6 +31,14 @@ function pod(name: string, spec: object = {}): object {
 t.test('a cluster in a test', async (t) => {
   const cluster: Cluster = await startCluster({ nodes: 2 });
   t.teardown(() => cluster.close());
+
+  await t.test('has nodes that tests can name', async (t) => {
+    const { items } = await cluster.client.resource(nodes).list({});
+    t.same(
+      items.map(({ metadata }) => metadata.name),
+      ['node-0', 'node-1'],
+    );
+  });
 
   await t.test('runs what files, patterns and objects say', async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-manifests-'));

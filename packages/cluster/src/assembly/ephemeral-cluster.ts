@@ -64,7 +64,7 @@ export async function startEphemeralCluster(options: EphemeralClusterOptions): P
       close: () => assembly.close(),
     };
   } finally {
-    // The components have read their files, so even a killed test leaves none behind.
+    // The components have read their files, so a test that is killed from now on leaves none behind.
     await rm(state.root, { recursive: true, force: true });
   }
 }

@@ -118,5 +118,5 @@ export function simulatedNodesIdentities({ machines }: ClusterSpec): readonly Id
 export function planSimulatedNodes(input: PlanInput): readonly Planned<OptionsOf<typeof simulatedNodes>>[] {
   const { simulatedNodes: simulate = 0 } = input.machine;
   if (simulate === 0) return [];
-  return [{ ...apiClient, options: { kubeconfig: kubeconfigOf(input, simulator), simulate } }];
+  return [{ ...apiClient, options: { kubeconfig: kubeconfigOf(input, simulator), simulate, 'name-prefix': 'node-' } }];
 }
