@@ -24,86 +24,86 @@ function oneOf(names: readonly string[]): (value: string) => string | undefined 
 }
 
 export const controllersOptions = {
-  kubeconfig: { kind: 'string', help: 'path to the kubeconfig file', placeholder: 'FILE' },
+  kubeconfig: { kind: 'string', help: 'Path to the kubeconfig file', placeholder: 'FILE' },
   transport: {
     kind: 'string',
-    help: 'grpc, or rest for API servers without flotilla.v1',
+    help: 'API server protocol: grpc, or rest for API servers without flotilla.v1',
     default: 'grpc',
     check: oneOf(['grpc', 'rest']),
   },
   identity: {
     kind: 'string',
-    help: 'identity in leader election (default: host name and process id)',
+    help: 'Identity in leader election. Default: host name and process id',
     placeholder: 'NAME',
   },
   controllers: {
     kind: 'list',
-    help: 'controllers to run: * for all, NAME to enable one, -NAME to disable one',
+    help: 'Controllers to run: * for all, NAME to enable one, -NAME to disable one',
     default: ['*'],
     placeholder: 'NAME,…',
   },
   'leader-elect-ttl-seconds': {
     kind: 'integer',
-    help: 'how long after the leader dies another candidate may take over',
+    help: 'How long after the leader dies another candidate may take over',
     default: defaults.leaseTtlSeconds,
     min: 1,
   },
   'node-monitor-grace-seconds': {
     kind: 'integer',
-    help: 'how long a node may miss heartbeats before it is marked unhealthy',
+    help: 'How long a node may miss heartbeats before it is marked unhealthy',
     default: defaults.nodeMonitorGraceSeconds,
     min: 1,
   },
   'pod-eviction-seconds': {
     kind: 'integer',
-    help: 'how long pods stay on an unreachable or not-ready node before eviction',
+    help: 'How long pods stay on an unreachable or not-ready node before eviction',
     default: defaults.podEvictionSeconds,
     min: 0,
   },
   'terminated-pod-gc-threshold': {
     kind: 'integer',
-    help: 'number of terminated pods to keep before garbage collection',
+    help: 'Number of terminated pods to keep before garbage collection',
     default: defaults.terminatedPodThreshold,
     min: 0,
   },
   'load-balancer-range': {
     kind: 'string',
-    help: 'enables the local cloud provider, which allocates load balancer IPs from this local CIDR, such as 127.12.0.0/16',
+    help: 'Enable the local cloud provider, which allocates load balancer IPs from this local CIDR, such as 127.12.0.0/16',
     placeholder: 'CIDR',
     check: (value: string) =>
       parseIpv4Range(value) ? undefined : `"${value}" is not an IPv4 CIDR such as 127.12.0.0/16`,
   },
   'cluster-cidr': {
     kind: 'list',
-    help: 'pod CIDRs, one per IP family, from which each node is allocated a subnet; if unset, node CIDRs are not allocated',
+    help: 'Pod CIDRs, one per IP family, from which each node is allocated a subnet; if unset, node CIDRs are not allocated',
     default: [],
     placeholder: 'CIDR,…',
   },
   'node-cidr-mask-size-ipv4': {
     kind: 'integer',
-    help: "mask size of a node's IPv4 CIDR",
+    help: "Mask size of a node's IPv4 CIDR",
     default: 24,
     min: 1,
   },
   'node-cidr-mask-size-ipv6': {
     kind: 'integer',
-    help: "mask size of a node's IPv6 CIDR",
+    help: "Mask size of a node's IPv6 CIDR",
     default: 64,
     min: 1,
   },
   'local-volume-directory': {
     kind: 'string',
-    help: 'directory in which local volumes are provisioned, if all nodes are on this machine; if unset, none are provisioned',
+    help: 'Directory in which local volumes are provisioned, if all nodes are on this machine; if unset, none are provisioned',
     placeholder: 'DIR',
   },
   'root-ca-file': {
     kind: 'string',
-    help: 'root CA with which pods verify the API server; published to every namespace',
+    help: 'Root CA with which pods verify the API server; published to every namespace',
     placeholder: 'FILE',
   },
   'service-account-private-key-file': {
     kind: 'string',
-    help: 'private key that signs ServiceAccount tokens stored in Secrets',
+    help: 'Private key that signs ServiceAccount tokens stored in Secrets',
     placeholder: 'FILE',
   },
   'cluster-signing-cert-file': {
@@ -113,18 +113,18 @@ export const controllersOptions = {
   },
   'cluster-signing-key-file': {
     kind: 'string',
-    help: 'private key of that CA',
+    help: 'Private key for --cluster-signing-cert-file',
     placeholder: 'FILE',
   },
   'cluster-signing-duration': {
     kind: 'string',
-    help: 'maximum duration of signed certificates',
+    help: 'Maximum duration of signed certificates',
     default: '8760h',
     placeholder: 'DURATION',
     check: durationProblem,
   },
   'health-address': healthAddressOption,
-  'log-level': { kind: 'string', help: logLevels.join(', '), default: 'info', check: oneOf(logLevels) },
+  'log-level': { kind: 'string', help: `One of ${logLevels.join(', ')}`, default: 'info', check: oneOf(logLevels) },
 } as const satisfies OptionTable;
 
 /** A range is split into at most 2^16 parts, as in Kubernetes. More is probably a mistake in the flags. */

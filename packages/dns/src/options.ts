@@ -21,6 +21,6 @@ export const dnsOptions = {
     kind: 'string',
     default: '/etc/resolv.conf',
     placeholder: 'FILE',
-    help: 'resolv.conf file that lists the upstream name servers',
+    help: 'Path to the resolv.conf that lists the upstream name servers',
   },
 } as const satisfies OptionTable;

@@ -40,7 +40,7 @@ export const kubeletOptions = {
     help: "Directory of the kubelet's state: volumes, logs and runtime files",
   },
   address: { kind: 'string', default: '127.0.0.1', help: 'Address the HTTPS server listens on' },
-  port: { kind: 'integer', default: 10250, min: 0, max: 65_535, help: 'Port of the HTTPS server; 0 picks a free one' },
+  port: { kind: 'integer', default: 10250, min: 0, max: 65_535, help: 'Port of the HTTPS server; 0 picks a free port' },
   'node-ip': {
     kind: 'string',
     default: '127.0.0.1',
@@ -74,7 +74,7 @@ export const kubeletOptions = {
   },
   'cni-bin-dir': { kind: 'list', default: ['/opt/cni/bin', '/usr/lib/cni'], help: 'Directories of the CNI plugins' },
   'tls-cert-file': { kind: 'string', help: 'Serving certificate', placeholder: 'FILE' },
-  'tls-private-key-file': { kind: 'string', help: 'Private key of the serving certificate', placeholder: 'FILE' },
+  'tls-private-key-file': { kind: 'string', help: 'Private key for --tls-cert-file', placeholder: 'FILE' },
   'client-ca-file': { kind: 'string', help: 'CA bundle that verifies client certificates', placeholder: 'FILE' },
   'authorization-mode': {
     kind: 'string',
@@ -233,7 +233,7 @@ export const kubeletOptions = {
     help: 'Directory of static pod manifests. Default: no static pods',
   },
   'max-pods': { kind: 'integer', default: 110, min: 1, help: 'Maximum number of pods on the node' },
-  'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Duration of the node lease' },
+  'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Duration of the node Lease' },
   'stop-pods-on-exit': {
     kind: 'boolean',
     default: false,

@@ -5,7 +5,7 @@ export const proxyModes = ['auto', 'nftables', 'userspace'] as const;
 export type ProxyMode = (typeof proxyModes)[number];
 
 export const proxyOptions = {
-  'hostname-override': { kind: 'string', help: 'Node name (default: the host name)', placeholder: 'NAME' },
+  'hostname-override': { kind: 'string', help: 'Node name. Default: the host name', placeholder: 'NAME' },
   kubeconfig: { kind: 'string', help: 'Path to the kubeconfig file', placeholder: 'FILE' },
   'nodeport-addresses': { kind: 'list', default: ['127.0.0.1'], help: 'Addresses that node ports are served on' },
   'cluster-cidr': {

@@ -10,28 +10,28 @@ export const defaults = {
 } as const;
 
 export const simulatedNodesOptions = {
-  simulate: { kind: 'integer', placeholder: 'N', help: 'how many nodes to simulate', min: 1, max: 50_000 },
+  simulate: { kind: 'integer', placeholder: 'N', help: 'Number of nodes to simulate', min: 1, max: 50_000 },
   kubeconfig: {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'kubeconfig with the API server address and credentials',
+    help: 'Kubeconfig with the API server address and credentials',
   },
   'name-prefix': {
     kind: 'string',
     placeholder: 'TEXT',
     // The command joins a cluster that may have real nodes, and those of `flotilla up` are called `node-N`.
     default: 'simulated-',
-    help: 'prefix of the node names, which are numbered from 0',
+    help: 'Prefix of the node names, which are numbered from 0',
   },
-  zones: { kind: 'list', placeholder: 'NAME,…', help: 'zones to spread the nodes over, round-robin' },
+  zones: { kind: 'list', placeholder: 'NAME,…', help: 'Zones to spread the nodes over, round-robin' },
   'node-lease-duration-seconds': {
     kind: 'integer',
     placeholder: 'SECONDS',
     default: defaults.leaseDurationSeconds,
     min: 4,
-    help: 'duration of the node leases, which are renewed at a quarter of it',
+    help: 'Duration of the node Leases, which are renewed at a quarter of it',
   },
   cpu: { kind: 'string', placeholder: 'QUANTITY', default: defaults.cpu, help: 'CPU of each node' },
-  memory: { kind: 'string', placeholder: 'QUANTITY', default: defaults.memory, help: 'memory of each node' },
-  'max-pods': { kind: 'integer', placeholder: 'N', default: defaults.pods, min: 0, help: 'maximum pods per node' },
+  memory: { kind: 'string', placeholder: 'QUANTITY', default: defaults.memory, help: 'Memory of each node' },
+  'max-pods': { kind: 'integer', placeholder: 'N', default: defaults.pods, min: 0, help: 'Maximum pods per node' },
 } as const satisfies OptionTable;

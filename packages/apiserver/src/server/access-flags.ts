@@ -35,7 +35,7 @@ export const accessOptionTable = {
     kind: 'list',
     default: [],
     placeholder: 'NAME,…',
-    help: 'Token audiences that this server accepts (default: the ServiceAccount issuers)',
+    help: 'Token audiences that this server accepts. Default: the ServiceAccount issuers',
   },
   ...authorizationOptionTable,
 } as const satisfies OptionTable;

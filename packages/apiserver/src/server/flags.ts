@@ -14,7 +14,7 @@ export const apiServerOptionTable = {
     placeholder: 'URL,…',
     help: 'Endpoints of the store',
   },
-  'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "The CA that verifies the store's certificate" },
+  'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "CA bundle that verifies the store's certificate" },
   'etcd-certfile': { kind: 'string', placeholder: 'FILE', help: 'Client certificate for the store' },
   'etcd-keyfile': { kind: 'string', placeholder: 'FILE', help: 'Private key for --etcd-certfile' },
   'etcd-compaction-interval': {
@@ -74,7 +74,7 @@ export const apiServerOptionTable = {
     kind: 'integer',
     min: 1,
     max: 65_535,
-    help: 'Port to publish with --advertise-address (default: the secure port)',
+    help: 'Port to publish with --advertise-address. Default: the secure port',
   },
   'tls-cert-file': {
     kind: 'string',
@@ -88,7 +88,7 @@ export const apiServerOptionTable = {
   'kubelet-certificate-authority': {
     kind: 'string',
     placeholder: 'FILE',
-    help: "The CA that verifies the kubelets' certificates",
+    help: "CA bundle that verifies the kubelets' certificates",
   },
   'proxy-client-cert-file': {
     kind: 'string',
@@ -99,7 +99,7 @@ export const apiServerOptionTable = {
   'egress-selector-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'EgressSelectorConfiguration for connections into the cluster network (default: connect directly)',
+    help: 'EgressSelectorConfiguration for connections into the cluster network. Default: connect directly',
   },
   'service-cluster-ip-range': {
     kind: 'string',

@@ -177,6 +177,6 @@ export function describeOptions(table: OptionTable, envPrefix?: string): string 
 export const healthAddressOption = {
   kind: 'string',
   placeholder: 'HOST:PORT',
-  help: 'address to serve /healthz, /readyz and /metrics on, over plain HTTP (default: disabled)',
+  help: 'Address to serve /healthz, /readyz and /metrics on, over plain HTTP. Default: disabled',
   check: (value: string) => (/^.+:\d+$/u.test(value) ? undefined : `"${value}" is not an address like 127.0.0.1:10257`),
 } as const;

@@ -10,7 +10,7 @@ export const connectionOptionTable = {
     kind: 'integer',
     min: 1,
     max: 2 ** 32 - 1,
-    help: 'Maximum concurrent streams per client connection (default: 100000)',
+    help: 'Maximum concurrent streams per client connection. Default: 100000',
   },
   'grpc-keepalive-min-time': {
     ...duration,

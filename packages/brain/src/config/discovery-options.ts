@@ -32,10 +32,10 @@ export const discoveryOptionTable = {
     help: `Skip verifying the certificate ${service}; for tests only`,
   },
   'discovery-cert': { ...path, help: 'Client certificate for the discovery service, PEM' },
-  'discovery-key': { ...path, help: 'Private key for that certificate, PEM' },
+  'discovery-key': { ...path, help: 'Private key for --discovery-cert, PEM' },
   'discovery-cacert': { ...path, help: `Trusted CA ${service}, PEM` },
   'discovery-user': { kind: 'string', placeholder: 'NAME[:PASSWORD]', help: `User ${service}` },
-  'discovery-password': { kind: 'string', help: 'Password of that user' },
+  'discovery-password': { kind: 'string', help: 'Password for --discovery-user' },
   'discovery-srv': {
     kind: 'string',
     placeholder: 'DOMAIN',

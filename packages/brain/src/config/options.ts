@@ -41,7 +41,7 @@ function oneOf(...values: readonly string[]): (value: string) => string | undefi
 
 export const brainOptionTable = {
   name: { kind: 'string', default: 'default', help: 'Human-readable name of this member' },
-  'data-dir': { kind: 'string', help: 'Path of the data directory (default: NAME.etcd)', placeholder: 'PATH' },
+  'data-dir': { kind: 'string', help: 'Path of the data directory. Default: NAME.etcd', placeholder: 'PATH' },
   'listen-client-urls': {
     kind: 'list',
     default: ['http://localhost:2379'],
@@ -80,7 +80,7 @@ export const brainOptionTable = {
   },
   'initial-cluster': {
     kind: 'string',
-    help: 'Initial cluster members as NAME=URL,… (default: only this member)',
+    help: 'Initial cluster members as NAME=URL pairs, separated by commas. Default: only this member',
     placeholder: 'NAME=URL,…',
   },
   'initial-cluster-state': {
@@ -180,7 +180,7 @@ export const brainOptionTable = {
     default: 10,
     min: 4,
     max: 31,
-    help: 'bcrypt cost factor for hashing passwords',
+    help: 'Cost factor for hashing passwords with bcrypt',
   },
   metrics: {
     kind: 'string',
@@ -204,7 +204,7 @@ export const brainOptionTable = {
     kind: 'list',
     default: [],
     placeholder: 'ORIGIN,…',
-    help: 'CORS origins that may read HTTP responses and call the JSON gateway; * allows any (default: none)',
+    help: 'CORS origins that may read HTTP responses and call the JSON gateway; * allows any. Default: none',
   },
   ...tlsOptionTable,
   ...idleOptionTable,

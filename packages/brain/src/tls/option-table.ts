@@ -12,7 +12,7 @@ function versionProblem(value: string): string | undefined {
 
 export const tlsOptionTable = {
   'cert-file': { ...path, help: 'Server certificate and chain for the client URLs, PEM; reloaded on change' },
-  'key-file': { ...path, help: 'Private key for that certificate, PEM' },
+  'key-file': { ...path, help: 'Private key for --cert-file, PEM' },
   'trusted-ca-file': {
     ...path,
     help: 'Trusted CA for client certificates, PEM; if set, every client needs a certificate',
@@ -35,10 +35,10 @@ export const tlsOptionTable = {
     help: "Use a self-signed certificate for the client URLs; it does not prove the member's identity",
   },
   'peer-cert-file': { ...path, help: 'Certificate for the peer URLs, PEM; also presented when dialing peers' },
-  'peer-key-file': { ...path, help: 'Private key for that certificate, PEM' },
+  'peer-key-file': { ...path, help: 'Private key for --peer-cert-file, PEM' },
   'peer-trusted-ca-file': { ...path, help: 'Trusted CA for peer certificates, PEM' },
   'peer-client-cert-file': { ...path, help: 'Separate client certificate to present when dialing peers' },
-  'peer-client-key-file': { ...path, help: 'Private key for that certificate, PEM' },
+  'peer-client-key-file': { ...path, help: 'Private key for --peer-client-cert-file, PEM' },
   'peer-client-cert-auth': {
     kind: 'boolean',
     default: false,
@@ -79,7 +79,7 @@ export const tlsOptionTable = {
     kind: 'string',
     default: '',
     check: versionProblem,
-    help: 'TLS1.2 or TLS1.3 (default: the newest)',
+    help: 'TLS1.2 or TLS1.3. Default: the newest',
   },
   'cipher-suites': {
     kind: 'list',

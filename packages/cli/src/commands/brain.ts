@@ -13,11 +13,11 @@ const environment = { env: process.env, envPrefix: 'ETCD_' };
 /** The flags of `etcdutl snapshot restore`, in addition to the member's flags. */
 const restoreOptionTable = {
   ...brainOptionTable,
-  'bump-revision': { kind: 'integer', default: 0, min: 0, help: 'How much to raise the revision by' },
+  'bump-revision': { kind: 'integer', default: 0, min: 0, help: 'Amount by which to increase the revision' },
   'mark-compacted': {
     kind: 'boolean',
     default: false,
-    help: 'Compact up to the raised revision; requires --bump-revision',
+    help: 'Compact up to the bumped revision; requires --bump-revision',
   },
 } as const satisfies OptionTable;
 
@@ -49,7 +49,7 @@ const snapshotOptionTable = {
     kind: 'string',
     default: 'simple',
     check: (value: string) => (Object.hasOwn(statusForms, value) ? undefined : `"${value}" is neither simple nor json`),
-    help: 'simple or json',
+    help: 'Output format: simple or json',
   },
 } as const satisfies OptionTable;
 

@@ -173,7 +173,7 @@ export const logLevelOption = {
   kind: 'string',
   default: 'info',
   placeholder: 'LEVEL',
-  help: `minimum log level: ${logLevels.join(', ')}`,
+  help: `Minimum log level: ${logLevels.join(', ')}`,
   check: (value: string) => (isLogLevel(value) ? undefined : `"${value}" is not one of ${logLevels.join(', ')}`),
 } as const;
 

@@ -13,7 +13,7 @@ export const frontProxyOptionTable = {
   },
   'requestheader-allowed-names': {
     ...headers,
-    help: 'Allowed common names of front proxy certificates (default: any)',
+    help: 'Allowed common names of front proxy certificates. Default: any',
   },
   'requestheader-username-headers': { ...headers, help: 'Request headers with the user name, such as X-Remote-User' },
   'requestheader-uid-headers': { ...headers, help: 'Request headers with the UID, such as X-Remote-Uid' },

@@ -16,7 +16,7 @@ export const oidcOptionTable = {
   'oidc-ca-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: "CA bundle that verifies the OIDC issuer (default: the system's roots)",
+    help: "CA bundle that verifies the OIDC issuer. Default: the system's roots",
   },
   'oidc-username-claim': {
     kind: 'string',
@@ -27,7 +27,7 @@ export const oidcOptionTable = {
   'oidc-username-prefix': {
     kind: 'string',
     placeholder: 'TEXT',
-    help: 'Prefix for user names; - for none (default: the issuer URL and #, or none for the email claim)',
+    help: 'Prefix for user names; - for none. Default: the issuer URL and #, or none for the email claim',
   },
   'oidc-groups-claim': { kind: 'string', placeholder: 'CLAIM', help: "Claim to use as the user's groups" },
   'oidc-groups-prefix': { kind: 'string', placeholder: 'TEXT', help: 'Prefix for group names' },

@@ -21,12 +21,12 @@ export const serviceAccountOptionTable = {
     default: [],
     uses: 'all',
     placeholder: 'FILE,…',
-    help: 'Public or private keys that verify ServiceAccount tokens (default: the signing key)',
+    help: 'Public or private keys that verify ServiceAccount tokens. Default: the signing key',
   },
   'service-account-jwks-uri': {
     kind: 'string',
     placeholder: 'URL',
-    help: 'JWKS URL to publish in the discovery document (default: this server)',
+    help: 'JWKS URL to publish in the discovery document. Default: this server',
   },
   'service-account-max-token-expiration': {
     kind: 'string',
