@@ -466,6 +466,54 @@ t.test('a watch tells the end of each object of a deleted definition, and then e
   t.strictSame(types, ['DELETED']);
 });
 
+const text = { type: 'string' };
+const atomic = { 'x-kubernetes-map-type': 'atomic' };
+
+function definitionOf(plural: string, properties: object): object {
+  const openAPIV3Schema = { type: 'object', properties: { spec: { type: 'object', properties } } };
+  return definition(plural, { versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }] });
+}
+
+/** @param path the name of the object, and the query. */
+function applySpec(kind: string, path: string, spec: object) {
+  const body = { apiVersion: 'example.com/v1', kind, metadata: { name: path.split('?')[0] }, spec };
+  const url = `/apis/example.com/v1/namespaces/default/${kind.toLowerCase()}s/${path}`;
+  return client.patch(url, body, 'application/apply-patch+yaml');
+}
+
+function ownedBy({ metadata }: Json, name: string): unknown {
+  const entry = metadata.managedFields.find(({ manager }) => manager === name);
+  return entry && 'fieldsV1' in entry ? entry.fieldsV1 : undefined;
+}
+
+t.test('an atomic map takes any keys, and has one owner', async (t) => {
+  const typed = { type: 'object', additionalProperties: text, ...atomic };
+  const maps = {
+    typed,
+    untyped: { type: 'object', additionalProperties: true, ...atomic },
+    bare: { type: 'object', ...atomic },
+    mixed: { type: 'object', properties: { known: text }, additionalProperties: true, ...atomic },
+  };
+  const nested = { type: 'object', additionalProperties: typed };
+  await client.create(definitions, definitionOf('atoms', { ...maps, nested, listed: { type: 'array', items: typed } }));
+  await untilCondition('atoms.example.com', 'Established');
+  for (const name of Object.keys(maps)) {
+    const { json } = await applySpec('Atom', `${name}?fieldManager=a`, { [name]: { a: 'b' } });
+    t.strictSame(ownedBy(json, 'a'), { 'f:spec': { [`f:${name}`]: {} } });
+    const refused = await applySpec('Atom', `${name}?fieldManager=b`, { [name]: { c: 'd' } });
+    t.equal(refused.json.message, `Apply failed with 1 conflict: conflict with "a": .spec.${name}`);
+  }
+  const forced = await applySpec('Atom', 'typed?fieldManager=b&force=true', { typed: { c: 'd' } });
+  t.strictSame(forced.json.spec, { typed: { c: 'd' } });
+  const deep = await applySpec('Atom', 'deep?fieldManager=a', { nested: { x: { a: 'b' } }, listed: [{ a: 'b' }] });
+  t.strictSame(ownedBy(deep.json, 'a'), { 'f:spec': { 'f:listed': {}, 'f:nested': { 'f:x': {} } } });
+  const url = '/apis/example.com/v1/namespaces/default/atoms/deep?fieldManager=b';
+  const patched = await client.patch(url, { spec: { typed: { a: 'b' } } });
+  t.strictSame(ownedBy(patched.json, 'b'), { 'f:spec': { 'f:typed': {} } });
+  const mistyped = await applySpec('Atom', 'mistyped?fieldManager=a', { typed: { a: 1 } });
+  t.match(mistyped.json.message, '.spec.typed.a: expected string');
+});
+
 t.test('a definition ends while the admission webhook of its objects is gone', async (t) => {
   await client.create(definitions, definition('strays', ofSpec({})));
   await untilCondition('strays.example.com', 'Established');

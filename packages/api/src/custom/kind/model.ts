@@ -59,14 +59,15 @@ function schemaOf(schema: JsonSchema, above: Unknown): Schema {
   if (type === 'string' && schema.format !== undefined && schema.format !== 'byte') return { type: 'intOrString' };
   if (type === 'string' || type === 'integer' || type === 'number' || type === 'boolean')
     return { type: scalars[type] };
-  const isAtomic = schema['x-kubernetes-map-type'] === 'atomic';
+  const isOpen = schema.additionalProperties === true;
   const entries = entrySchema(schema);
-  if (!schema.properties && !isAtomic && !isEmbedded(schema)) {
+  // An atomic map is still a map. Its `x-kubernetes-map-type` is in the `merging` of the field, list or map that holds it.
+  if (!schema.properties && !isEmbedded(schema)) {
     if (entries) return { type: 'map', values: schemaOf(entries, unknown), merging: mergingOf(entries) };
-    return schema.additionalProperties === true ? { type: 'map', values: anything } : anything;
+    return isOpen ? { type: 'map', values: anything } : anything;
   }
   return lazyModel('', () => ({
-    atomic: isAtomic,
+    atomic: schema['x-kubernetes-map-type'] === 'atomic',
     fields: {
       ...(isEmbedded(schema) && {
         ...typeFields,
@@ -74,7 +75,7 @@ function schemaOf(schema: JsonSchema, above: Unknown): Schema {
       }),
       ...fieldsOf(schema, unknown),
     },
-    ...(unknown === 'taken' && { others: anything }),
+    ...((isOpen || unknown === 'taken') && { others: anything }),
   }));
 }
 
