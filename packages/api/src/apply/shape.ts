@@ -36,7 +36,8 @@ export function shapeOf({ schema, merging }: Place): Shape {
   switch (schema.type) {
     case 'model': {
       const { atomic, fields, others } = schema;
-      if (atomic) return leaf;
+      // A field overrides its struct: `claimRef` is a granular ObjectReference.
+      if (atomic && merging.mapType !== 'granular') return leaf;
       return {
         type: 'struct',
         fields,

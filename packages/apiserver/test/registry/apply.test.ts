@@ -124,3 +124,19 @@ t.test('an applier may move to another version, and what a manager of another ve
   await apply('v1', 'other', { minReplicas: 3 });
   t.match((await apply('v2', 'chart', {})).spec, { minReplicas: 3 });
 });
+
+t.test('a volume with a claimRef can be applied again after it was bound', async (t) => {
+  const url = '/api/v1/persistentvolumes/reserved';
+  const claimRef = { namespace: 'default', name: 'data' };
+  const spec = { capacity: { storage: '1Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/data' }, claimRef };
+  const volume = { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name: 'reserved' }, spec };
+  await client.patch(`${url}?fieldManager=a`, volume, applyType);
+  const bound = await client.patch(`${url}?fieldManager=binder`, { spec: { claimRef: { uid: 'u' } } });
+  t.match(bound.json.metadata.managedFields, [
+    { manager: 'a', fieldsV1: { 'f:spec': { 'f:claimRef': { 'f:name': {}, 'f:namespace': {} } } } },
+    { manager: 'binder', fieldsV1: { 'f:spec': { 'f:claimRef': { 'f:uid': {} } } } },
+  ]);
+  for (const query of ['fieldManager=a', 'fieldManager=a&force=true']) {
+    t.strictSame((await client.patch(`${url}?${query}`, volume, applyType)).json, bound.json);
+  }
+});
