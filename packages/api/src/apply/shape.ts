@@ -29,7 +29,7 @@ export type Shape =
   | { readonly type: 'items'; readonly keys: readonly string[]; readonly item: Place };
 
 const leaf: Shape = { type: 'leaf' };
-const anyLeaf: Place = { schema: { type: 'raw' }, merging: { mapType: 'atomic' } };
+const anyLeaf: Place = { schema: { type: 'raw' }, merging: {} };
 
 export function shapeOf({ schema, merging }: Place): Shape {
   if (merging.mapType === 'atomic') return leaf;
@@ -49,9 +49,6 @@ export function shapeOf({ schema, merging }: Place): Shape {
       return { type: 'map', values: { schema: schema.values, merging: schema.merging ?? {} } };
     case 'list':
       return listShape({ schema: schema.items, merging: schema.merging ?? {} }, merging);
-    case 'raw':
-      // Any JSON. Only its first level has separate owners.
-      return { type: 'map', values: anyLeaf };
     default:
       return leaf;
   }

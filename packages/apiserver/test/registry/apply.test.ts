@@ -140,3 +140,11 @@ t.test('a volume with a claimRef can be applied again after it was bound', async
     t.strictSame((await client.patch(`${url}?${query}`, volume, applyType)).json, bound.json);
   }
 });
+
+t.test('embedded raw JSON has one owner', async (t) => {
+  const url = '/apis/apps/v1/namespaces/default/controllerrevisions/raw';
+  const body = { apiVersion: 'apps/v1', kind: 'ControllerRevision', metadata: { name: 'raw' }, data: { a: 1 } };
+  await client.patch(`${url}?fieldManager=a`, body, applyType);
+  const { json } = await client.patch(`${url}?fieldManager=b`, { ...body, data: { b: 1 } }, applyType);
+  t.equal(json.message, 'Apply failed with 1 conflict: conflict with "a": .data');
+});
