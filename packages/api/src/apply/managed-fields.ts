@@ -29,7 +29,7 @@ import { givenUp } from './given-up.ts';
 import { kubectl, lastAppliedFields, withLastApplied } from './last-applied.ts';
 import { type Manager, type Writer, capped, isSameWriter, managersOf, withManagers } from './managers.ts';
 import { merged, without } from './merge-configuration.ts';
-import { setOfValue } from './set-of-value.ts';
+import { setOfValue, withAtomicValues } from './set-of-value.ts';
 import { rootOf } from './shape.ts';
 
 export interface TrackedWrite {
@@ -93,13 +93,22 @@ function comparisons(
   };
 }
 
+/** The managers under the current schemas. Only those of custom resources change. */
+function reconciled({ conversion, resource }: Kind, managers: readonly Manager[]): readonly Manager[] {
+  if (!conversion) return managers;
+  return managers.map((manager) => {
+    const version = resource.versions.find(({ apiVersion }) => apiVersion === manager.apiVersion);
+    return version ? { ...manager, set: withAtomicValues(rootOf(version), manager.set) } : manager;
+  });
+}
+
 /** Updates `managedFields` after an update: ownership of the changed fields moves to the writer. */
 export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: readonly Manager[]): KubeObject {
-  const { writer } = write;
+  const { kind, writer } = write;
   const comparisonIn = comparisons(write, object);
   const own = comparisonIn(writer.apiVersion);
   const changed = own ? difference(union(own.added, own.modified), unmanaged) : emptySet;
-  const others = managers.flatMap((manager) => {
+  const others = reconciled(kind, managers).flatMap((manager) => {
     const seen = comparisonIn(manager.apiVersion);
     if (!seen) return [];
     const lost = union(union(seen.added, seen.modified), seen.removed);
@@ -137,7 +146,7 @@ const beforeFirstApply = 'before-first-apply';
 export function applyConfiguration(write: TrackedWrite, { fields, force }: Configuration): KubeObject {
   const { kind, live, writer, resetFields } = write;
   const place = rootOf(kind);
-  const managers = managersBefore(write);
+  const managers = reconciled(kind, managersBefore(write));
   const last = managers.find((manager) => isSameWriter(manager, writer));
   const others = managers.filter((manager) => !isSameWriter(manager, writer));
   const wanted = difference(outside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);

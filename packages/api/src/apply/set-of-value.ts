@@ -39,6 +39,18 @@ export function withNamedFields(place: Place, set: FieldSet): FieldSet {
   return setOf(set.member, children);
 }
 
+/** The set under a schema that may have changed: the owner of a part of what is now atomic owns all of it. */
+export function withAtomicValues(place: Place, set: FieldSet): FieldSet {
+  if (set.children.size === 0) return set;
+  const shape = shapeOf(place);
+  if (shape.type === 'leaf') return memberAlone;
+  const children = [...set.children].map(([element, child]): [string, FieldSet] => {
+    const inner = innerPlace(shape, element);
+    return [element, inner ? withAtomicValues(inner, child) : child];
+  });
+  return setOf(set.member, children);
+}
+
 export function innerPlace(shape: Shape, element: string): Place | undefined {
   switch (shape.type) {
     case 'struct':

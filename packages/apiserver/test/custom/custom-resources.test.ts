@@ -514,6 +514,27 @@ t.test('an atomic map takes any keys, and has one owner', async (t) => {
   t.match(mistyped.json.message, '.spec.typed.a: expected string');
 });
 
+t.test('when a schema makes a value atomic, the owner of a part owns all of it', async (t) => {
+  const pair = { type: 'object', properties: { a: text, b: text } };
+  const list = { type: 'array', items: text };
+  await client.create(
+    definitions,
+    definitionOf('movers', { pair, list: { ...list, 'x-kubernetes-list-type': 'set' } }),
+  );
+  await untilCondition('movers.example.com', 'Established');
+  await applySpec('Mover', 'one?fieldManager=a', { pair: { a: 'a' }, list: ['a'] });
+  const changed = definitionOf('movers', { pair: { ...pair, ...atomic }, list, added: text });
+  await client.patch(`${definitions}/movers.example.com`, changed);
+  const probe = () => applySpec('Mover', 'probe?fieldManager=a', { added: 'a' });
+  let probed = await probe();
+  while (probed.code === 400) probed = await probe();
+  const { json } = await applySpec('Mover', 'one?fieldManager=b', { pair: { b: 'b' }, list: ['b'] });
+  t.equal(json.message, 'Apply failed with 2 conflicts: conflicts with "a":\n- .spec.list\n- .spec.pair');
+  const url = '/apis/example.com/v1/namespaces/default/movers/one?fieldManager=b';
+  const patched = await client.patch(url, { spec: { pair: { b: 'b' } } });
+  t.strictSame(ownedBy(patched.json, 'a'), { 'f:spec': { 'f:list': {} } });
+});
+
 t.test('a definition ends while the admission webhook of its objects is gone', async (t) => {
   await client.create(definitions, definition('strays', ofSpec({})));
   await untilCondition('strays.example.com', 'Established');
