@@ -271,6 +271,7 @@ export { servedPart } from './write/served-part.ts';
 export type { ServedPart } from './write/served-part.ts';
 export { applyConfiguration, managersOfWrite, trackUpdate } from './apply/managed-fields.ts';
 export { withFields } from './apply/unowned.ts';
+export { storedIfUnchanged } from './apply/managers.ts';
 export type { Configuration, TrackedWrite } from './apply/managed-fields.ts';
 export type { Manager, Writer } from './apply/managers.ts';
 export { parseRange as parseAddressRange, rangeText as addressRangeText } from './validation/addresses.ts';

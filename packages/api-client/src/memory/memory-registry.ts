@@ -18,6 +18,7 @@ import {
   objectWrite,
   resourceOf,
   servedPart,
+  storedIfUnchanged,
 } from '@flotilla/api';
 import type { History } from './history.ts';
 
@@ -53,8 +54,8 @@ export function memoryRegistry(history: History, dependencies: WriteDependencies
       if (taken && !write.drawsName) write.propose(taken);
       if (taken) return registry.write(request);
       if (type === 'delete') history.put(collection, key, undefined);
-      const isUnchanged = type === 'put' && deepEqual(object, old);
-      return write.view(type === 'delete' || isUnchanged ? object : (history.put(collection, key, object) ?? object));
+      if (type === 'put' && old && storedIfUnchanged(object, old) === old) return write.view(old);
+      return write.view(type === 'delete' ? object : (history.put(collection, key, object) ?? object));
     },
 
     delete(target, options) {

@@ -1,4 +1,5 @@
 /** Reads and writes `metadata.managedFields`: which manager has set which fields. */
+import { deepEqual, inOrder, withMetadata } from '../object-rules.ts';
 import type { KubeObject, ManagedFieldsEntry } from '../object.ts';
 import { type FieldSet, fieldsV1Of, isEmptySet, setOfFieldsV1, union } from './field-set.ts';
 
@@ -62,6 +63,22 @@ function byOrder(a: Manager, b: Manager): number {
   const keys = ['operation', 'time', 'name', 'apiVersion', 'subresource'] as const;
   for (const key of keys) if (a[key] !== b[key]) return a[key] < b[key] ? -1 : 1;
   return 0;
+}
+
+/**
+ * Returns `stored` if `object` differs from it only in the times of its managers, and in the order that follows from them.
+ *
+ * A manager's time is set when its configuration is merged. Whether anything changes is known only after decoding, defaults, admission
+ * and allocation: `cpu: 0.5` is the stored `500m`, `stringData` the stored `data`, `clusterIP: ""` the allocated address.
+ */
+export function storedIfUnchanged(object: KubeObject, stored: KubeObject | undefined): KubeObject {
+  if (!stored || !deepEqual(withMetadata(object, { managedFields: stored.metadata.managedFields }), stored))
+    return object;
+  return deepEqual(timelessEntries(object), timelessEntries(stored)) ? stored : object;
+}
+
+function timelessEntries({ metadata: { managedFields = [] } }: KubeObject): readonly string[] {
+  return managedFields.map((entry) => JSON.stringify(inOrder({ ...entry, time: undefined }))).sort();
 }
 
 /** The most update entries that are kept separately. Older ones are merged into one for each version. */

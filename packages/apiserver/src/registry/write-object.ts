@@ -9,6 +9,7 @@ import {
   isReason,
   objectWrite,
   resourceOf,
+  storedIfUnchanged,
 } from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { Admission } from '../admission/admission.ts';
@@ -128,7 +129,8 @@ async function admitted(
     const lease = await behavior.lease();
     const plan = await behavior.plan(object, stored, signal);
     const reservations = await admission.reserve(attributes, plan.object, cluster);
-    return withReservations({ type, lease, ...plan, guards: [...guards, ...(plan.guards ?? [])] }, reservations);
+    const change = { type, lease, ...plan, object: storedIfUnchanged(plan.object, stored) };
+    return withReservations({ ...change, guards: [...guards, ...(plan.guards ?? [])] }, reservations);
   });
 }
 

@@ -1,9 +1,13 @@
 /** Server-side apply through the server; what each step makes of the managers is compared with apimachinery in test/conformance. */
+import { systemClock } from '@flotilla/base';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
-import { configMaps, deployment, deployments } from '../support/objects.ts';
+import { configMaps, deployment, deployments, pod, pods, service, services } from '../support/objects.ts';
 
-const cluster = await startCluster();
+/** The times of managers are whole seconds, so tests move the clock between writes. */
+let aheadMs = 0;
+const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs };
+const cluster = await startCluster({ clock });
 t.teardown(() => cluster.stop());
 const client = cluster.client();
 const applyType = 'application/apply-patch+yaml';
@@ -147,4 +151,47 @@ t.test('embedded raw JSON has one owner', async (t) => {
   await client.patch(`${url}?fieldManager=a`, body, applyType);
   const { json } = await client.patch(`${url}?fieldManager=b`, { ...body, data: { b: 1 } }, applyType);
   t.equal(json.message, 'Apply failed with 1 conflict: conflict with "a": .data');
+});
+
+function applyLater(url: string, body: unknown, manager = 'a') {
+  aheadMs += 1000;
+  return client.patch(`${url}?fieldManager=${manager}`, body, applyType);
+}
+
+const metadata = { name: 'again' };
+const secret = { apiVersion: 'v1', kind: 'Secret', metadata, stringData: { a: 'b' } };
+const binding = {
+  apiVersion: 'rbac.authorization.k8s.io/v1',
+  kind: 'RoleBinding',
+  metadata,
+  roleRef: { kind: 'ClusterRole', name: 'view' },
+  subjects: [{ kind: 'User', name: 'a' }],
+};
+const containers = [{ name: 'main', image: 'none', args: [], resources: { limits: { cpu: 0.5 } } }];
+const unallocated = { type: 'NodePort', clusterIP: '', ipFamilies: [], ports: [{ port: 80, nodePort: 0 }] };
+
+for (const [what, collection, body] of [
+  ['defaults in atomic values', '/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings', binding],
+  ['a write-only field', '/api/v1/namespaces/default/secrets', secret],
+  ['values that are not canonical', pods, pod('again', { containers, hostNetwork: false })],
+  ['values that the server allocates', services, service('again', unallocated)],
+] as const) {
+  t.test(`a repeated apply is not written: ${what}`, async (t) => {
+    const url = `${collection}/again`;
+    const first = await applyLater(url, body);
+    t.equal(first.code, 201, first.text);
+    t.strictSame((await applyLater(url, body)).json, first.json);
+  });
+}
+
+t.test('a new owner or value is written, and appliers that take turns without a change are not', async (t) => {
+  const url = `${deployments}/turns`;
+  // The status is ignored, but it differs from the stored one each time.
+  const body = { ...deployment('turns'), status: { replicas: 3 } };
+  await applyLater(url, body, 'a');
+  const { json } = await applyLater(url, body, 'b');
+  t.match(json.metadata.managedFields, [{ manager: 'a' }, { manager: 'b' }]);
+  t.strictSame((await applyLater(url, body, 'a')).json, json);
+  const changed = await applyLater(url, { ...body, metadata: { name: 'turns', labels: { c: 'd' } } }, 'a');
+  t.match(changed.json, { metadata: { labels: { c: 'd' }, managedFields: [{ manager: 'b' }, { manager: 'a' }] } });
 });
