@@ -174,10 +174,11 @@ for (const [what, collection, body] of [
   ['defaults in atomic values', '/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings', binding],
   ['a write-only field', '/api/v1/namespaces/default/secrets', secret],
   ['values that are not canonical', pods, pod('again', { containers, hostNetwork: false })],
+  ['tolerations that admission adds', pods, pod('tolerant', { tolerations: [{ key: 'a', operator: 'Exists' }] })],
   ['values that the server allocates', services, service('again', unallocated)],
 ] as const) {
   t.test(`a repeated apply is not written: ${what}`, async (t) => {
-    const url = `${collection}/again`;
+    const url = `${collection}/${(body.metadata as typeof metadata).name}`;
     const first = await applyLater(url, body);
     t.equal(first.code, 201, first.text);
     t.strictSame((await applyLater(url, body)).json, first.json);

@@ -1,6 +1,6 @@
 /** Sets how long a pod stays on a node that is not ready or unreachable, unless the pod has its own toleration. */
 import type { Pod, Toleration } from '@flotilla/api';
-import { type AdmissionPlugin, isCreation } from '../plugin.ts';
+import type { AdmissionPlugin } from '../plugin.ts';
 
 export interface TolerationDefaults {
   readonly notReadySeconds: number;
@@ -15,9 +15,10 @@ export function defaultTolerationSeconds({ notReadySeconds, unreachableSeconds }
   return {
     name: 'DefaultTolerationSeconds',
     resources: ['pods'],
-    mutate(attributes) {
-      const pod = attributes.object as Pod;
-      if (!isCreation(attributes)) return pod;
+    mutate({ object, operation, subresource }) {
+      const pod = object as Pod;
+      // On update too: `tolerations` is an atomic list, so a repeated apply drops the defaults, which no update may do.
+      if (subresource !== '' || (operation !== 'CREATE' && operation !== 'UPDATE')) return pod;
       const { tolerations = [] } = pod.spec;
       const missing = defaults.filter(({ key }) => !tolerations.some((known) => speaksOf(known, key)));
       return missing.length === 0 ? pod : { ...pod, spec: { ...pod.spec, tolerations: [...tolerations, ...missing] } };
