@@ -73,16 +73,6 @@ export function intersection(a: FieldSet, b: FieldSet): FieldSet {
   return setOf(a.member && b.member, children);
 }
 
-export function equalSets(a: FieldSet, b: FieldSet): boolean {
-  if (a === b) return true;
-  if (a.member !== b.member || a.children.size !== b.children.size) return false;
-  for (const [element, child] of a.children) {
-    const other = b.children.get(element);
-    if (!other || !equalSets(child, other)) return false;
-  }
-  return true;
-}
-
 /** The members, each as the elements that lead to it; those of one place come before those inside its parts. */
 export function* membersOf({ children }: FieldSet, path: readonly string[] = []): Generator<readonly string[]> {
   const inOrder = [...children].toSorted(([a], [b]) => (a < b ? -1 : 1));

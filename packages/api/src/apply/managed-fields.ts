@@ -15,7 +15,6 @@ import {
   type FieldSet,
   difference,
   emptySet,
-  equalSets,
   intersection,
   isEmptySet,
   memberAlone,
@@ -168,9 +167,9 @@ export function applyConfiguration(write: TrackedWrite, { fields, force }: Confi
   const foreign =
     live && writer.name === kubectl ? conflictsOutside(conflicts, lastAppliedFields(kind, bare(live))) : conflicts;
   if (foreign.length > 0 && !force) throw conflictOf(foreign);
-  const seen = comparisonIn(kind.apiVersion);
-  const isUnchanged = last !== undefined && equalSets(last.set, wanted) && seen !== undefined && isSame(seen);
-  const after: Manager = { ...writer, time: isUnchanged ? last.time : writer.time, set: wanted };
+  // The time is that of the manager's last change to the object: one that only shares fields has none.
+  const isUnchanged = live !== undefined && isSame(compare(place, bare(live), bare(result)));
+  const after: Manager = { ...writer, time: isUnchanged ? (last?.time ?? '') : writer.time, set: wanted };
   const renewed = writer.name === kubectl ? withLastApplied(result, fields) : result;
   return withManagers(renewed, [...left, after]);
 }

@@ -196,3 +196,11 @@ t.test('a new owner or value is written, and appliers that take turns without a 
   const changed = await applyLater(url, { ...body, metadata: { name: 'turns', labels: { c: 'd' } } }, 'a');
   t.match(changed.json, { metadata: { labels: { c: 'd' }, managedFields: [{ manager: 'b' }, { manager: 'a' }] } });
 });
+
+t.test('an applier that only shares fields gets no time', async (t) => {
+  await apply('timed', 'a', { one: '1' });
+  t.match((await apply('timed', 'b', { one: '1' })).json.metadata.managedFields, [
+    { manager: 'b', time: undefined },
+    { manager: 'a', time: String },
+  ]);
+});
