@@ -194,7 +194,7 @@ export { atDeletionStep, cleanupFinalizer, withoutCleanup } from './custom/defin
 export { nextStatus } from './custom/definition/next-status.ts';
 export { apiServiceName, apiServices, availabilityOf, localAvailability } from './kinds/apiregistration/api-service.ts';
 export { customResourceDefinitions } from './kinds/apiextensions/custom-resource-definition.ts';
-export { decode } from './schema/decode.ts';
+export { decode, fillNullLists } from './schema/decode.ts';
 export type { Decoded } from './schema/decode.ts';
 export { duplicateKeys } from './schema/duplicate-keys.ts';
 export { modelOf } from './schema/model-of.ts';

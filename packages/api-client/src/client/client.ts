@@ -2,12 +2,12 @@
  * The typed client. A `ResourceClient` has the verbs of one kind. An `ApiClient` creates them, and carries what all
  * writes share: the field manager and, for a leader, the fence of its term (`withFence`).
  */
-import { type DeleteOptions, type Kind, type KubeObject, type Model, livesOn } from '@flotilla/api';
+import { type DeleteOptions, type Kind, type KubeObject, type Model, fillNullLists, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
 import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { withBatchedCreates } from '../transport/batched-creates.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
-import { asObject, asStatus } from '../transport/json.ts';
+import { asItIs, asObject, asStatus } from '../transport/json.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
@@ -191,8 +191,12 @@ export function clientOver(transport: Transport, writing: Writing): ApiClient {
   };
 }
 
-// The server validates what it stores, so a response for kind T is a T if it has metadata.
-const as = <T extends KubeObject>(value: unknown): T => asObject(value) as T;
+async function* eventsAs<T extends KubeObject>(
+  events: AsyncIterable<WatchEvent>,
+  as: (value: unknown) => T,
+): AsyncIterable<WatchEvent<T>> {
+  for await (const event of events) yield { ...event, object: as(event.object) };
+}
 
 function resourceClient<T extends KubeObject>(
   transport: Transport,
@@ -212,25 +216,36 @@ function resourceClient<T extends KubeObject>(
     subresource,
   });
   const write = (options: ChangeOptions = {}): WriteOptions => ({ ...writing, ...options, fence: writing.fence });
+  // kube-apiserver sends some empty lists as null. It speaks only REST, so gRPC calls are spared the walk.
+  const model = transport.name === 'rest' ? type.model : undefined;
+  const as = (value: unknown): T => {
+    if (model) fillNullLists(model, value);
+    // The server validates what it stores, so a response for kind T is a T if it has metadata.
+    return asObject(value) as T;
+  };
 
   return {
     type,
-    get: async (name, options = {}) => as<T>(await transport.get(at(name), options)),
+    get: async (name, options = {}) => as(await transport.get(at(name), options)),
     async list({ namespace, ...options } = {}) {
-      return (await transport.list(collection(namespace), options)) as ObjectList<T>;
+      const { keep = asItIs } = options;
+      const filling = model ? { ...options, keep: (object: KubeObject) => keep(as(object)) } : options;
+      return (await transport.list(collection(namespace), filling)) as ObjectList<T>;
     },
-    watch: ({ namespace, ...options } = {}) =>
-      transport.watch(collection(namespace), options) as AsyncIterable<WatchEvent<T>>,
+    watch({ namespace, ...options } = {}) {
+      const events = transport.watch(collection(namespace), options);
+      return model ? eventsAs(events, as) : (events as AsyncIterable<WatchEvent<T>>);
+    },
     create: async (object, options) =>
-      as<T>(await transport.create(collection(object.metadata.namespace), object, write(options))),
-    update: async (object, options) => as<T>(await transport.update(at(object.metadata), object, write(options))),
+      as(await transport.create(collection(object.metadata.namespace), object, write(options))),
+    update: async (object, options) => as(await transport.update(at(object.metadata), object, write(options))),
     updateStatus: async (object, options) =>
-      as<T>(await transport.update(at(object.metadata, 'status'), object, write(options))),
+      as(await transport.update(at(object.metadata, 'status'), object, write(options))),
     patch: async (name, patch, { subresource, ...options } = {}) =>
-      as<T>(await transport.patch(at(name, subresource), patch, write(options))),
+      as(await transport.patch(at(name, subresource), patch, write(options))),
     async delete(name, body = {}, options) {
       const answer = await transport.delete(at(name), body, write(options));
-      return !asStatus(answer) && livesOn(asObject(answer)) ? as<T>(answer) : undefined;
+      return !asStatus(answer) && livesOn(asObject(answer)) ? as(answer) : undefined;
     },
     subresource: (subresource) => ({
       get: async (name, options = {}) => asObject(await transport.get(at(name, subresource), options)),

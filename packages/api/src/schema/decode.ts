@@ -175,3 +175,23 @@ export function decode<T>(model: Model<T>, value: unknown): Decoded<T> {
   // The walk has just made the object from the schema that T is derived from.
   return { object: object as T, strictProblems: walk.problems };
 }
+
+/**
+ * Replaces the nulls that Go writes for nil slices and maps with the empty values that `decode` gives such fields. Unlike `decode` it
+ * keeps unknown fields, and works in place: the value must be freshly parsed.
+ */
+export function fillNullLists(schema: Schema, value: unknown): void {
+  if (schema.type === 'list' && Array.isArray(value)) for (const item of value) fillNullLists(schema.items, item);
+  if (!isRecord(value)) return;
+  if (schema.type === 'map') for (const item of Object.values(value)) fillNullLists(schema.values, item);
+  if (schema.type !== 'model') return;
+  const { fields } = schema;
+  for (const key of Object.keys(value)) {
+    const field = Object.hasOwn(fields, key) ? fields[key] : undefined;
+    if (!field) continue;
+    const { type } = field.schema;
+    if (value[key] !== null) fillNullLists(field.schema, value[key]);
+    else if (field.filled && (type === 'list' || type === 'map'))
+      Object.assign(value, { [key]: emptyValue(field.schema) });
+  }
+}
