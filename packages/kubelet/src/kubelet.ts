@@ -8,7 +8,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import type { Node } from '@flotilla/api';
-import { createEventRecorder, type ApiClient, type EventDraft } from '@flotilla/api-client';
+import { createEventRecorder, type ApiClient, type EventDraft, type EventRecorder } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
@@ -115,52 +115,22 @@ const closeGraceSeconds = 1.5;
  */
 export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   const { nodeName, clusterId, dataDirectory, runtime: nodeRuntime, client, logger, clock = systemClock } = options;
-  const { containers: runtime, images, stats } = nodeRuntime;
+  const runtime = nodeRuntime.containers;
   claimDirectory(dataDirectory, { clusterId, nodeName });
-  const directories = { podsDirectory: join(dataDirectory, 'pods'), logsDirectory: join(dataDirectory, 'logs') };
   const node = await describeNode(runtime, nodeSettingsOf(options));
   const events = createEventRecorder({ client, component: 'kubelet', host: nodeName, clock, logger });
-  const record = (event: EventDraft): void =>
-    events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
   const currentNode = (): Node | undefined => nodeStatus.current();
   const changed = (): void => nodeStatus.resync();
 
-  const admission = createPodAdmission({
-    client,
+  const pods: PodManager = managePods(options, {
     node,
+    events,
     currentNode,
-    pods: () => pods.list(),
     isShuttingDown: () => shutdown.isInProgress(),
     pressureRejectionOf: (pod) => evictions.rejectionOf(pod),
-  });
-  const pods: PodManager = createPodManager({
-    nodeRuntime,
-    client,
-    node,
-    ...directories,
-    dns: options.dns,
-    staticPodPath: options.staticPodPath,
-    admission,
-    recordEvent: podEventRecorder(events),
-    currentNode,
     clock,
-    logger,
   });
-  const usage = createUsage({ runtime: nodeRuntime, directory: dataDirectory, clock });
-  const limits = options.imageGc ?? defaultImageGcLimits;
-  const imageGc = images && createImageGc({ runtime, images, limits, record, clock, logger });
-  const evictions = createEvictions({
-    settings: options.eviction,
-    usage,
-    disk: { stats, ...directories },
-    pods: pods.list,
-    evict: pods.kill,
-    freeDisk: async () => imageGc?.removeAllUnused(),
-    changed,
-    record,
-    clock,
-    logger,
-  });
+  const { usage, imageGc, evictions } = manageResources(options, { pods, events, changed, clock });
   const shutdown = createNodeShutdown({
     periods: options.shutdownPeriods ?? [],
     pods: pods.list,
@@ -202,6 +172,65 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
     await server.close();
   };
   return { nodeName, port: server.port, registered, stopped: group.stopped, close: () => (closing ??= close()) };
+}
+
+function directoriesIn(dataDirectory: string): { readonly podsDirectory: string; readonly logsDirectory: string } {
+  return { podsDirectory: join(dataDirectory, 'pods'), logsDirectory: join(dataDirectory, 'logs') };
+}
+
+interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0], 'client' | 'pods'> {
+  readonly events: EventRecorder;
+  readonly clock: Clock;
+}
+
+/** The pod manager, behind its admission. */
+function managePods(options: KubeletOptions, { events, clock, ...admitting }: PodDependencies): PodManager {
+  const { runtime: nodeRuntime, client, dns, staticPodPath, logger } = options;
+  const pods: PodManager = createPodManager({
+    ...directoriesIn(options.dataDirectory),
+    nodeRuntime,
+    client,
+    node: admitting.node,
+    dns,
+    staticPodPath,
+    admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
+    recordEvent: podEventRecorder(events),
+    currentNode: admitting.currentNode,
+    clock,
+    logger,
+  });
+  return pods;
+}
+
+interface ResourceDependencies {
+  readonly pods: PodManager;
+  readonly events: EventRecorder;
+  /** Called when the node's pressure conditions change. */
+  readonly changed: () => void;
+  readonly clock: Clock;
+}
+
+/** Usage statistics, and the two parts that reclaim resources: image garbage collection and evictions. */
+function manageResources(options: KubeletOptions, { pods, events, changed, clock }: ResourceDependencies) {
+  const { nodeName, dataDirectory, runtime, imageGc: limits = defaultImageGcLimits, logger } = options;
+  const { containers, images, stats } = runtime;
+  const record = (event: EventDraft): void =>
+    events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
+  const usage = createUsage({ runtime, directory: dataDirectory, clock });
+  const imageGc = images && createImageGc({ runtime: containers, images, limits, record, clock, logger });
+  const evictions = createEvictions({
+    settings: options.eviction,
+    usage,
+    disk: { stats, ...directoriesIn(dataDirectory) },
+    pods: pods.list,
+    evict: pods.kill,
+    freeDisk: async () => imageGc?.removeAllUnused(),
+    changed,
+    record,
+    clock,
+    logger,
+  });
+  return { usage, imageGc, evictions };
 }
 
 function nodeSettingsOf(options: KubeletOptions): NodeSettings {
