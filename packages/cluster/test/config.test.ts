@@ -94,6 +94,7 @@ void t.test('each unknown or missing field is named', (t) => {
     'test.yaml:4: kubelets[0].name is missing',
     'test.yaml:4: kubelets[0].port must be a whole number from 0 to 65535, not 1.5',
   ]);
+  t.match(problemsOf(`${small}dns: &itself [*itself]`), [/dns must be a whole number from 0 to 4, not Array/]);
   t.match(problemsOf(`${small}nodes: []`), [/nodes must be a mapping/]);
   t.end();
 });

@@ -8,8 +8,8 @@ import * as v from 'valibot';
 
 const mustBe =
   (expected: string) =>
-  ({ input }: v.BaseIssue<unknown>): string =>
-    `must be ${expected}, not ${JSON.stringify(input)}`;
+  ({ input, received }: v.BaseIssue<unknown>): string =>
+    `must be ${expected}, not ${typeof input === 'string' ? JSON.stringify(input) : received}`;
 
 function integer(min: number, max: number) {
   const message = mustBe(`a whole number from ${min} to ${max}`);
