@@ -5,18 +5,18 @@ export const catalog: Readonly<Record<string, () => Promise<StoreBenchmark>>> = 
   puts: () => unary('puts'),
   txns: () => unary('txns'),
   reads: () => unary('reads'),
-  mixed: async () => (await import('./mixed.ts')).benchmark,
-  watches: async () => (await import('./watch.ts')).benchmark,
-  leases: async () => (await import('./lease.ts')).benchmark,
-  locks: async () => (await import('./lock.ts')).benchmark,
-  compaction: async () => (await import('./compaction.ts')).benchmark,
-  million: async () => (await import('./million.ts')).benchmark,
-  gaps: async () => (await import('./gap.ts')).benchmark,
-  first: async () => (await import('./first-puts.ts')).benchmark,
-  ready: async () => (await import('./ready.ts')).benchmark,
+  mixed: async () => (await import('./workloads/mixed.ts')).benchmark,
+  watches: async () => (await import('./workloads/watch.ts')).benchmark,
+  leases: async () => (await import('./workloads/lease.ts')).benchmark,
+  locks: async () => (await import('./workloads/lock.ts')).benchmark,
+  compaction: async () => (await import('./workloads/compaction.ts')).benchmark,
+  million: async () => (await import('./workloads/million.ts')).benchmark,
+  gaps: async () => (await import('./workloads/gap.ts')).benchmark,
+  first: async () => (await import('./workloads/first-puts.ts')).benchmark,
+  ready: async () => (await import('./workloads/ready.ts')).benchmark,
 };
 
 async function unary(of: 'puts' | 'txns' | 'reads'): Promise<StoreBenchmark> {
-  const [{ unaryRows }, { unaryBenchmark }] = await Promise.all([import('./rows.ts'), import('./unary.ts')]);
+  const [{ unaryRows }, { unaryBenchmark }] = await Promise.all([import('./rows.ts'), import('./workloads/unary.ts')]);
   return unaryBenchmark(unaryRows[of]);
 }

@@ -17,7 +17,7 @@ import { startMembers } from '../members.ts';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type Call, type Span, microsByStage, readProfile } from './cpu-profile.ts';
 import { flameGraph } from './flame-graph.ts';
-import { openGenerator } from './generator.ts';
+import { openGenerator } from './load/generator.ts';
 import { markdown } from './report.ts';
 import { unaryRows } from './rows.ts';
 import { type Side, leaderOf } from './sides.ts';

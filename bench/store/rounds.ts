@@ -2,7 +2,7 @@
 import { messageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { deferred } from './lean-client.ts';
+import { deferred } from './load/lean-client.ts';
 import type { SideName, StoreRow } from './row.ts';
 import { type Side, leaderOf, sideNames } from './sides.ts';
 import { type Metered, type Usage, metered } from './usage.ts';

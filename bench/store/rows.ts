@@ -1,8 +1,8 @@
 /** The rows of unary calls: what is sent, and how much at once. */
-import { keyAt, keyPrefix, keySpace } from './key-rotation.ts';
-import { paths, putExistingFrame, putFrame, rangeFrame } from './messages.ts';
-import { valueOf } from './preload.ts';
-import type { UnaryRow } from './generator.ts';
+import { keyAt, keyPrefix, keySpace } from './load/key-rotation.ts';
+import { paths, putExistingFrame, putFrame, rangeFrame } from './load/messages.ts';
+import { valueOf } from './load/preload.ts';
+import type { UnaryRow } from './load/generator.ts';
 
 const key = keyAt(0);
 const value = valueOf(256);

@@ -1,7 +1,7 @@
 /** When a member serves: it knows a leader, and a linearizable read through it is answered. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type LeanConnection, callLean, connectLean } from './lean-client.ts';
-import { emptyFrame, hasLeader, paths, rangeFrame } from './messages.ts';
+import { type LeanConnection, callLean, connectLean } from './load/lean-client.ts';
+import { emptyFrame, hasLeader, paths, rangeFrame } from './load/messages.ts';
 
 const askAgainMs = 5;
 /** A hang is a finding: it must end by itself. */

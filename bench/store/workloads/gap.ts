@@ -1,9 +1,9 @@
 /** The gap in acknowledged writes when the leader goes, as `failover.ts` takes it: three members each, in alternating rounds. */
-import { type Subject, strikeInRounds } from '../failover.ts';
-import { startMembers } from '../members.ts';
+import { type Subject, strikeInRounds } from '../../failover.ts';
+import { startMembers } from '../../members.ts';
 import { withScope } from '#e2e/support/scope.js';
-import type { SideName, StoreBenchmark, StoreRow } from './row.ts';
-import { sideNames } from './sides.ts';
+import type { SideName, StoreBenchmark, StoreRow } from '../row.ts';
+import { sideNames } from '../sides.ts';
 
 const of = 'three members';
 /** Elections are a matter of chance: twice as many as of the loads. */

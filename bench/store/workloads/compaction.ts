@@ -9,13 +9,13 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Teardown } from '#e2e/support/cluster.js';
-import { keyAt } from './key-rotation.ts';
-import { type LeanConnection, callLean, connectLean } from './lean-client.ts';
-import { paths, putFrame, rangeFrame } from './messages.ts';
-import { fill, valueOf } from './preload.ts';
-import type { SideName, StoreBenchmark } from './row.ts';
-import { type Commands, type Side, leaderOf, revisionOf, startSide } from './sides.ts';
-import { inFreshRounds, percentile } from './rounds.ts';
+import { keyAt } from '../load/key-rotation.ts';
+import { type LeanConnection, callLean, connectLean } from '../load/lean-client.ts';
+import { paths, putFrame, rangeFrame } from '../load/messages.ts';
+import { fill, valueOf } from '../load/preload.ts';
+import type { SideName, StoreBenchmark } from '../row.ts';
+import { type Commands, type Side, leaderOf, revisionOf, startSide } from '../sides.ts';
+import { inFreshRounds, percentile } from '../rounds.ts';
 
 const keyCount = 20_000;
 const versions = 10;

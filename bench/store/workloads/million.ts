@@ -8,13 +8,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import type { Teardown } from '#e2e/support/cluster.js';
-import { memoryOf } from '../proc.ts';
-import { keyCount, loadMillion, prefix, prefixEnd } from './million-keys.ts';
-import type { SideName, StoreBenchmark } from './row.ts';
-import { untilServes } from './serving.ts';
-import { type Commands, type Side, leaderOf, startSide } from './sides.ts';
-import { inFreshRounds, meteredRound } from './rounds.ts';
-import type { Usage } from './usage.ts';
+import { memoryOf } from '../../proc.ts';
+import { keyCount, loadMillion, prefix, prefixEnd } from '../load/million-keys.ts';
+import type { SideName, StoreBenchmark } from '../row.ts';
+import { untilServes } from '../serving.ts';
+import { type Commands, type Side, leaderOf, startSide } from '../sides.ts';
+import { inFreshRounds, meteredRound } from '../rounds.ts';
+import type { Usage } from '../usage.ts';
 
 /** Until the memory is read: garbage of the load is collected when it pleases the runtime. */
 const settleMs = 3_000;

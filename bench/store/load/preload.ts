@@ -2,7 +2,7 @@
 import { keyAt } from './key-rotation.ts';
 import { callLean, connectLean } from './lean-client.ts';
 import { paths, putAllFrame } from './messages.ts';
-import type { Leader } from './sides.ts';
+import type { Leader } from '../sides.ts';
 
 /** As many operations as one transaction may have, less some. */
 const keysInTxn = 100;

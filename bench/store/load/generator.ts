@@ -13,7 +13,7 @@ import { type LoadResult, type LoadShape, runH2load } from './h2load.ts';
 import { keyAt, rotateKeys } from './key-rotation.ts';
 import { callLean, connectLean } from './lean-client.ts';
 import { offsetsOf } from './messages.ts';
-import { type Leader, type Side, leaderOf, revisionOf } from './sides.ts';
+import { type Leader, type Side, leaderOf, revisionOf } from '../sides.ts';
 
 export interface UnaryRow extends LoadShape {
   readonly name: string;

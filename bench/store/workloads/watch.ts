@@ -10,13 +10,13 @@
 import { messageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { keyAt, keyPrefix, keyPrefixEnd, keySpace } from './key-rotation.ts';
-import { type LeanConnection, callLean, connectLean, deferred } from './lean-client.ts';
-import { FieldReader, paths, putFrame, watchFrame } from './messages.ts';
-import { valueOf } from './preload.ts';
-import type { StoreBenchmark, StoreContext, StoreRow } from './row.ts';
-import { type Side, leaderOf, startSides } from './sides.ts';
-import { inRounds, percentile } from './rounds.ts';
+import { keyAt, keyPrefix, keyPrefixEnd, keySpace } from '../load/key-rotation.ts';
+import { type LeanConnection, callLean, connectLean, deferred } from '../load/lean-client.ts';
+import { FieldReader, paths, putFrame, watchFrame } from '../load/messages.ts';
+import { valueOf } from '../load/preload.ts';
+import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
+import { type Side, leaderOf, startSides } from '../sides.ts';
+import { inRounds, percentile } from '../rounds.ts';
 
 const watches = 1_000;
 const connectionCount = 10;

@@ -3,13 +3,13 @@
  * V8 has not optimised yet.
  */
 import { withScope } from '#e2e/support/scope.js';
-import { keyAt } from './key-rotation.ts';
-import { callLean, connectLean } from './lean-client.ts';
-import { paths, putFrame } from './messages.ts';
-import { valueOf } from './preload.ts';
-import type { StoreBenchmark } from './row.ts';
-import { leaderOf, revisionOf, startSide } from './sides.ts';
-import { inFreshRounds } from './rounds.ts';
+import { keyAt } from '../load/key-rotation.ts';
+import { callLean, connectLean } from '../load/lean-client.ts';
+import { paths, putFrame } from '../load/messages.ts';
+import { valueOf } from '../load/preload.ts';
+import type { StoreBenchmark } from '../row.ts';
+import { leaderOf, revisionOf, startSide } from '../sides.ts';
+import { inFreshRounds } from '../rounds.ts';
 
 const puts = 500;
 const valueBytes = 256;

@@ -1,8 +1,8 @@
 /** From the spawn of three members in empty directories until each of them serves. Default flags on both sides. */
-import { spawnMembers } from '../members.ts';
-import type { StoreBenchmark } from './row.ts';
-import { untilServes } from './serving.ts';
-import { inFreshRounds } from './rounds.ts';
+import { spawnMembers } from '../../members.ts';
+import type { StoreBenchmark } from '../row.ts';
+import { untilServes } from '../serving.ts';
+import { inFreshRounds } from '../rounds.ts';
 
 /** It takes a cluster of etcd a quarter of a second or more than a second, by the chance of its election time-outs. */
 const startsPerRun = 3;

@@ -3,13 +3,21 @@
  * Four calls, each of which waits for the one before.
  */
 import { withScope } from '#e2e/support/scope.js';
-import { keyAt } from './key-rotation.ts';
-import { type LeanConnection, callLean, connectLean } from './lean-client.ts';
-import { FieldReader, lockFrame, paths, putExistingFrame, putFrame, rangeFrame, unlockFrame } from './messages.ts';
-import { valueOf } from './preload.ts';
-import type { StoreBenchmark } from './row.ts';
-import { type Side, leaderOf, revisionOf, startSides } from './sides.ts';
-import { type Sample, inRounds } from './rounds.ts';
+import { keyAt } from '../load/key-rotation.ts';
+import { type LeanConnection, callLean, connectLean } from '../load/lean-client.ts';
+import {
+  FieldReader,
+  lockFrame,
+  paths,
+  putExistingFrame,
+  putFrame,
+  rangeFrame,
+  unlockFrame,
+} from '../load/messages.ts';
+import { valueOf } from '../load/preload.ts';
+import type { StoreBenchmark } from '../row.ts';
+import { type Side, leaderOf, revisionOf, startSides } from '../sides.ts';
+import { type Sample, inRounds } from '../rounds.ts';
 
 /** Not the beginning of a key: whatever lies below the name stands in the lock's line. */
 const lockName = 'lock';

@@ -2,7 +2,7 @@
 import { callLean, connectLean } from './lean-client.ts';
 import { paths, putAllFrame } from './messages.ts';
 import { valueOf } from './preload.ts';
-import { type Side, leaderOf, revisionOf } from './sides.ts';
+import { type Side, leaderOf, revisionOf } from '../sides.ts';
 
 export const keyCount = 1_000_000;
 export const valueBytes = 256;

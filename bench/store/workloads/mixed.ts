@@ -5,12 +5,12 @@
  */
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { keyAt, keyPrefix, keySpace } from './key-rotation.ts';
-import { type LeanConnection, connectLean } from './lean-client.ts';
-import { offsetsOf, paths, putFrame, rangeFrame } from './messages.ts';
-import { fill, valueOf } from './preload.ts';
-import type { StoreBenchmark, StoreContext, StoreRow } from './row.ts';
-import { type Side, leaderOf, revisionOf, startSides } from './sides.ts';
+import { keyAt, keyPrefix, keySpace } from '../load/key-rotation.ts';
+import { type LeanConnection, connectLean } from '../load/lean-client.ts';
+import { offsetsOf, paths, putFrame, rangeFrame } from '../load/messages.ts';
+import { fill, valueOf } from '../load/preload.ts';
+import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
+import { type Side, leaderOf, revisionOf, startSides } from '../sides.ts';
 import { type Driven, throughputThenLatency } from './throughput.ts';
 
 const name = 'mixed 80 % reads, 20 % puts, all members';

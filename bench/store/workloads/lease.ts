@@ -4,11 +4,11 @@
  * must give the lease a time to live, and belong to the lease that was asked for.
  */
 import { withScope } from '#e2e/support/scope.js';
-import { type LeanConnection, connectLean } from './lean-client.ts';
-import { FieldReader, keepAliveFrame, paths } from './messages.ts';
-import type { StoreBenchmark, StoreRow } from './row.ts';
-import { type Side, leaderOf, startSides } from './sides.ts';
-import { type Sample, inRounds } from './rounds.ts';
+import { type LeanConnection, connectLean } from '../load/lean-client.ts';
+import { FieldReader, keepAliveFrame, paths } from '../load/messages.ts';
+import type { StoreBenchmark, StoreRow } from '../row.ts';
+import { type Side, leaderOf, startSides } from '../sides.ts';
+import { type Sample, inRounds } from '../rounds.ts';
 
 const connectionCount = 10;
 const streamsOnEach = 10;

@@ -1,10 +1,10 @@
 /** The rows of unary calls that h2load drives, all towards the leader, with 10,000 keys in the store. */
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { type UnaryRow, openGenerator } from './generator.ts';
-import { fill } from './preload.ts';
-import type { StoreBenchmark, StoreContext, StoreRow } from './row.ts';
-import { leaderOf, startSides } from './sides.ts';
+import { type UnaryRow, openGenerator } from '../load/generator.ts';
+import { fill } from '../load/preload.ts';
+import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
+import { leaderOf, startSides } from '../sides.ts';
 import { throughputThenLatency } from './throughput.ts';
 
 /** Until V8 has compiled what a member does for a call. */

@@ -2,10 +2,10 @@
  * The two rows of a load of calls: throughput first, then the p99 latency of the same calls at 70 % of what etcd reached, the
  * same rate offered to both. A side that falls behind the rate is said to: its latency is of fewer calls than were asked for.
  */
-import { summaryOf } from '../statistics.ts';
-import type { StoreRow } from './row.ts';
-import type { Side } from './sides.ts';
-import { type RoundsOfBoth, inRounds, percentile } from './rounds.ts';
+import { summaryOf } from '../../statistics.ts';
+import type { StoreRow } from '../row.ts';
+import type { Side } from '../sides.ts';
+import { type RoundsOfBoth, inRounds, percentile } from '../rounds.ts';
 
 /** The result of one round of calls. */
 export interface Driven {
