@@ -1,5 +1,5 @@
 /** An operator's own tests, written for the envtest package of controller-runtime, on the programs of `flotilla envtest`. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
@@ -11,10 +11,14 @@ const suites = [
   { controllers: 'all', title: 'all controllers do their work' },
 ];
 
-t.test('the suite of an operator', { skip: skipWithout('envtest') }, async (t) => {
+t.test('the suite of an operator', { skip: skipWithout('envtest') }, (t) => {
   const assets = execFileSync(process.execPath, [flotillaCommand, 'envtest'], { encoding: 'utf8' }).trim();
   for (const { controllers, title } of suites) {
     const env = { ...process.env, KUBEBUILDER_ASSETS: assets, FLOTILLA_CONTROLLERS: controllers };
-    await t.spawn(programPath('envtest'), ['-test.v'], { cwd: join(toolSources, 'envtest'), env }, title);
+    const options = { cwd: join(toolSources, 'envtest'), env, encoding: 'utf8' } as const;
+    const { status, stdout, stderr } = spawnSync(programPath('envtest'), ['-test.v'], options);
+    t.equal(status, 0, title, { stdout, stderr });
+    t.match(stdout, /^--- PASS: /m, 'the suite ran');
   }
+  t.end();
 });

@@ -39,7 +39,12 @@ t.test('CVE-2024-10220, CVE-2025-1767: a kubelet runs no hooks of a repository f
   await bench.createPod('clones', { volumes: [{ name: 'repository', gitRepo }], containers: [main(sh('sleep 3600'))] });
   for (;;) {
     const { items } = await bench.client.resource(events).list({ namespace: 'default' });
-    if (items.some(({ reason, message = '' }) => reason === 'FailedMount' && message.includes('has no gitRepo'))) break;
+    if (
+      items.some(
+        ({ reason, message = '' }) => reason === 'FailedMount' && message.includes('gitRepo volumes are not supported'),
+      )
+    )
+      break;
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   t.notOk(isReady((await bench.pod('clones')) as Pod));
