@@ -1,6 +1,8 @@
 /** A thousand container starts leak nothing: neither in namespaces that live on, nor on the host once they are killed. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { allEnded } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
@@ -96,5 +98,26 @@ await t.test(
       test.notOk(namespaces.cgroup !== undefined && existsSync(namespaces.cgroup));
     }
     test.same(openFiles(directory), []);
+  },
+);
+
+await t.test(
+  'a container that has exited before a stalled runtime looks at it has still started',
+  whereAllowed,
+  async (test) => {
+    const bench = await openSandboxBench({ directory: temporaryDirectory(test) });
+    const pods = await Promise.all(['a', 'b', 'c'].map((name) => openPod(bench, name)));
+    // Blocks the event loop after each spawn, as an overloaded machine does.
+    const stall = (): void => process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300));
+    subscribe('child_process', stall);
+    test.teardown(async () => {
+      unsubscribe('child_process', stall);
+      await bench.node.close();
+      await bench.namespaces.close();
+    });
+    const startOften = async (pod: string): Promise<void> => {
+      for (let start = 0; start < 4; start++) await startContainer(bench, pod, 'exit 0');
+    };
+    await test.resolves(allEnded(pods.map(startOften)));
   },
 );

@@ -9,7 +9,16 @@
 import { closeSync, fchmodSync, mkdirSync, openSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Readable, type Writable } from 'node:stream';
-import { type Clock, type Logger, OperatingError, type Timer, assert, messageOf, sleep } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  type Timer,
+  allEnded,
+  assert,
+  messageOf,
+  sleep,
+} from '@flotilla/base';
 import { spawnConfirmed } from '@flotilla/base/child-process';
 import {
   type LinuxContainerResources,
@@ -295,8 +304,8 @@ export class ContainerProcess {
       // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
       if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
       if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
-      await started;
-      if (reportsStart) await programStarted(child.stdio[3]);
+      // The report is read from now on, because Node discards unread output when a child exits.
+      await allEnded([started, reportsStart && pid !== undefined && programStarted(child.stdio[3])]);
     } finally {
       for (const fd of [stdin, stdout, stderr]) if (fd !== 'ignore') closeSync(fd);
     }
