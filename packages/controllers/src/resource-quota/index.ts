@@ -22,6 +22,8 @@ import { countedStatus, limits } from './usage.ts';
 
 /** Changes that come together are counted once. */
 const settleMs = 1_000;
+/** While the cache disagrees with the count. */
+const recheckMs = 10_000;
 const recountEveryMs = 300_000;
 
 export const resourceQuotaController: ControllerDefinition = {
@@ -58,12 +60,14 @@ export const resourceQuotaController: ControllerDefinition = {
         type,
         objects: cache.inNamespace(quota.metadata.namespace),
       }));
+      if (isCounted(quota, countedStatus(quota, counted, clock.wallMs()))) return { requeueAfterMs: recountEveryMs };
       try {
-        if (!isCounted(quota, countedStatus(quota, counted, clock.wallMs()))) await recount(context, quota, signal);
+        await recount(context, quota, signal);
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
-      return { requeueAfterMs: recountEveryMs };
+      // The count may include an object that the cache will never see, and whose deletion then triggers nothing.
+      return { requeueAfterMs: recheckMs };
     };
   },
 };

@@ -58,6 +58,16 @@ const quota: Subject = {
     const { items } = await environment.client.resource(configMaps).list({ namespace: at.namespace });
     return differences({ ...status }, { hard: spec?.hard, used: { configmaps: String(items.length) } });
   },
+  known: [
+    // A recount sees a ConfigMap that the cache never sees, so no event reports its deletion.
+    [
+      { act: 'delete a map', dice: 0, thenMs: 0 },
+      { act: 'lose events', dice: 0, thenMs: 0 },
+      { act: 'create a map', dice: 1906, thenMs: 1000 },
+      { act: 'limit', dice: 0, thenMs: 0 },
+      { act: 'delete a map', dice: 0, thenMs: 0 },
+    ],
+  ],
 };
 
 const aggregation: Subject = {
