@@ -93,7 +93,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await kubectl(`run picky --image=none --overrides=${JSON.stringify(picky)}`);
     await shows(t, rows('Needs attention'), /picky.*Unschedulable.*didn't match Pod's node affinity/);
     await kubectl('run crashing --image=none --image-pull-policy=Never --command -- false');
-    await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing ended with code 1/);
+    await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing exited with code 1/);
     await fitsScreens(t, page, 'overview');
     await kubectl('delete pod crashing');
     await kubectl('delete pod picky --wait=false');
@@ -133,7 +133,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     const dark = await ground();
     t.not(dark, light);
     await page.emulateMedia({ colorScheme: 'light' });
-    await page.getByRole('button', { name: 'Dark or light' }).press('Enter');
+    await page.getByRole('button', { name: 'Toggle dark mode' }).press('Enter');
     t.equal(await ground(), dark);
   });
 
