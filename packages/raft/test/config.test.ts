@@ -82,7 +82,7 @@ t.test('a learner stays or comes as one at once, also in a joint configuration',
   t.end();
 });
 
-t.test('what invalid configuration is refused, and says why', (t) => {
+t.test('an invalid change is refused, with the reason', (t) => {
   const joint = after(plain([1n, 2n]), change('explicit', voter(3n)));
   for (const [config, one, reason] of [
     [plain([1n]), leave, 'there is no joint configuration to leave'],
