@@ -83,7 +83,9 @@ t.test('a claim is made, reserved and removed, and its pod leaves a tainted devi
   const devices = { requests: [{ name: 'gpu', exactly: { deviceClassName: 'gpu' } }] };
   await create(resourceClaimTemplates, at('gpu'), { spec: { spec: { devices } } });
   const entries = [{ name: 'gpu', resourceClaimTemplateName: 'gpu' }];
-  await create(pods, at('web'), { spec: { nodeName: 'n1', containers, resourceClaims: entries } });
+  // The eviction may be repeated, which removes a failed pod at once. Its claim would then be left to the garbage collector.
+  const kept = { ...at('web'), finalizers: ['example.com/keep'] };
+  await create(pods, kept, { spec: { nodeName: 'n1', containers, resourceClaims: entries } });
   const driver = 'gpu.example.com';
   for (const claim of await until(resourceClaims, (all) => all.length > 0)) {
     const metadata = { ...claim.metadata, finalizers: ['resource.kubernetes.io/delete-protection'] };
@@ -98,7 +100,8 @@ t.test('a claim is made, reserved and removed, and its pod leaves a tainted devi
   await create(resourceSlices, { name: 'n1' }, { spec: { driver, pool, nodeName: 'n1', devices: [tainted] } });
   for (const pod of await until(pods, (all) => all.some(isTerminating))) {
     t.equal(pod.status?.conditions?.at(-1)?.reason, 'DeletionByDeviceTaintManager');
-    await admin.resource(pods).updateStatus({ ...pod, status: { ...pod.status, phase: 'Failed' } });
+    const metadata = { ...pod.metadata, resourceVersion: undefined };
+    await admin.resource(pods).updateStatus({ ...pod, metadata, status: { ...pod.status, phase: 'Failed' } });
   }
   await until(resourceClaims, (all) => all.length === 0);
 });
