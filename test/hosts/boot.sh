@@ -1,0 +1,30 @@
+# The first process of a test host, in new namespaces. Arguments: the host's name and its directory.
+set -e
+name=$1 directory=$2
+hostname "$name"
+ip link set lo up
+
+# The host sees its own links in /sys, and its own cgroups as the root of each hierarchy.
+hierarchies=$(grep -E '^\S+ /sys/fs/cgroup\S* ' /proc/mounts)
+umount --lazy /sys
+mount -t sysfs sysfs /sys
+echo "$hierarchies" | while read -r source path type options _; do
+  mkdir -p "$path"
+  mount -t "$type" -o "rw${options#r[ow]}" "$source" "$path"
+  [ "$type" = tmpfs ] || echo 1 >"$path/init.scope/cgroup.procs"
+done
+
+disk=$directory/disk
+mount -o loop "$directory/disk.img" "$disk"
+mount --bind "$disk/lib" /var/lib
+mount --bind "$disk/log" /var/log
+mount -t overlay -o "lowerdir=/etc,upperdir=$disk/etc,workdir=$disk/work" overlay /etc
+umount "$disk"
+mount -t tmpfs -o mode=755 tmpfs /run
+mount -t tmpfs tmpfs /dev/shm
+mount --make-rshared /
+
+echo started
+# A shell that waits for a child also reaps orphans.
+sleep infinity &
+wait

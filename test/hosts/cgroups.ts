@@ -1,0 +1,43 @@
+/** Each test host has a cgroup in every hierarchy, which is the root of its cgroup namespace. */
+import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+/** The directories of this process's cgroups. */
+export function ownCgroups(): readonly string[] {
+  const rows = (path: string, separator: string) =>
+    readFileSync(path, 'utf8')
+      .trim()
+      .split('\n')
+      .map((line) => line.split(separator));
+  const mounts = rows('/proc/mounts', ' ').filter(([, path]) => path?.startsWith('/sys/fs/cgroup'));
+  return rows('/proc/self/cgroup', ':').flatMap(([, controllers = '', path = '']) => {
+    const [first = ''] = controllers.split(',');
+    const [, root] =
+      mounts.find(([, , type, options = '']) =>
+        first === '' ? type === 'cgroup2' : type === 'cgroup' && options.split(',').includes(first),
+      ) ?? [];
+    return root === undefined ? [] : [join(root, path)];
+  });
+}
+
+export function makeCgroup(directory: string): void {
+  mkdirSync(directory, { recursive: true });
+  // A new cpuset of cgroup v1 is empty and takes no process.
+  if (!existsSync(join(directory, 'cpuset.cpu_exclusive'))) return;
+  for (const file of ['cpuset.cpus', 'cpuset.mems']) {
+    writeFileSync(join(directory, file), readFileSync(join(dirname(directory), file)));
+  }
+}
+
+/** A prefix of an argv that runs the rest in these cgroups. */
+export function inCgroups(directories: readonly string[]): readonly string[] {
+  const script = 'while [ "$1" != -- ]; do echo $$ >"$1/cgroup.procs" || exit; shift; done; shift; exec "$@"';
+  return ['sh', '-c', script, 'sh', ...directories, '--'];
+}
+
+/** The processes of a cgroup and of those below it. */
+export function pidsIn(directory: string): readonly number[] {
+  const own = readFileSync(join(directory, 'cgroup.procs'), 'latin1').split('\n').filter(Boolean).map(Number);
+  const children = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+  return [...own, ...children.flatMap(({ name }) => pidsIn(join(directory, name)))];
+}

@@ -1,0 +1,89 @@
+/** The network between test hosts: two segments with a router, which knows nothing of pods, and faults on the wire. */
+import { once } from 'node:events';
+import { type AddressInfo, type Server, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
+import type { DialTarget } from '@flotilla/base';
+import { createSocketFactory } from '@flotilla/linux';
+import type { Commands } from './commands.ts';
+
+/** The first three bytes of each segment's addresses. The router has `.1`. */
+export const segments = ['192.0.2', '198.51.100'] as const;
+/** An address beyond the router, for what a test serves as "the internet". */
+export const internetAddress = '203.0.113.1';
+
+/** Ends a fault. */
+export type Heal = () => Promise<void>;
+
+/** A host as the network knows it. Its port on the bridge has its name. */
+interface Attached {
+  readonly name: string;
+  readonly address: string;
+}
+
+export interface Network {
+  /** Commands on the router, which is no part of any cluster. */
+  readonly outside: Commands;
+  /** Sockets of the test process on the router: `dial`, `listen`, `openDatagrams`, `listenDatagrams`. */
+  readonly sockets: Omit<ReturnType<typeof createSocketFactory>, 'close'>;
+  /** Returns a port of the test's loopback that leads to `target`, from the router. */
+  forward(target: DialTarget): Promise<number>;
+  /** Drops all packets between the two groups; with `oneWay`, only those from the first to the second. */
+  partition(from: readonly Attached[], to: readonly Attached[], options?: { readonly oneWay?: boolean }): Promise<Heal>;
+  /** Drops packets to this port of the host, as a firewall in front of it does. */
+  blockPort(host: Attached, protocol: 'tcp' | 'udp', port: number): Promise<Heal>;
+}
+
+export async function openNetwork(outside: Commands, namespace: string): Promise<Network & { close(): void }> {
+  const bridges = segments.map(
+    (prefix, index) => `ip link add segment${index} up address 02:00:00:00:0${index}:01 type bridge
+      ip address add ${prefix}.1/24 dev segment${index}`,
+  );
+  await outside.sh(`echo 1 >/proc/sys/net/ipv4/ip_forward
+    ip link set lo up
+    ip address add ${internetAddress}/32 dev lo
+    ${bridges.join('\n')}`);
+  const sockets = createSocketFactory([`--net=${namespace}`]);
+  const relays: Server[] = [];
+  let faults = 0;
+
+  /** Bridged packets pass `forward`, routed ones `output`. */
+  const drop = async (matches: readonly string[]): Promise<Heal> => {
+    const table = `table bridge fault${++faults}`;
+    const rules = matches.map((match) => `${match} drop;`).join(' ');
+    const chains = ['forward', 'output'].map(
+      (hook) => `chain ${hook} { type filter hook ${hook} priority 0; ${rules} };`,
+    );
+    await outside.sh('nft "$1"', `${table} { ${chains.join(' ')} }`);
+    return async () => void (await outside.sh(`nft delete ${table}`));
+  };
+  const between = (from: readonly Attached[], to: readonly Attached[]): string[] =>
+    from.flatMap(({ name, address }) =>
+      to.flatMap((target) =>
+        [`iifname "${name}"`, `ip saddr ${address}`].map((source) => `${source} oifname "${target.name}"`),
+      ),
+    );
+
+  return {
+    outside,
+    sockets,
+    async forward(target) {
+      const relay = createServer((near) => {
+        near.on('error', () => near.destroy());
+        sockets.dial(target).then(
+          (far) => pipeline(near, far, near, () => far.destroy()),
+          () => near.destroy(),
+        );
+      });
+      relays.push(relay);
+      await once(relay.listen(0, '127.0.0.1'), 'listening');
+      return (relay.address() as AddressInfo).port;
+    },
+    partition: (from, to, { oneWay = false } = {}) =>
+      drop([...between(from, to), ...(oneWay ? [] : between(to, from))]),
+    blockPort: ({ name }, protocol, port) => drop([`oifname "${name}" ${protocol} dport ${port}`]),
+    close() {
+      for (const relay of relays) relay.close();
+      sockets.close();
+    },
+  };
+}
