@@ -15,9 +15,8 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: web
-          # Not pulled: where the image is not at hand, the machine's own node runs.
-          image: node
-          imagePullPolicy: Never
+          # The image "none" runs the machine's own programs. Elsewhere, use node:24.
+          image: none
           command: [node, -e]
           args:
             - |
@@ -38,7 +37,7 @@ spec:
             - { name: http, containerPort: 8080 }
           readinessProbe:
             httpGet: { path: /, port: http }
-            periodSeconds: 1
+            periodSeconds: 5
           resources:
             requests: { cpu: 10m, memory: 32Mi }
 ---

@@ -40,7 +40,7 @@ function deployment(name: string, replicas = 1): V1Deployment {
     spec: {
       replicas,
       selector: { matchLabels: labels },
-      template: { metadata: { labels }, spec: { containers: [{ name: 'main', image: 'node', command }] } },
+      template: { metadata: { labels }, spec: { containers: [{ name: 'main', image: 'none', command }] } },
     },
   };
 }

@@ -27,7 +27,7 @@ async function main(): Promise<number> {
   // `startCluster` passes this word to a child of its own; people can't use it.
   if (word === 'real-cluster' && process.send) {
     const { runRealCluster } = await import('@flotilla/sdk/real-cluster');
-    return runRealCluster(Number(rest[0]));
+    return runRealCluster(rest.join(' '));
   }
   const { runProgram } = await import('./commands/run-program.ts');
   const code = await runProgram(process.argv);

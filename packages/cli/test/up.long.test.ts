@@ -99,13 +99,13 @@ metadata: { name: hello, labels: { app: hello } }
 spec:
   restartPolicy: Never
   containers:
-    - { name: hello, image: node, command: [node, -e, "console.log('hello from the pod')"] }
+    - { name: hello, image: none, command: [node, -e, "console.log('hello from the pod')"] }
 `;
 
 /** Ignores SIGTERM; `marker` tells its process from others. */
 function stubbornPod(marker: string): string {
   const program = `process.on('SIGTERM', () => {}); setInterval(() => {}, 1000); console.log('stubborn') // ${marker}`;
-  const containers = [{ name: 'stubborn', image: 'node', command: ['node', '-e', program] }];
+  const containers = [{ name: 'stubborn', image: 'none', command: ['node', '-e', program] }];
   return JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'stubborn' }, spec: { containers } });
 }
 

@@ -24,6 +24,7 @@ export interface ClusterSpec {
   readonly grpcEngine?: 'builtin' | 'grpc-js' | undefined;
   /** Absent if the cluster has no workers. With `keepPods`, pods outlive the supervisor. */
   readonly runtime?: RuntimeSpec & { readonly keepPods: boolean };
+  readonly images?: ImagesSpec;
   readonly network: NetworkSpec;
   readonly timings: Timings;
   readonly supervision: Supervision;
@@ -101,6 +102,13 @@ export type RuntimeSpec =
   | { readonly type: 'sandbox' }
   /** `advice` tells users how to get the sandbox, if it was tried and failed. */
   | { readonly type: 'process'; readonly advice?: string };
+
+export interface ImagesSpec {
+  /** Whether a container whose image is unavailable runs the host's program. */
+  readonly fallback: boolean;
+  /** Absolute path of a `registries.yaml`. */
+  readonly registries?: string | undefined;
+}
 
 export interface NetworkSpec {
   readonly serviceCidr: string;

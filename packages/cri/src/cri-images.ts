@@ -4,6 +4,9 @@
  */
 import type { CallOptions, PodSandboxConfig } from './cri.ts';
 
+/** The name that stands for no image: the container runs the host's programs. This is our addition to CRI. */
+export const hostImage = 'none';
+
 export interface ImageSpec {
   /** An image reference (`nginx`, `docker.io/library/nginx:1.29`, `…@sha256:…`) or an image id. */
   readonly image: string;

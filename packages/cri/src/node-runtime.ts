@@ -17,12 +17,9 @@ import type { StreamingService } from './streaming.ts';
 export interface NodeRuntime {
   /** Pod sandboxes and their containers. */
   readonly containers: RuntimeService;
-  /** Undefined if containers run host programs and their image is only a name. */
+  /** Undefined for a runtime that runs only `hostImage`. */
   readonly images: ImageService | undefined;
-  /**
-   * True if the host has this program, as a fallback for a container whose image is unavailable. A runtime with images
-   * that omits this method has no such fallback.
-   */
+  /** True if a container with `hostImage` can run this program. A runtime without `hostImage` omits this method. */
   hasProgram?(program: string): boolean;
   /** True if image volumes are supported. Default: a pod with one is rejected. */
   readonly mountsImages?: boolean;

@@ -82,6 +82,8 @@ export interface KubeletOptions {
   readonly staticPodPath?: string | undefined;
   /** Default: 110. */
   readonly maxPods?: number;
+  /** Whether a container whose image is unavailable runs the host program that its `command` names. Default: false. */
+  readonly imageFallback?: boolean;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
   readonly eviction?: EvictionSettings;
@@ -185,7 +187,7 @@ interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0],
 
 /** The pod manager, behind its admission. */
 function managePods(options: KubeletOptions, { events, clock, ...admitting }: PodDependencies): PodManager {
-  const { runtime: nodeRuntime, client, dns, staticPodPath, logger } = options;
+  const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const pods: PodManager = createPodManager({
     ...directoriesIn(options.dataDirectory),
     nodeRuntime,
@@ -193,6 +195,7 @@ function managePods(options: KubeletOptions, { events, clock, ...admitting }: Po
     node: admitting.node,
     dns,
     staticPodPath,
+    imageFallback,
     admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
     recordEvent: podEventRecorder(events),
     currentNode: admitting.currentNode,

@@ -144,6 +144,13 @@ export const kubeletOptions = {
       'root, otherwise ~/.local/share/flotilla/images',
     placeholder: 'DIRECTORY',
   },
+  'image-fallback': {
+    kind: 'boolean',
+    default: false,
+    help:
+      "If a container's image is unavailable, run the host program that its command names, as for the image " +
+      '"none" (process and sandbox runtimes)',
+  },
   registries: {
     kind: 'string',
     help: "Mirrors, certificates and credentials of registries, as in k3s's registries.yaml (sandbox runtime)",

@@ -14,6 +14,7 @@ import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
 import { createServiceCache } from './container/config/service-variables.ts';
 import { containerStarter, sandboxStarter } from './container/container-starter.ts';
 import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
+import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
 import { createResizer } from './container/resizer.ts';
 import type { NodeDescription } from './node/node-description.ts';
@@ -42,6 +43,7 @@ export interface PodManagerOptions {
   readonly podsDirectory: string;
   readonly logsDirectory: string;
   readonly staticPodPath: string | undefined;
+  readonly imageFallback: boolean;
   readonly admission: PodAdmission;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
@@ -78,7 +80,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const cleanup = createPodCleanup({ runtime, directories, logsDirectory });
   const runHook = hookRunner({ runtime, dial, clock });
   const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });
-  const hasProgram = (program: string): boolean => nodeRuntime.hasProgram?.(program) ?? false;
+  const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
   // The Services are synced by now: the container's environment has waited for them.
   const clashesOf = (pod: Pod, container: Container): readonly string[] =>
     nodeRuntime.podsHaveOwnPorts ? [] : portClashes({ pod, container, services: services.list() });
@@ -95,11 +97,12 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       wake,
     );
     const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });
-    const puller = createImagePuller({ images, client, hasProgram, recordEvent, clock });
+    const puller = createImagePuller({ images, client, recordEvent, clock });
     const startContainer = containerStarter({
       runtime,
       configs,
-      puller,
+      puller: withHostPrograms(puller, hostPrograms),
+      volumePuller: puller,
       stops,
       runHook,
       recordEvent,

@@ -1,6 +1,6 @@
 /** Images for a runtime: CRI's ImageService, and the layers and config that a container gets from its image. */
 import { OperatingError, type Clock } from '@flotilla/base';
-import type { ContainerConfig, ImageService } from '@flotilla/cri';
+import { type ContainerConfig, type ImageService, hostImage } from '@flotilla/cri';
 import type { UserNamespace } from '@flotilla/linux';
 import { applyImage } from './image-config.ts';
 import type { ImageLibrary } from './image-library.ts';
@@ -18,7 +18,7 @@ export interface Images {
   readonly service: ImageService;
   /**
    * Completes a container's config from its image, and holds the image as long as the container's directory exists.
-   * Returns undefined if the image is not present.
+   * Returns undefined for `hostImage`.
    * @throws OperatingError `INVALID_CONTAINER`
    */
   prepare(config: ContainerConfig, directory: string): Promise<PreparedImage | undefined>;
@@ -38,6 +38,11 @@ export interface PreparedImage extends Pick<UnpackedImage, 'layers' | 'canOverla
 export function createImages({ library, users, clock }: ImagesOptions): Images {
   const { store } = library;
   const unpacker = createUnpacker({ store, users, clock });
+  const find = (name: string): StoredImage => {
+    const image = library.find(name)?.stored;
+    if (!image) throw new OperatingError('INVALID_CONTAINER', `image "${name}" is not present on the node`);
+    return image;
+  };
   const use = async (image: StoredImage, directory: string): Promise<UnpackedImage> => {
     const needs = { image: image.id, blobs: blobsOf(image.manifest), layers: image.chains };
     const release = store.hold({ holder: { directory }, ...needs });
@@ -52,17 +57,12 @@ export function createImages({ library, users, clock }: ImagesOptions): Images {
   return {
     service: createService(library, { unpack: unpacker.unpack, clock }),
     async prepare(config, directory) {
-      const name = config.image.image;
-      const image = name === '' ? undefined : library.find(name)?.stored;
-      if (!image) return undefined;
+      if (config.image.image === hostImage) return undefined;
+      const image = find(config.image.image);
       const { accounts, ...unpacked } = await use(image, directory);
       return { ...unpacked, config: applyImage(config, image.config, accounts), volumes: image.config.volumes };
     },
-    async layersOf(name, directory) {
-      const image = library.find(name)?.stored;
-      if (!image) throw new OperatingError('INVALID_CONTAINER', `image "${name}" is not present on the node`);
-      return use(image, directory);
-    },
+    layersOf: async (name, directory) => use(find(name), directory),
   };
 }
 

@@ -19,7 +19,8 @@ const hosts = { simulated: startThread, real: startProcess };
  * Starts a cluster: store, API server, scheduler, controllers and nodes. Resolves when pods can be created.
  * @throws OperatingError `INVALID_OPTIONS`, or with the code and the message of the component that did not start
  */
-export async function startCluster({ nodes = 1, pods = 'simulated' }: StartClusterOptions = {}): Promise<Cluster> {
+export async function startCluster(options: StartClusterOptions = {}): Promise<Cluster> {
+  const { nodes = 1, pods = 'simulated', imageFallback = false } = options;
   if (!Number.isSafeInteger(nodes) || nodes < 0) {
     throw new OperatingError('INVALID_OPTIONS', `nodes: ${nodes} is not a whole number of 0 or more`);
   }
@@ -27,6 +28,9 @@ export async function startCluster({ nodes = 1, pods = 'simulated' }: StartClust
     throw new OperatingError('INVALID_OPTIONS', `pods: ${pods} is neither 'simulated' nor 'real'`);
   }
   // The methods need the typed client. Its code loads while the cluster starts in another thread.
-  const [host, { clusterOf }] = await Promise.all([hosts[pods]({ nodes }), import('./test-cluster/methods.ts')]);
+  const [host, { clusterOf }] = await Promise.all([
+    hosts[pods]({ nodes, imageFallback }),
+    import('./test-cluster/methods.ts'),
+  ]);
   return clusterOf(host);
 }

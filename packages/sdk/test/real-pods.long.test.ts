@@ -21,7 +21,7 @@ const stateDirectories = (): readonly string[] =>
 
 const container = (name: string, program: string): object => ({
   name,
-  image: 'node',
+  image: '127.0.0.1:1/node',
   command: ['node', '-e', program],
 });
 
@@ -31,7 +31,7 @@ function job(name: string, program: string, initContainers: readonly object[] = 
 }
 
 t.test('real pods run their programs, and a failure comes with its log', async (t) => {
-  const cluster = await startCluster({ pods: 'real' });
+  const cluster = await startCluster({ pods: 'real', imageFallback: true });
   t.teardown(() => cluster.close());
   const place = await cluster.namespace();
   const patient = { timeoutMs: 300_000 };

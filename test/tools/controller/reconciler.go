@@ -82,7 +82,7 @@ func (r *reconciler) applyOwned(ctx context.Context, ingress *networkingv1.Ingre
 	labels := map[string]string{"ingress": ingress.Name}
 	host := applycore.EnvVar().WithName("HOST").WithValueFrom(applycore.EnvVarSource().
 		WithConfigMapKeyRef(applycore.ConfigMapKeySelector().WithName(ingress.Name).WithKey("host")))
-	server := applycore.Container().WithName("server").WithImage("node").
+	server := applycore.Container().WithName("server").WithImage("none").
 		WithCommand("node", "-e", "setInterval(() => {}, 1000)").WithEnv(host)
 	deployment := applyapps.Deployment(ingress.Name, ingress.Namespace).WithOwnerReferences(owner).
 		WithSpec(applyapps.DeploymentSpec().WithReplicas(1).

@@ -83,7 +83,7 @@ func (r *shopReconciler) keepOwned(ctx context.Context, shop *Shop) (*appsv1.Dep
 		if len(*containers) == 0 {
 			*containers = []corev1.Container{{Name: "server"}}
 		}
-		(*containers)[0].Image = "node"
+		(*containers)[0].Image = "none"
 		(*containers)[0].Command = []string{"node", "-e", "setInterval(() => {}, 1000)"}
 		return controllerutil.SetControllerReference(shop, deployment, r.Scheme())
 	})

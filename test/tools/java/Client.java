@@ -219,7 +219,7 @@ class Client {
     var container = new DeploymentBuilder().withNewMetadata().withName(name).withNamespace(NAMESPACE).endMetadata()
         .withNewSpec().withReplicas(1).withNewSelector().withMatchLabels(labels).endSelector()
         .withNewTemplate().withNewMetadata().withLabels(labels).endMetadata()
-        .withNewSpec().addNewContainer().withName("main").withImage("node");
+        .withNewSpec().addNewContainer().withName("main").withImage("none");
     return container.withCommand("node", "-e", "console.log('started'); setInterval(() => {}, 1000)")
         .endContainer().endSpec().endTemplate().endSpec().build();
   }

@@ -33,7 +33,7 @@ def config_map(name, data=None, labels=None):
 
 def deployment(name):
     container = client.V1Container(
-        name="main", image="node", command=["node", "-e", "console.log('started'); setInterval(() => {}, 1000)"]
+        name="main", image="none", command=["node", "-e", "console.log('started'); setInterval(() => {}, 1000)"]
     )
     return client.V1Deployment(
         metadata=client.V1ObjectMeta(name=name),
@@ -94,7 +94,7 @@ def patches():
 
     equal(patch([{"op": "replace", "path": "/spec/replicas", "value": 0}]).spec.replicas, 0)
     equal(patch({"metadata": {"labels": {"tier": "front"}}}, _content_type=MERGE).metadata.labels, {"tier": "front"})
-    sidecar = {"spec": {"template": {"spec": {"containers": [{"name": "sidecar", "image": "node"}]}}}}
+    sidecar = {"spec": {"template": {"spec": {"containers": [{"name": "sidecar", "image": "none"}]}}}}
     containers = patch(sidecar, _content_type=STRATEGIC).spec.template.spec.containers
     equal(sorted(one.name for one in containers), ["main", "sidecar"])
     applied = {"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"replicas": 2}}
@@ -214,7 +214,7 @@ kind: CronJob
 metadata: {name: made}
 spec:
   schedule: 0 0 1 1 *
-  jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: node}]}}}}
+  jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: none}]}}}}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -108,6 +108,8 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
     configmaps: single(read, (node, { namespace, name }) =>
       named(node, namespace, (names) => names.configMaps.has(name)),
     ),
+    // Beyond Kubernetes: our kubelet needs the Pod Security level before it runs a host program.
+    namespaces: single(['get'], (node, { name }) => named(node, name, () => true)),
     persistentvolumeclaims: (node, at) => (at.subresource === 'status' ? claimStatus : claim)(node, at),
     persistentvolumes: single(['get'], (node, { name }) => mounts(node, found(persistentVolumes, name))),
     'resourceclaims.resource.k8s.io': single(['get'], (node, { namespace, name }) =>

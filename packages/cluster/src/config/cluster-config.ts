@@ -74,6 +74,15 @@ export const clusterConfigSchema = mapping({
   /** `auto`: `sandbox` if a trial pod starts, else `process`. */
   runtime: v.nullish(oneOf(['auto', 'sandbox', 'process']), 'auto'),
   dualStack: v.nullish(boolean, false),
+  images: v.nullish(
+    mapping({
+      /** A container whose image is unavailable runs the host program that its `command` names. */
+      fallback: v.nullish(boolean, false),
+      /** Mirrors, certificates and credentials. A relative path starts at the config's directory. */
+      registries: v.nullish(text(/./, 'the path of a registries.yaml')),
+    }),
+    {},
+  ),
   /** This and the timings of `nodes` are explained in `Timings`. */
   electionTtlSeconds: v.nullish(integer(1, 3600), 5),
   nodes: v.nullish(

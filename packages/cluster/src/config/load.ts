@@ -1,6 +1,6 @@
 /** Reads a cluster config from YAML, or reports all its problems with file and line. */
 import { readFileSync } from 'node:fs';
-import { basename } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { OperatingError, isRecord, messageOf } from '@flotilla/base';
 import { type Path, type Problem, pathText } from '@flotilla/base/schema';
 import { safeParse } from 'valibot';
@@ -30,7 +30,12 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
     message,
   }));
   if (result.success) {
-    const config = { ...result.output, name: result.output.name ?? basename(file).replace(/\.ya?ml$/, '') };
+    const { name, images } = result.output;
+    const config = {
+      ...result.output,
+      name: name ?? basename(file).replace(/\.ya?ml$/, ''),
+      images: { ...images, registries: images.registries && resolve(dirname(file), images.registries) },
+    };
     validateConfig(config, (path, message) => problems.push({ path, message }));
     if (problems.length === 0) return config;
   }

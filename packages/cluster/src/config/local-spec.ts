@@ -30,7 +30,7 @@ export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
 
 /** @param config with all ports set */
 export function localSpec(config: ClusterConfig, { stateDirectory, runtime }: LocalSpecOptions): ClusterSpec {
-  const { name, brain, nodes, network, electionTtlSeconds } = config;
+  const { name, brain, nodes, images, network, electionTtlSeconds } = config;
   const isSandbox = runtime.type === 'sandbox';
   const role = { apiPort: config.apiLoadBalancer.port, ingressAddress: addressAt(network.loadBalancerRange, -2) };
   // Certificates cover both runtimes, because the next start may choose the other one.
@@ -50,6 +50,7 @@ export function localSpec(config: ClusterConfig, { stateDirectory, runtime }: Lo
     apiServer: { certSans: [loopback, gateway.host, ...apiServices], flags: config.apiServerFlags },
     controllers: ['*'],
     runtime: { ...runtime, keepPods },
+    images: { fallback: images.fallback, registries: images.registries ?? undefined },
     network: {
       ...(isSandbox ? sandboxNetwork(config) : { serviceCidr: network.serviceRange }),
       loadBalancerCidr: network.loadBalancerRange,

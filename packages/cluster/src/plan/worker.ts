@@ -59,6 +59,8 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
     'node-ip': dualStack(address, worker.ipv6?.nodeAddress),
     'pod-cidr': dualStack(worker.podCidr, worker.ipv6?.podCidr),
     ...(spec.runtime.type === 'sandbox' ? sandboxOptions(input) : { 'runtime-advice': spec.runtime.advice }),
+    'image-fallback': spec.images?.fallback === true,
+    registries: spec.images?.registries,
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
     'client-ca-file': certificate(input, 'ca').certificate,

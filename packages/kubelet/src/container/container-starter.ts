@@ -55,7 +55,9 @@ interface StartRequest extends ContainerStart {
 export interface ContainerStarterOptions {
   readonly runtime: RuntimeService;
   readonly configs: RuntimeConfigs;
+  /** For containers, which may also run host programs. */
   readonly puller: ImagePuller;
+  readonly volumePuller: ImagePuller;
   readonly stops: ContainerStops;
   readonly runHook: RunHook;
   readonly recordEvent: RecordPodEvent;
@@ -73,14 +75,14 @@ const createFailures: Readonly<Record<string, string>> = {
 };
 
 export function containerStarter(options: ContainerStarterOptions): StartContainer {
-  const { runtime, configs, puller, stops, runHook, recordEvent, portClashes } = options;
+  const { runtime, configs, puller, volumePuller, stops, runHook, recordEvent, portClashes } = options;
 
   /** Resolves to the container's ID, or to the reason why it cannot be created now. */
   const create = async (request: StartRequest): Promise<string | { readonly retry: Waiting }> => {
     const { pod, container, sandbox, signal } = request;
     const sandboxConfig = configs.forSandbox(pod, sandbox.attempt);
     const pull = { pod, container, sandboxConfig, signal };
-    const volumeImages = await ensureVolumeImages(puller, pull);
+    const volumeImages = await ensureVolumeImages(volumePuller, pull);
     if ('retry' in volumeImages) return volumeImages;
     const image = await puller.ensure(pull);
     if ('retry' in image) return image;

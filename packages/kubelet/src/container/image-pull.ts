@@ -1,11 +1,7 @@
-/**
- * Pulls a container's image according to its pull policy, with Kubernetes' events and waiting reasons. A runtime without
- * images runs host programs, whatever the image is called; a runtime that can do both falls back to the host's program
- * if the image is unavailable.
- */
+/** Pulls a container's image according to its pull policy, with Kubernetes' events and waiting reasons. */
 import type { Container, Pod } from '@flotilla/api';
-import type { ApiClient } from '@flotilla/api-client';
-import { codeOf, messageOf, type Clock } from '@flotilla/base';
+import type { ApiClient, EventDraft } from '@flotilla/api-client';
+import { OperatingError, codeOf, messageOf, type Clock } from '@flotilla/base';
 import type { AuthConfig, Image, ImageService, PodSandboxConfig } from '@flotilla/cri';
 import { type Credentials, credentialsFor, ownCredentials, parseDockerConfig, parseImageName } from '@flotilla/oci';
 import type { Waiting } from '../status/container-statuses.ts';
@@ -16,11 +12,13 @@ export interface ImageRequest {
   readonly pod: Pod;
   readonly container: Container;
   readonly sandboxConfig: PodSandboxConfig;
+  /** True if the container can do without its image, so that a failure needs no event. */
+  readonly isOptional?: boolean;
   readonly signal: AbortSignal;
 }
 
 export type ImageOutcome =
-  /** `imageRef` is empty for a host program. */
+  /** `image` is absent for `hostImage`. */
   | { readonly imageRef: string; readonly image?: Image | undefined }
   /** The image is unavailable for now. */
   | { readonly retry: Waiting };
@@ -37,8 +35,6 @@ export interface ImagePullerOptions {
   readonly client: ApiClient;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
-  /** Whether a container can run this host program without an image. */
-  hasProgram(program: string): boolean;
 }
 
 /** The pull back-off: 10 s, 20 s, … 5 min. */
@@ -53,34 +49,21 @@ interface FailedPull {
   readonly retry: Waiting;
 }
 
-const reasons: Readonly<Record<string, string>> = {
-  IMAGE_NAME_INVALID: 'InvalidImageName',
-  REGISTRY_UNAVAILABLE: 'RegistryUnavailable',
-};
+const noImages =
+  'the process runtime has no images: set the image to "none" to run a program of the host, or start the cluster ' +
+  'with `images.fallback` (kubelet: --image-fallback) to do so for every image';
 
 export function createImagePuller(options: ImagePullerOptions): ImagePuller {
-  const { images, recordEvent, clock, hasProgram } = options;
+  const { images, recordEvent, clock } = options;
   /** The last failed pull of each image; the next pull of that image waits for `delayMs`. */
   const failures = new Map<string, FailedPull>();
 
-  const fail = (pod: Pod, retry: Waiting): ImageOutcome => {
+  /** Records the failure as events, unless the container does without its image. */
+  const fail = ({ pod, isOptional = false }: ImageRequest, retry: Waiting, event: EventDraft): ImageOutcome => {
+    if (isOptional) return { retry };
+    recordEvent(pod, event);
     recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${retry.reason}` });
     return { retry };
-  };
-
-  /** Undefined if the container has no `command`, or the host lacks that program. */
-  const hostProgram = ({ command = [] }: Container): string | undefined => {
-    const [program] = command;
-    return program !== undefined && hasProgram(program) ? program : undefined;
-  };
-
-  /** Falls back to the host's program, with one event per failure. */
-  const fallBack = ({ pod, container }: ImageRequest, why: string): ImageOutcome | undefined => {
-    const program = hostProgram(container);
-    if (program === undefined) return undefined;
-    const message = `Failed to pull image "${container.image}", running the host's "${program}" instead: ${why}`;
-    recordEvent(pod, { type: 'Warning', reason: 'MachineProgramUsed', message });
-    return { imageRef: '' };
   };
 
   /** Tries each matching credential until the registry accepts one. */
@@ -106,66 +89,66 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     throw failure;
   };
 
-  const pull = async (service: ImageService, request: ImageRequest): Promise<ImageOutcome> => {
-    const { pod, container, signal } = request;
-    const { image = '' } = container;
+  const pullNow = async (service: ImageService, request: ImageRequest): Promise<ImageOutcome> => {
+    const { pod, container } = request;
+    recordEvent(pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${container.image}"` });
+    const startedAtMs = clock.monotonicMs();
+    const imageRef = await pullWith(service, request);
+    const seconds = ((clock.monotonicMs() - startedAtMs) / 1000).toFixed(3);
+    const { image } = await service.imageStatus({ image: { image: imageRef } });
+    const size = image ? ` Image size: ${image.size} bytes.` : '';
+    const message = `Successfully pulled image "${container.image}" in ${seconds}s (${seconds}s including waiting).${size}`;
+    recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
+    return { imageRef, image };
+  };
+
+  const pull = async (request: ImageRequest): Promise<ImageOutcome> => {
+    const { image = '' } = request.container;
     const failed = failures.get(image);
     const sinceMs = clock.monotonicMs() - (failed?.failedAtMs ?? 0);
     if (failed && sinceMs < failed.delayMs) {
-      if (hostProgram(container) !== undefined) return { imageRef: '' };
       if (sinceMs < reasonShownMs) return { retry: failed.retry };
       const message = `Back-off pulling image "${image}"`;
-      recordEvent(pod, { type: 'Normal', reason: 'BackOff', message });
-      return fail(pod, { reason: 'ImagePullBackOff', message });
+      const retry = { reason: 'ImagePullBackOff', message: `${message}: ErrImagePull: ${failed.retry.message}` };
+      return fail(request, retry, { type: 'Normal', reason: 'BackOff', message });
     }
-    recordEvent(pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${image}"` });
-    const startedAtMs = clock.monotonicMs();
     try {
-      const imageRef = await pullWith(service, request);
+      if (!images) throw new OperatingError('IMAGE_PULL_FAILED', noImages);
+      const outcome = await pullNow(images, request);
       failures.delete(image);
-      const seconds = ((clock.monotonicMs() - startedAtMs) / 1000).toFixed(3);
-      const pulled = (await service.imageStatus({ image: { image: imageRef } })).image;
-      const size = pulled ? ` Image size: ${pulled.size} bytes.` : '';
-      const message = `Successfully pulled image "${image}" in ${seconds}s (${seconds}s including waiting).${size}`;
-      recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
-      return { imageRef, image: pulled };
+      return outcome;
     } catch (error) {
-      if (signal.aborted) throw error;
+      if (request.signal.aborted) throw error;
       const delayMs = failed ? Math.min(maxDelayMs, failed.delayMs * 2) : initialDelayMs;
-      const retry = { reason: reasons[codeOf(error) ?? ''] ?? 'ErrImagePull', message: messageOf(error) };
+      const reason = codeOf(error) === 'IMAGE_NAME_INVALID' ? 'InvalidImageName' : 'ErrImagePull';
+      const retry = { reason, message: messageOf(error) };
       failures.set(image, { delayMs, failedAtMs: clock.monotonicMs(), retry });
-      const fallback = fallBack(request, messageOf(error));
-      if (fallback) return fallback;
-      const message = `Failed to pull image "${image}": ${messageOf(error)}`;
-      recordEvent(pod, { type: 'Warning', reason: 'Failed', message });
-      return fail(pod, retry);
+      const message = `Failed to pull image "${image}": ${retry.message}`;
+      return fail(request, retry, { type: 'Warning', reason: 'Failed', message });
     }
   };
 
   return {
     async ensure(request) {
-      const { pod, container } = request;
-      const { image = '', imagePullPolicy: policy } = container;
-      if (!images) return { imageRef: image };
+      const { image = '', imagePullPolicy: policy } = request.container;
       let present: Image | undefined;
       try {
-        present = (await images.imageStatus({ image: { image } })).image;
+        present = (await images?.imageStatus({ image: { image } }))?.image;
       } catch (error) {
         if (codeOf(error) !== 'IMAGE_NAME_INVALID') throw error;
-        recordEvent(pod, { type: 'Warning', reason: 'InspectFailed', message: messageOf(error) });
-        return fail(pod, { reason: 'InvalidImageName', message: messageOf(error) });
+        const message = messageOf(error);
+        const event = { type: 'Warning', reason: 'InspectFailed', message } as const;
+        return fail(request, { reason: 'InvalidImageName', message }, event);
       }
       if (present && policy !== 'Always') {
         const message = `Container image "${image}" already present on machine`;
-        recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
+        recordEvent(request.pod, { type: 'Normal', reason: 'Pulled', message });
         return { imageRef: present.id, image: present };
       }
-      if (policy !== 'Never') return pull(images, request);
+      if (policy !== 'Never') return pull(request);
       const message = `Container image "${image}" is not present with pull policy of Never`;
-      const fallback = fallBack(request, 'the image is not present and the pull policy is Never');
-      if (fallback) return fallback;
-      recordEvent(pod, { type: 'Warning', reason: 'ErrImageNeverPull', message });
-      return fail(pod, { reason: 'ErrImageNeverPull', message });
+      const retry = { reason: 'ErrImageNeverPull', message: images ? message : `${message}: ${noImages}` };
+      return fail(request, retry, { type: 'Warning', ...retry });
     },
   };
 }
@@ -180,10 +163,9 @@ export async function ensureVolumeImages(
   for (const { name, image } of pod.spec.volumes ?? []) {
     if (!image || container.volumeMounts?.some((mount) => mount.name === name) !== true) continue;
     const { reference = '', pullPolicy = 'IfNotPresent' } = image;
-    // Without a command, no host program can stand in for the image.
     const outcome = await puller.ensure({
       ...request,
-      container: { ...container, image: reference, imagePullPolicy: pullPolicy, command: [] },
+      container: { ...container, image: reference, imagePullPolicy: pullPolicy },
     });
     if ('retry' in outcome) return outcome;
     volumeImages.set(name, outcome.imageRef);

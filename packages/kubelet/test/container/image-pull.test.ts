@@ -1,7 +1,8 @@
 import t from 'tap';
-import { events, type Pod } from '@flotilla/api';
+import { events, namespaces, pods, type Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Image, ImageService } from '@flotilla/cri';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { main, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 
 /** A node's images and a registry that has `registry`; the processes themselves need none. */
@@ -71,4 +72,34 @@ t.test('a pod whose image cannot be had says why, and tries again with a back-of
   });
   await bench.podUntil('pulls', waitsFor('ImagePullBackOff'));
   t.same(pulls, ['absent:1']);
+});
+
+const hasSucceeded = ({ status }: Pod): boolean => status?.phase === 'Succeeded';
+
+t.test("the host's programs serve only the image none, also on the process runtime", async (t) => {
+  const bench = await openKubelet(t);
+  for (const image of ['none', 'bussybox']) {
+    await bench.createPod(image, { restartPolicy: 'Never', containers: [main(sh('exit 0'), { image })] });
+  }
+  await bench.podUntil('none', hasSucceeded);
+  t.same((await reasonsOf(bench, 'none')).slice(0, 1), ['Created'], 'nothing is pulled');
+  const { status } = await bench.podUntil('bussybox', waitsFor('ErrImagePull'));
+  t.match(status?.containerStatuses?.[0]?.state?.waiting?.message, /has no images: set the image to "none"/);
+});
+
+t.test("neither none nor the fallback runs the host's programs where Pod Security is enforced", async (t) => {
+  const bench = await openKubelet(t, { imageFallback: true });
+  for (const level of ['privileged', 'baseline', 'restricted']) {
+    const metadata = { name: level, labels: { 'pod-security.kubernetes.io/enforce': level } };
+    await bench.client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
+    for (const image of ['none', 'bussybox']) {
+      const spec = { nodeName: 'node-1', restartPolicy: 'Never', containers: [main(sh('exit 0'), { image })] };
+      const key = { namespace: level, name: image };
+      const resource = bench.client.resource(pods);
+      await resource.create({ apiVersion: 'v1', kind: 'Pod', metadata: key, spec } as Pod);
+      const isRefused = waitsFor('HostProgramsRefused');
+      const pod = await until(() => resource.get(key).then((one) => (hasSucceeded(one) || isRefused(one)) && one));
+      t.equal(hasSucceeded(pod), level === 'privileged', `${image} in ${level}`);
+    }
+  }
 });

@@ -118,7 +118,7 @@ t.test('a container that cannot be made waits with the reason', async (t) => {
   await bench.createPod('waits', {
     containers: [main(sh('sleep 3600'), { envFrom: [{ configMapRef: { name: 'later' } }] })],
   });
-  await bench.createPod('no-command', { containers: [{ name: 'main', image: 'nginx' }] });
+  await bench.createPod('no-command', { containers: [{ name: 'main', image: 'none' }] });
   await bench.createPod('volume', {
     volumes: [{ name: 'disk', nfs: { server: 's', path: '/' } }],
     containers: [main(sh('true'))],

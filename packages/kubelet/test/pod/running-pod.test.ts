@@ -16,7 +16,7 @@ t.test('a container that is added runs beside the others, and is neither restart
   const bench = await openKubelet(t);
   await bench.createPod('web', { containers: [main(forever)] });
   await bench.podUntil('web', isReady);
-  const added = { name: 'debugger', image: 'tools', command: sh('echo looked; exit 3'), targetContainerName: 'main' };
+  const added = { name: 'debugger', image: 'none', command: sh('echo looked; exit 3'), targetContainerName: 'main' };
   await patch(bench, { ephemeralContainers: [added] }, 'ephemeralcontainers');
   const pod = await bench.podUntil('web', ({ status }) =>
     status?.ephemeralContainerStatuses?.some(({ state }) => state?.terminated !== undefined),
@@ -67,7 +67,7 @@ t.test(
 );
 
 t.test('a container is made anew from another image', async (t) => {
-  const bench = await openKubelet(t);
+  const bench = await openKubelet(t, { imageFallback: true });
   await bench.createPod('web', { terminationGracePeriodSeconds: 0, containers: [main(forever, { image: 'one' })] });
   await bench.podUntil('web', isReady);
   await patch(bench, { containers: [{ name: 'main', image: 'two' }] });

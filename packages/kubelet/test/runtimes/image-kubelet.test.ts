@@ -11,8 +11,9 @@ import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 
 const withAll = { skip: whereAllowed.skip || withImageTools.skip };
 
-function openSandboxKubelet(test: Test): Promise<KubeletBench> {
+function openSandboxKubelet(test: Test, { imageFallback = false } = {}): Promise<KubeletBench> {
   return openKubelet(test, {
+    imageFallback,
     async openRuntime({ clusterId, nodeName, dataDirectory, logger }) {
       const namespaces = await openClusterNamespaces();
       const runtime = await openSandboxRuntime({
@@ -61,8 +62,8 @@ await t.test('pods run images of a registry that wants a password, with a pull s
   test.match(await eventOf(bench, 'alice', 'Pulled'), /^Successfully pulled image .* Image size: \d+ bytes\.$/);
 });
 
-await t.test('without its image a pod runs a program of the machine, if there is one', withAll, async (test) => {
-  const bench = await openSandboxKubelet(test);
+await t.test('the fallback runs a program of the machine, if there is one', withAll, async (test) => {
+  const bench = await openSandboxKubelet(test, { imageFallback: true });
   const image = '127.0.0.1:1/nobody/listens:1';
   const create = (name: string, command: readonly string[], more: Partial<Container> = {}): Promise<Pod> =>
     bench.createPod(name, { restartPolicy: 'Never', containers: [container(image, { command, ...more })] });
@@ -75,7 +76,7 @@ await t.test('without its image a pod runs a program of the machine, if there is
   await create('never', ['true'], { imagePullPolicy: 'Never' });
   await bench.podUntil('never', ({ status }) => status?.phase === 'Succeeded');
   await create('lacks', ['/no/such/program']);
-  await bench.podUntil('lacks', waitsFor('RegistryUnavailable'));
+  await bench.podUntil('lacks', waitsFor('ErrImagePull'));
   await create('lacks-too', ['/no/such/program'], { imagePullPolicy: 'Never' });
   await bench.podUntil('lacks-too', waitsFor('ErrImageNeverPull'));
 });
@@ -88,9 +89,8 @@ await t.test(
     await bench.createPod('shouts', { containers: [container('NGINX', { command: sh('exit 0') })] });
     const shouts = await bench.podUntil('shouts', waitsFor('InvalidImageName'));
     test.match(shouts.status?.containerStatuses?.[0]?.state?.waiting?.message, /must be lowercase/);
-    const careful = container('absent', {
+    const careful = container('none', {
       command: sh('exit 0'),
-      imagePullPolicy: 'Never',
       securityContext: { runAsNonRoot: true },
     });
     await bench.createPod('careful', { containers: [careful] });

@@ -66,6 +66,8 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
   return {
     containers,
     images: undefined,
+    // A program may also lie in a volume or on the container's own PATH, so only its start can tell.
+    hasProgram: () => true,
     plainProcesses: { user: process.getuid?.() ?? 0 },
     stats: processStats(containers, { clock, podsHaveNetworks: false }),
     streaming: processStreaming({

@@ -99,7 +99,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       if (image || config.command.length > 0) return image?.config ?? config;
       throw new OperatingError(
         'INVALID_CONTAINER',
-        `image "${config.image.image}" is not present on the node, and without it the container needs a "command" that is installed on the machine`,
+        'the image "none" has no entrypoint, so the container needs a "command" that is installed on the machine',
       );
     },
     firstProgram(context) {

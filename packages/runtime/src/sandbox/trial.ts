@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
-import type { RuntimeService } from '@flotilla/cri';
+import { hostImage, type RuntimeService } from '@flotilla/cri';
 import { missingPackages, registerCleanupHook } from '@flotilla/linux';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { openClusterNamespaces, type OwnedNamespaces } from '../namespaces/cluster-namespaces.ts';
@@ -88,7 +88,7 @@ async function runTrue(containers: RuntimeService, directory: string): Promise<v
   const common = { metadata, labels: {}, annotations: {} };
   const sandbox = { ...common, hostname: 'trial', log_directory: directory, port_mappings: [] };
   const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandbox });
-  const container = { image: { image: '' }, command: ['true'], args: [], working_dir: '', envs: [], mounts: [] };
+  const container = { image: { image: hostImage }, command: ['true'], args: [], working_dir: '', envs: [], mounts: [] };
   const { container_id: containerId } = await containers.createContainer({
     pod_sandbox_id: id,
     config: { ...common, ...container, log_path: 'log' },

@@ -9,6 +9,11 @@ export interface StartClusterOptions {
    * as with `flotilla up`; the cluster is a few processes on a temporary directory, and has no snapshots. Default: `simulated`.
    */
   readonly pods?: 'simulated' | 'real';
+  /**
+   * With real pods: a container whose image is unavailable runs the host program that its `command` names. Default:
+   * only the image `none` does, and other pods wait in `ImagePullBackOff`.
+   */
+  readonly imageFallback?: boolean;
 }
 
 export interface ReadyOptions {

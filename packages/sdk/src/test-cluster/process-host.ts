@@ -2,7 +2,10 @@
 import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
+import type { StartClusterOptions } from './api.ts';
 import type { ClusterHost } from './methods.ts';
+
+export type RealClusterOptions = Required<Pick<StartClusterOptions, 'nodes' | 'imageFallback'>>;
 
 type Ready = Pick<ClusterHost, 'access' | 'kubeconfig'>;
 
@@ -10,9 +13,9 @@ export type ProcessMessage =
   | ({ readonly type: 'ready' } & Ready)
   | { readonly type: 'failed'; readonly code: string; readonly message: string };
 
-export async function startProcess({ nodes }: { readonly nodes: number }): Promise<ClusterHost> {
+export async function startProcess(options: RealClusterOptions): Promise<ClusterHost> {
   const start = fileURLToPath(new URL('./start.cjs', import.meta.url));
-  const child = spawn(process.execPath, [start, 'real-cluster', String(nodes)], {
+  const child = spawn(process.execPath, [start, 'real-cluster', JSON.stringify(options)], {
     // The cluster must not get a test runner's loaders and debuggers, nor signals that are sent to the runner's process
     // group.
     env: { ...process.env, NODE_OPTIONS: undefined },

@@ -11,10 +11,10 @@ import { codeOf, messageOf, silentLogger, systemClock, systemRandomness } from '
 import { parseClusterConfig, withLocalCluster } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { untilAccountExists } from './default-account.ts';
-import type { ProcessMessage } from './process-host.ts';
+import type { ProcessMessage, RealClusterOptions } from './process-host.ts';
 
 /** Name, ports and loopback addresses are chosen at random, so that test files can run side by side. */
-function drawConfig(nodes: number): object {
+function drawConfig({ nodes, imageFallback }: RealClusterOptions): object {
   const net = `127.${randomInt(32, 255)}`;
   return {
     name: `test-${randomBytes(4).toString('hex')}`,
@@ -23,6 +23,7 @@ function drawConfig(nodes: number): object {
     brain: { members: [{ name: 'brain-1' }] },
     apiServers: [{ name: 'apiserver-1' }],
     dns: 1,
+    images: { fallback: imageFallback },
     kubelets: Array.from({ length: nodes }, (_, i) => ({ name: `node-${i + 1}` })),
     // A busy test machine must not make a node look dead.
     nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
@@ -39,11 +40,11 @@ function tell(message: ProcessMessage): Promise<unknown> {
   return new Promise((resolve) => process.send?.(message, undefined, {}, resolve));
 }
 
-async function run(nodes: number, signal: AbortSignal): Promise<void> {
+async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<void> {
   const stateBase = await mkdtemp(join(tmpdir(), 'flotilla-'));
   try {
     const configFile = 'the config of the test cluster';
-    const config = parseClusterConfig(JSON.stringify(drawConfig(nodes)), configFile);
+    const config = parseClusterConfig(JSON.stringify(drawConfig(wanted)), configFile);
     const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger, env: process.env };
     const options = { ...system, config, configFile, stateBase, signal, grpcEngine: 'builtin' } as const;
     await withLocalCluster(options, async ({ state, admin }) => {
@@ -57,13 +58,13 @@ async function run(nodes: number, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** @returns the exit code */
-export async function runRealCluster(nodes: number): Promise<number> {
+/** @param options `RealClusterOptions` as JSON @returns the exit code */
+export async function runRealCluster(options: string): Promise<number> {
   const stopping = new AbortController();
   for (const event of ['message', 'disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
   if (!process.connected) stopping.abort();
   try {
-    await run(nodes, stopping.signal);
+    await run(JSON.parse(options) as RealClusterOptions, stopping.signal);
   } catch (error) {
     const code = codeOf(error) ?? 'CLUSTER_FAILED';
     if (code !== 'ABORTED') await tell({ type: 'failed', code, message: messageOf(error) });

@@ -102,6 +102,7 @@ export const kubelet: Daemon<typeof table> = {
         labels,
         maxPods: flags['max-pods'],
         staticPodPath: flags['pod-manifest-path'],
+        imageFallback: flags['image-fallback'],
         imageGc,
         eviction,
         reserved,

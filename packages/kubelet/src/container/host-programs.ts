@@ -1,0 +1,72 @@
+/**
+ * Decides which containers run the host's programs instead of an image: those with the image `none`, and with
+ * `--image-fallback` those whose image is unavailable.
+ *
+ * Such a container reads the host's /usr and /opt with the kubelet's rights, much as through a hostPath volume. Pod
+ * Security admission cannot know that, so the kubelet refuses it in a namespace that enforces `baseline` or `restricted`.
+ */
+import { type Pod, namespaces } from '@flotilla/api';
+import { type ApiClient, isNotFound } from '@flotilla/api-client';
+import { messageOf } from '@flotilla/base';
+import { type NodeRuntime, hostImage } from '@flotilla/cri';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
+import { isStatic } from '../pod/pod-source.ts';
+import type { ImageOutcome, ImagePuller, ImageRequest } from './image-pull.ts';
+
+export interface HostProgramOptions {
+  readonly runtime: Pick<NodeRuntime, 'hasProgram'>;
+  readonly imageFallback: boolean;
+  readonly client: ApiClient;
+  readonly recordEvent: RecordPodEvent;
+}
+
+const enforceLabel = 'pod-security.kubernetes.io/enforce';
+
+/** Adds host programs to the puller of one pod. */
+export function withHostPrograms(puller: ImagePuller, options: HostProgramOptions): ImagePuller {
+  const { runtime, imageFallback, client, recordEvent } = options;
+  if (runtime.hasProgram === undefined) return puller;
+  /** As with admission, a label that is added later does not affect the pod. */
+  let isAllowed = false;
+
+  const useHost = async ({ pod, signal }: ImageRequest): Promise<ImageOutcome> => {
+    const why = isAllowed ? undefined : await refusalOf(client, pod, signal);
+    isAllowed = why === undefined;
+    if (why === undefined) return { imageRef: hostImage };
+    const retry = { reason: 'HostProgramsRefused', message: `The container can't run the host's programs: ${why}` };
+    recordEvent(pod, { type: 'Warning', ...retry });
+    return { retry };
+  };
+
+  return {
+    async ensure(request) {
+      const { pod, container } = request;
+      if (container.image === hostImage) return useHost(request);
+      const [program] = container.command ?? [];
+      const isOptional = imageFallback && program !== undefined && runtime.hasProgram?.(program) === true;
+      const outcome = await puller.ensure({ ...request, isOptional });
+      if (!isOptional || !('retry' in outcome)) return outcome;
+      const fallback = await useHost(request);
+      if ('retry' in fallback) return fallback;
+      const message = `Failed to pull image "${container.image}", running the host's "${program}" instead: ${outcome.retry.message}`;
+      recordEvent(pod, { type: 'Warning', reason: 'MachineProgramUsed', message });
+      return fallback;
+    },
+  };
+}
+
+/** Why the pod must not see the host's files; undefined if it may. */
+async function refusalOf(client: ApiClient, pod: Pod, signal: AbortSignal): Promise<string | undefined> {
+  // The host's administrator wrote the manifest, and the API server may not be up yet.
+  if (isStatic(pod)) return undefined;
+  const name = pod.metadata.namespace ?? 'default';
+  try {
+    const { metadata } = await client.resource(namespaces).get({ name }, { signal });
+    const level = metadata.labels?.[enforceLabel] ?? 'privileged';
+    if (level === 'privileged') return undefined;
+    return `namespace "${name}" enforces the Pod Security level "${level}"; use a real image`;
+  } catch (error) {
+    if (signal.aborted) throw error;
+    return isNotFound(error) ? undefined : `the Pod Security level of its namespace is unknown: ${messageOf(error)}`;
+  }
+}
