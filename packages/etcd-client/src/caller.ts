@@ -42,9 +42,11 @@ const passing: ReadonlySet<StatusCode> = new Set([
   StatusCode.CANCELLED,
 ]);
 
+const rejectedByLearner = 'etcdserver: rpc not supported for learner';
+
 /** Whether the failure says something about the endpoint, so that another one is worth a try. */
 export function isPassing(error: unknown): error is RpcError {
-  return error instanceof RpcError && passing.has(error.status);
+  return error instanceof RpcError && (passing.has(error.status) || error.message === rejectedByLearner);
 }
 
 export function createCaller(options: CallerOptions): Caller {

@@ -12,6 +12,7 @@ import { createLease } from './lease.ts';
 import type { Lease } from './lease-shapes.ts';
 import { createCluster, createMaintenance } from './maintenance.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
+import { preferFirst } from './preferred-endpoint.ts';
 import { openWatch } from './watch.ts';
 import type { Watch, WatchOptions } from './watch-shapes.ts';
 
@@ -29,6 +30,11 @@ export interface EtcdClientOptions {
    * false.
    */
   readonly isHeavyWriter?: boolean;
+  /**
+   * For a client beside a member: uses the first endpoint whenever it is a voter that has a leader, and the others only
+   * meanwhile. It then does not follow the leader. Default: false.
+   */
+  readonly prefersFirst?: boolean;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly logger?: Logger;
@@ -56,6 +62,8 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
   const randomness = options.randomness ?? systemRandomness;
   const logger = options.logger ?? silentLogger;
   const endpoints = createEndpoints({ endpoints: options.endpoints, tls: options.tls, randomness, logger });
+  const { isHeavyWriter = false, prefersFirst = false } = options;
+  if (prefersFirst) preferFirst(endpoints, clock);
   const caller = createCaller({
     endpoints,
     clock,
@@ -64,7 +72,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     attemptTimeoutMs: options.attemptTimeoutMs ?? 3_000,
   });
   return {
-    kv: createKv(caller, options.isHeavyWriter === true ? heavyWriter(caller, endpoints, clock) : caller),
+    kv: createKv(caller, isHeavyWriter ? heavyWriter(caller, { endpoints, clock, prefersFirst }) : caller),
     lease: createLease({ caller, endpoints, clock }),
     maintenance: createMaintenance(caller),
     cluster: createCluster(caller),

@@ -35,6 +35,7 @@ const codeOfText: Readonly<Record<string, string>> = {
   'etcdserver: no leader': 'ETCD_NO_LEADER',
   'etcdserver: permission denied': 'ETCD_PERMISSION_DENIED',
   'etcdserver: corrupt cluster': 'ETCD_CORRUPT',
+  'etcdserver: member not found': 'ETCD_MEMBER_NOT_FOUND',
 };
 
 const codeOfStatus: Partial<Record<StatusCode, string>> = {

@@ -10,9 +10,15 @@ export interface Writer {
   call<Res extends Written>(call: UnaryCall<Res>): Promise<Res>;
 }
 
-export function heavyWriter(caller: Caller, endpoints: Endpoints, clock: Clock): Writer {
+interface HeavyWriterOptions {
+  readonly endpoints: Endpoints;
+  readonly clock: Clock;
+  readonly prefersFirst: boolean;
+}
+
+export function heavyWriter(caller: Caller, { endpoints, clock, prefersFirst }: HeavyWriterOptions): Writer {
   const gathered = batchWrites(clock);
-  if (endpoints.all.length === 1) return { call: (call) => gathered(() => caller.call(call)) };
+  if (endpoints.all.length === 1 || prefersFirst) return { call: (call) => gathered(() => caller.call(call)) };
   const following = new LeaderFollowing(endpoints, clock);
   return {
     call: (call) =>

@@ -31,4 +31,11 @@ export interface Maintenance {
 
 export interface Cluster {
   memberList(options?: CallLimits & { linearizable?: boolean }): Promise<readonly Member[]>;
+  /** @returns the id of the new member */
+  memberAdd(member: Pick<Member, 'peerUrls' | 'isLearner'>, limits?: CallLimits): Promise<bigint>;
+  /** @throws OperatingError `ETCD_MEMBER_NOT_FOUND` */
+  memberRemove(id: bigint, limits?: CallLimits): Promise<void>;
+  memberUpdate(member: Pick<Member, 'id' | 'peerUrls'>, limits?: CallLimits): Promise<void>;
+  /** Makes a learner a voter. It must have caught up with the leader. */
+  memberPromote(id: bigint, limits?: CallLimits): Promise<void>;
 }

@@ -1,7 +1,8 @@
 /** The Maintenance and Cluster services, as far as clients of a running cluster need them. */
-import { toId, toSafeInteger } from '@flotilla/wire';
-import type { Caller } from './caller.ts';
+import { fromUnsignedId, toId, toSafeInteger } from '@flotilla/wire';
+import type { Caller, UnaryCall } from './caller.ts';
 import { headerOf } from './header.ts';
+import type { CallLimits } from './kv-shapes.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
 
 export function createMaintenance(caller: Caller): Maintenance {
@@ -30,7 +31,25 @@ export function createMaintenance(caller: Caller): Maintenance {
 }
 
 export function createCluster(caller: Caller): Cluster {
+  const change = <Res>(limits: CallLimits | undefined, attempt: UnaryCall<Res>['attempt']): Promise<Res> =>
+    caller.call({ repeatable: false, needsLeader: true, limits, attempt });
+  const idField = (id: bigint) => ({ ID: fromUnsignedId(BigInt.asUintN(64, id)) });
   return {
+    async memberAdd({ peerUrls, isLearner }, limits) {
+      const request = { peerURLs: [...peerUrls], isLearner };
+      const { member } = await change(limits, ({ cluster }, options) => cluster.MemberAdd(request, options));
+      return toId(member?.ID);
+    },
+    async memberRemove(id, limits) {
+      await change(limits, ({ cluster }, options) => cluster.MemberRemove(idField(id), options));
+    },
+    async memberUpdate({ id, peerUrls }, limits) {
+      const request = { ...idField(id), peerURLs: [...peerUrls] };
+      await change(limits, ({ cluster }, options) => cluster.MemberUpdate(request, options));
+    },
+    async memberPromote(id, limits) {
+      await change(limits, ({ cluster }, options) => cluster.MemberPromote(idField(id), options));
+    },
     async memberList(options) {
       const response = await caller.call({
         repeatable: true,

@@ -161,6 +161,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
     endpoints,
     ...(tls && { tls }),
     isHeavyWriter: true,
+    prefersFirst: options.etcdPrefersFirst ?? false,
     clock,
     randomness,
     logger,

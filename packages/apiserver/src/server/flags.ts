@@ -14,6 +14,11 @@ export const apiServerOptionTable = {
     placeholder: 'URL,…',
     help: 'Endpoints of the store',
   },
+  'etcd-prefer-first': {
+    kind: 'boolean',
+    default: false,
+    help: 'Use the first of --etcd-servers whenever it serves, instead of following the leader',
+  },
   'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "CA bundle that verifies the store's certificate" },
   'etcd-certfile': { kind: 'string', placeholder: 'FILE', help: 'Client certificate for the store' },
   'etcd-keyfile': { kind: 'string', placeholder: 'FILE', help: 'Private key for --etcd-certfile' },
@@ -188,6 +193,7 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
   const etcdKey = await read('etcd-keyfile');
   const options: ApiServerOptions = {
     etcdServers: flags['etcd-servers'],
+    etcdPrefersFirst: flags['etcd-prefer-first'],
     ...(etcdCa !== undefined && {
       etcdTls: {
         ca: etcdCa,

@@ -17,6 +17,8 @@ import type { KubeletTls } from '../subresources/kubelet-access.ts';
 /** Certificates and keys are PEM. */
 export interface ApiServerOptions extends AccessOptions {
   readonly etcdServers: readonly string[];
+  /** See `prefersFirst` of the etcd client. Default: false. */
+  readonly etcdPrefersFirst?: boolean;
   readonly etcdTls?: ChannelTls | undefined;
   /** Encryption at rest. Default: none. */
   readonly encryption?: EncryptionRules | undefined;
