@@ -24,6 +24,11 @@ async function main(): Promise<number> {
   // With flags, `envtest` is the kube-apiserver that envtest starts.
   const daemon = word === 'envtest' && rest.length > 0 ? envtest : daemons.find(({ kind }) => kind === word);
   if (daemon) return wantsHelp ? printHelp(daemon) : runDaemon(daemon.kind, await daemon.load(), rest);
+  // A host's supervisor passes these words to children of its own.
+  if ((word === 'control-plane' || word === 'agent') && process.send) {
+    const { processGroup } = await import('@flotilla/cluster/process-group');
+    return runDaemon(word, processGroup(word), rest);
+  }
   // `startCluster` passes this word to a child of its own; people can't use it.
   if (word === 'real-cluster' && process.send) {
     const { runRealCluster } = await import('@flotilla/sdk/real-cluster');

@@ -1,6 +1,6 @@
 /**
  * The cluster spec: the machines of a cluster, their roles, and the settings that they share. It is plain data.
- * `flotilla up`, `startCluster` and `flotilla envtest` each write one; `planComponents` derives all the rest.
+ * `up`, `init`, `join`, `startCluster` and `envtest` each write one; `planComponents` derives all the rest.
  */
 import type { ApiServerFlags } from '@flotilla/apiserver';
 import type { NodeIpv6 } from '@flotilla/network';
@@ -38,6 +38,7 @@ export interface Machine {
   readonly server?: ServerRole;
   readonly worker?: WorkerRole;
   readonly gateway?: GatewayRole;
+  readonly host?: HostRole;
   /** Number of simulated nodes that it registers. */
   readonly simulatedNodes?: number;
 }
@@ -54,7 +55,8 @@ export interface ServerRole {
 /** A node: kubelet and proxy. */
 export interface WorkerRole {
   readonly kubeletPort: number;
-  readonly podCidr: string;
+  /** Absent on a host: the controller manager assigns it to the Node. */
+  readonly podCidr?: string;
   /** Present in a dual-stack cluster. */
   readonly ipv6?: NodeIpv6;
   /** Addresses in the kubelet's serving certificate, besides the node's name and `localhost`. */
@@ -68,6 +70,14 @@ export interface GatewayRole {
   readonly ingressAddress: string;
 }
 
+/** A real machine, set up by `init` or `join`. Its spec lists no other machine, because those come and go. */
+export interface HostRole {
+  /** Port of the API load balancer on its loopback. */
+  readonly apiPort: number;
+  /** Addresses of the other servers, as far as they were known at the start. */
+  readonly otherServers: readonly string[];
+}
+
 export type StoreSpec =
   /** The servers' members, on disk. */
   | {
@@ -75,6 +85,8 @@ export type StoreSpec =
       readonly tls: boolean;
       readonly heartbeatIntervalMs: number;
       readonly electionTimeoutMs: number;
+      /** The `--initial-cluster` of a member that joins a running store. Default: the spec's members found a new one. */
+      readonly joins?: string | undefined;
     }
   /** One member in memory, on the first machine. */
   | { readonly type: 'memory' }
@@ -98,8 +110,10 @@ export interface ApiServerSpec {
 }
 
 export type RuntimeSpec =
-  /** The workers are network namespaces inside the gateway's cluster namespaces. */
+  /** In a local cluster, the workers are network namespaces inside the gateway's cluster namespaces. */
   | { readonly type: 'sandbox' }
+  /** Only on a host. */
+  | { readonly type: 'containerd'; readonly endpoint: string }
   /** `advice` tells users how to get the sandbox, if it was tried and failed. */
   | { readonly type: 'process'; readonly advice?: string };
 
@@ -112,6 +126,8 @@ export interface ImagesSpec {
 
 export interface NetworkSpec {
   readonly serviceCidr: string;
+  /** The range from which Nodes get theirs. Absent if each worker's is in the spec. */
+  readonly podCidr?: string;
   /** Present in a dual-stack cluster. `gateway` is in CIDR notation. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string };
   /** Absent if pods have no `resolv.conf` of their own. */
@@ -146,10 +162,15 @@ export const kubernetesTimings: Timings = {
 };
 
 export interface Supervision {
-  /** `one`: components run in the supervisor's process, except those that need other namespaces. */
-  readonly processes: 'separate' | 'one';
+  /**
+   * `separate`: each daemon has a process. `grouped`: those of one group in the catalog share a process. `one`:
+   * components run in the supervisor's process, except those that need other namespaces.
+   */
+  readonly processes: 'separate' | 'grouped' | 'one';
   /** Whether a process that exits is restarted. */
   readonly restart: boolean;
+  /** Whether a process that fails before it was ever ready is restarted too. Default: it fails the start. */
+  readonly retriesStart?: boolean;
   /** Whether each daemon has a log file in the state directory. Required for separate processes. */
   readonly logFiles: boolean;
 }

@@ -5,7 +5,7 @@
  * A backend that dies later costs the client a retry. While no backend is alive, clients are held for a while, because
  * at the start of a cluster they are up before the API servers.
  *
- * New connections are assigned round-robin. Backends that failed recently are tried last.
+ * New connections are assigned round-robin, and backends that failed recently are tried last, unless the caller gives the order.
  */
 import { once } from 'node:events';
 import { type AddressInfo, Server, type Socket, createConnection, createServer } from 'node:net';
@@ -25,7 +25,8 @@ export interface ListenAddress {
 export interface ForwarderOptions {
   /** An address (port 0 for any free one), or a listener that was made elsewhere. */
   readonly listen: ListenAddress | Server;
-  readonly backends: readonly Backend[];
+  /** A function gives the backends in the order in which a new connection tries them. */
+  readonly backends: readonly Backend[] | (() => readonly Backend[]);
   /** How long a backend may stay silent before the next one is tried, milliseconds. Default: 2,000. */
   readonly firstByteTimeoutMs?: number;
   /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
@@ -37,6 +38,10 @@ export interface ForwarderOptions {
 export interface Forwarder extends Running {
   readonly host: string;
   readonly port: number;
+  /** Names of the backends that have connections. */
+  backendsInUse(): ReadonlySet<string>;
+  /** Ends all connections to the backend of this name. Their clients reconnect. */
+  disconnect(backend: string): void;
 }
 
 /**
@@ -51,8 +56,11 @@ const roundPauseMs = 25;
 /** @throws OperatingError `PORT_IN_USE` */
 export async function startForwarder(options: ForwarderOptions): Promise<Forwarder> {
   const { clock, logger, firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = options;
-  const order = [...options.backends];
+  const { backends } = options;
+  const order = typeof backends === 'function' ? [] : [...backends];
   const sockets = new Set<Socket>();
+  /** Connection → the name of its backend. */
+  const answering = new Map<Socket, string>();
 
   const track = (socket: Socket): Socket => {
     sockets.add(socket);
@@ -64,8 +72,7 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
 
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
     track(client);
-    const candidates = rotate(order);
-    forwardToFirstLive(client, candidates);
+    forwardToFirstLive(client, typeof backends === 'function' ? backends() : rotate(order));
   });
 
   function forwardToFirstLive(client: Socket, candidates: readonly Backend[]): void {
@@ -98,10 +105,9 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
       );
       backend = attempt;
       const timer = clock.after(firstByteTimeoutMs, () => attempt.destroy());
-      let answered = false;
       for (const bytes of flight) attempt.write(bytes);
       attempt.once('data', (first) => {
-        answered = true;
+        answering.set(attempt, candidate.name);
         timer.cancel();
         client.off('data', collect);
         client.off('end', leave);
@@ -111,7 +117,7 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
       });
       attempt.once('close', () => {
         timer.cancel();
-        if (answered) {
+        if (answering.delete(attempt)) {
           client.destroy();
           return;
         }
@@ -130,6 +136,10 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
     host,
     port,
     stopped,
+    backendsInUse: () => new Set(answering.values()),
+    disconnect(backend) {
+      for (const [socket, name] of answering) if (name === backend) socket.destroy();
+    },
     async close() {
       if (server.listening) server.close();
       for (const socket of sockets) socket.destroy();

@@ -3,7 +3,8 @@ import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
 import type { Outputs, Shared } from '../components/component.ts';
 import { createComponentManager } from '../manager/component-manager.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
-import { type ComponentPlan, planComponents } from '../plan/catalog.ts';
+import { planComponents } from '../plan/catalog.ts';
+import type { ComponentPlan } from '../plan/planning.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { RunningProcess } from '../state/running-file.ts';
 import { type Instance, type LaunchContext, launch } from './launch.ts';
@@ -46,7 +47,9 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
     clock: options.clock,
     launch(plan) {
       const onEvent = (event: ProcessEvent): void => options.onEvent?.(event, plan.serves);
-      return launch(plan, { ...options, shared, restart: spec.supervision.restart, onEvent, onFailure });
+      const { restart } = spec.supervision;
+      const retriesStart = plan.placement === 'process' && spec.supervision.retriesStart === true;
+      return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onFailure });
     },
     onReady(_, instance) {
       shared = { ...shared, ...instance.shared };

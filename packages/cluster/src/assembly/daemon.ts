@@ -49,7 +49,10 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
   }
   const stopped = Promise.race([stopRequested, running.stopped.then(() => undefined, messageOf)]);
   const failure = await serve(daemon, running, stopped);
-  if (failure !== undefined) process.stderr.write(`flotilla ${name}: stopped by a failure: ${failure}\n`);
+  if (failure !== undefined) {
+    process.stderr.write(`flotilla ${name}: stopped by a failure: ${failure}\n`);
+    await tellSupervisor({ type: 'failed', message: failure });
+  }
   const deadlineMs = closeDeadlineMs + (running.shutdownMs ?? 0);
   const closed = await Promise.race([
     running.close().then(() => true),

@@ -7,14 +7,23 @@ import {
   type Logger,
   OperatingError,
   type Randomness,
+  createBackoff,
   createLogger,
   messageOf,
+  sleep,
 } from '@flotilla/base';
-import { type ComponentContext, type Shared, type Started, startComponent } from '../components/component.ts';
+import {
+  type AnyComponent,
+  type ComponentContext,
+  type Shared,
+  type Started,
+  startComponent,
+} from '../components/component.ts';
 import type { ComponentInstance } from '../manager/component-manager.ts';
 import { type ProcessEvent, type ProcessState, startSupervisedProcess } from '../manager/supervised-process.ts';
 import { packageFiles } from '../package-files.ts';
-import { type ComponentPlan, loadComponent } from '../plan/catalog.ts';
+import { loadComponent } from '../plan/catalog.ts';
+import type { ComponentPlan } from '../plan/planning.ts';
 import { optionsFlag } from './daemon.ts';
 
 export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared'> {
@@ -32,6 +41,8 @@ export interface LaunchContext {
   readonly shared: Shared;
   /** Whether a process that exits is restarted. */
   readonly restart: boolean;
+  /** Whether a component whose start fails is started again. */
+  readonly retriesStart: boolean;
   /** Called for daemons only. */
   readonly onEvent: (event: ProcessEvent) => void;
   /** Called when a component in this process fails after its start. It is never restarted. */
@@ -51,7 +62,7 @@ function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
 }
 
 /** These daemons call registries, webhooks and token issuers. The others trust only the cluster's CAs. */
-const needsRootCertificates: ReadonlySet<string> = new Set(['apiserver', 'kubelet']);
+const needsRootCertificates: ReadonlySet<string> = new Set(['apiserver', 'kubelet', 'control-plane', 'agent']);
 
 /**
  * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` at startup, and its own 150
@@ -72,9 +83,24 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
   const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
   const logger = (level: LogLevel = 'info'): Logger =>
     fd === undefined ? context.logger : createLogger({ component: name, level, fd });
-  const starting = loadComponent(kind).then((one) => startComponent(one, plan, { env, clock, logger, shared }));
+  const closing = new AbortController();
+  const starting = loadComponent(kind).then(start);
   let started: Started | undefined;
   let state: ProcessState = 'starting';
+
+  async function start(component: AnyComponent): Promise<Started> {
+    const backoff = createBackoff({ initialMs: 200, maxMs: 5_000 }, context.randomness);
+    for (;;) {
+      try {
+        return await startComponent(component, plan, { env, clock, logger, shared });
+      } catch (error) {
+        if (!context.retriesStart) throw error;
+        logger().warn('a component failed to start; retrying', { name, reason: messageOf(error) });
+        await sleep(clock, backoff.nextMs(), closing.signal);
+        if (closing.signal.aborted) throw error;
+      }
+    }
+  }
 
   async function untilReady(): Promise<void> {
     try {
@@ -114,6 +140,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     },
     close(graceMs) {
       state = 'stopped';
+      closing.abort();
       if (started) return closeOnceStarted();
       // A start can't be interrupted. One that outlasts the grace period is closed whenever it ends.
       return new Promise((resolve, reject) => {

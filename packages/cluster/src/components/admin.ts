@@ -9,6 +9,8 @@ export interface StoreAccess {
   readonly endpoints: readonly string[];
   /** Undefined if the store speaks plain HTTP. */
   readonly tls: StoreTlsFiles | undefined;
+  /** See `EtcdClientOptions`. */
+  readonly prefersFirst?: boolean;
 }
 
 export interface AdminOptions {
@@ -39,12 +41,12 @@ export async function openAdminClients({ kubeconfig, store }: AdminOptions): Pro
   };
 }
 
-export function openStoreClient({ endpoints, tls: files }: StoreAccess): EtcdClient {
-  if (!files) return createEtcdClient({ endpoints });
+export function openStoreClient({ tls: files, ...options }: StoreAccess): EtcdClient {
+  if (!files) return createEtcdClient(options);
   const tls = {
     ca: readFileSync(files.authority),
     ...(files.certificate !== undefined && { cert: readFileSync(files.certificate) }),
     ...(files.key !== undefined && { key: readFileSync(files.key) }),
   };
-  return createEtcdClient({ endpoints, tls });
+  return createEtcdClient({ ...options, tls });
 }

@@ -5,7 +5,8 @@
  *   starting → (exits by itself before it was ever ready)     → failed, for good
  *
  * A process that was killed by a signal is always restarted, unless `restart` is false. One that exits by itself before
- * it was ever ready has a problem that a restart won't fix (a port in use, a broken directory), so it fails the start.
+ * it was ever ready has a problem that a restart won't fix (a port in use, a broken directory), so it fails the start,
+ * unless `retriesStart` is set.
  *
  * The child holds one end of an IPC channel. However this process dies, the channel closes and the child exits.
  */
@@ -55,6 +56,8 @@ export interface SupervisedProcessOptions {
   readonly onEvent: (event: ProcessEvent) => void;
   /** Whether it is restarted when it exits. Default: true. */
   readonly restart?: boolean;
+  /** Whether it is restarted when it exits before it was ever ready. Default: false. */
+  readonly retriesStart?: boolean;
 }
 
 /** A process that ran this long has its backoff reset. */
@@ -95,14 +98,14 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     running.on('error', (error) => ended(`could not be run: ${error.message}`, { bySignal: false, startedMs }));
     running.on('exit', (code, signal) => {
       const how = signal === null ? `ended with code ${code}` : `was killed (${signal})`;
-      ended(wasReady && reason !== undefined ? `${how}: ${reason}` : how, { bySignal: signal !== null, startedMs });
+      ended(reason !== undefined ? `${how}: ${reason}` : how, { bySignal: signal !== null, startedMs });
     });
   };
 
   const ended = (how: string, { bySignal, startedMs }: { bySignal: boolean; startedMs: number }): void => {
     child = undefined;
     if (state === 'stopped' || state === 'failed') return;
-    if (!wasReady && !bySignal) {
+    if (!wasReady && !bySignal && options.retriesStart !== true) {
       state = 'failed';
       const sentence = reason ?? `${how}; see ${spec.logFile}`;
       settle.reject(new OperatingError('COMPONENT_FAILED', `${spec.name}: ${sentence}`));
@@ -162,7 +165,7 @@ async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock;
   late.cancel();
 }
 
-/** `failed`: the child could not start and is about to exit; `message` is for the user. */
+/** `failed`: the child has failed and is about to exit; `message` is for the user. */
 type ChildMessage = { readonly type: 'ready' } | { readonly type: 'failed'; readonly message: string };
 
 /** The child's side: sends to the supervisor, if this process has one. Resolves when the message is sent. */

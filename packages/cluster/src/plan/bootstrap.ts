@@ -1,4 +1,7 @@
-/** Plans what the first machine does for the whole cluster: it issues the credentials and holds the administrator's clients. */
+/**
+ * Plans what the first machine does for the whole cluster, and what each server does for itself if it is a host: it
+ * issues the credentials and holds the administrator's clients.
+ */
 import type { AdminOptions } from '../components/admin.ts';
 import type { CertificatesOptions, KubeconfigsOptions, TokensOptions } from '../components/credentials.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
@@ -14,6 +17,7 @@ import {
   certificate,
   finishesItsStart,
   gatewayOf,
+  hasOwnMember,
   kubeconfigOf,
   sharedCertificate,
   clientEndpoints,
@@ -21,7 +25,8 @@ import {
   tokenFile,
 } from './planning.ts';
 
-const isFirst = ({ spec, machine }: PlanInput): boolean => machine === spec.machines[0];
+const holdsKeys = ({ spec, machine }: PlanInput): boolean =>
+  machine.host ? machine.server !== undefined : machine === spec.machines[0];
 
 /** The work for the store's CA; none if the store has no CA of its own. */
 function storeAuthority(
@@ -40,12 +45,12 @@ export function planMemberCertificates(input: PlanInput): readonly Planned<Certi
     { id: 'member-server', subject: { commonName: 'flotilla-store' }, purpose: { type: 'server', hosts } },
     { id: 'member-peer', subject: { commonName: peerName }, purpose: { type: 'peer', hosts } },
   ]);
-  return isFirst(input) && authorities.length > 0 ? [{ ...finishesItsStart, options: { authorities } }] : [];
+  return holdsKeys(input) && authorities.length > 0 ? [{ ...finishesItsStart, options: { authorities } }] : [];
 }
 
 export function planCertificates(input: PlanInput): readonly Planned<CertificatesOptions>[] {
   const { spec, state, identities, certificates } = input;
-  if (!isFirst(input) || spec.authentication !== 'certificates') return [];
+  if (!holdsKeys(input) || spec.authentication !== 'certificates') return [];
   const authorities = [
     ...storeAuthority(input, [
       { id: 'apiserver', subject: { commonName: 'kube-apiserver-etcd-client' }, purpose: { type: 'client' } },
@@ -66,7 +71,7 @@ function clientCertificate({ id, user, group }: Identity): CertificateSpec {
 
 export function planTokens(input: PlanInput): readonly Planned<TokensOptions>[] {
   const { spec, state, identities } = input;
-  if (!isFirst(input) || spec.authentication !== 'tokens') return [];
+  if (!holdsKeys(input) || spec.authentication !== 'tokens') return [];
   const hosts = ['localhost', ...spec.apiServer.certSans];
   const shared = {
     id: sharedCertificate,
@@ -84,7 +89,7 @@ export function planTokens(input: PlanInput): readonly Planned<TokensOptions>[] 
 
 export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsOptions>[] {
   const { spec, identities } = input;
-  if (!isFirst(input)) return [];
+  if (!holdsKeys(input)) return [];
   const hasCertificates = spec.authentication === 'certificates';
   const kubeconfigs = identities.map((identity) => ({
     file: kubeconfigOf(input, identity),
@@ -102,7 +107,11 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
 }
 
 export function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {
-  if (!isFirst(input)) return [];
-  const store = { endpoints: clientEndpoints(input), tls: storeTls(input, 'admin') };
+  if (!holdsKeys(input)) return [];
+  const store = {
+    endpoints: clientEndpoints(input),
+    tls: storeTls(input, 'admin'),
+    prefersFirst: hasOwnMember(input.machine),
+  };
   return [{ waitsFor: ['kubeconfigs'], uses: ['apiserver'], options: { kubeconfig: input.state.kubeconfig, store } }];
 }

@@ -6,13 +6,14 @@
  * A component's code is loaded only where it runs. `packages/cli/scripts/bundle.js` finds a daemon's by its name: `KIND.ts`.
  */
 import type { AnyComponent, OptionsOf, Outputs } from '../components/component.ts';
-import type { ManagedComponent } from '../manager/component-manager.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import type { ClusterSpec } from '../spec.ts';
 import { stateDirectoryAt } from '../state/state-directory.ts';
 import * as bootstrap from './bootstrap.ts';
 import * as gateway from './gateway.ts';
-import { type Identity, type PlanInput, type Planned, admin } from './planning.ts';
+import { type ProcessGroup, groupedPlans } from './groups.ts';
+import * as host from './host.ts';
+import { type ComponentPlan, type Identity, type PlanInput, type Planned, admin, isHost } from './planning.ts';
 import * as server from './server.ts';
 import * as worker from './worker.ts';
 
@@ -20,6 +21,8 @@ export interface CatalogEntry<C = AnyComponent, Options = object> {
   readonly kind: string;
   /** Its line in `flotilla --help`. Set for daemons, and only for them. */
   readonly summary?: string;
+  /** The process that it shares on a host. Default: a daemon has its own, and the others run in the supervisor's. */
+  readonly group?: ProcessGroup;
   readonly load: () => Promise<C>;
   /** The users that it needs in the API server. */
   readonly identities?: (spec: ClusterSpec) => readonly Identity[];
@@ -62,6 +65,11 @@ export const catalog: readonly CatalogEntry[] = [
     plan: gateway.planApiLoadBalancer,
   }),
   entry({
+    kind: 'loopback-balancer',
+    load: async () => (await import('../components/host/loopback-balancer.ts')).loopbackBalancer,
+    plan: host.planLoopbackBalancer,
+  }),
+  entry({
     kind: 'brain',
     summary: "run one member of the replicated store; takes etcd's flags (also: brain restore, brain snapshot status)",
     load: async () => (await import('../components/brain.ts')).brain,
@@ -74,6 +82,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'apiserver',
+    group: 'control-plane',
     summary: 'run one API server',
     load: async () => (await import('../components/apiserver.ts')).apiServer,
     certificates: server.apiServerCertificates,
@@ -81,6 +90,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'scheduler',
+    group: 'control-plane',
     summary: 'run one scheduler; several elect a leader',
     load: async () => (await import('../components/scheduler.ts')).scheduler,
     identities: () => [server.schedulerIdentity],
@@ -88,13 +98,27 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'controllers',
+    group: 'control-plane',
     summary: 'run one controller manager; several elect a leader',
     load: async () => (await import('../components/controllers.ts')).controllers,
     identities: () => [server.controllersIdentity],
     plan: server.planControllers,
   }),
   entry({
+    kind: 'node-credential',
+    group: 'agent',
+    load: async () => (await import('../components/host/node-credential.ts')).nodeCredential,
+    plan: host.planNodeCredential,
+  }),
+  entry({
+    kind: 'server-list',
+    group: 'agent',
+    load: async () => (await import('../components/host/server-list.ts')).serverList,
+    plan: host.planServerList,
+  }),
+  entry({
     kind: 'dns',
+    group: 'agent',
     summary: 'run one cluster DNS server',
     load: async () => (await import('../components/worker/dns.ts')).dns,
     identities: () => [gateway.dnsIdentity],
@@ -102,6 +126,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'kubelet',
+    group: 'agent',
     summary: 'run the kubelet of one node',
     load: async () => (await import('../components/worker/kubelet.ts')).kubelet,
     identities: worker.kubeletIdentities,
@@ -110,6 +135,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'proxy',
+    group: 'agent',
     summary: 'run the Service proxy of one node',
     load: async () => (await import('../components/worker/proxy.ts')).proxy,
     identities: () => [worker.proxyIdentity],
@@ -129,12 +155,14 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'admin',
+    group: 'control-plane',
     load: async () => (await import('../components/admin.ts')).adminClients,
     identities: () => [admin],
     plan: bootstrap.planAdmin,
   }),
   entry({
     kind: 'default-objects',
+    group: 'control-plane',
     load: async () => (await import('../components/gateway/default-objects.ts')).defaultObjects,
     plan: gateway.planDefaultObjects,
   }),
@@ -147,14 +175,6 @@ export const catalog: readonly CatalogEntry[] = [
   entry({ kind: 'host-proxy', load: async () => (await hostAccess()).hostProxy, plan: gateway.planForSandbox }),
   entry({ kind: 'host-ingress', load: async () => (await hostAccess()).hostIngress, plan: gateway.planHostIngress }),
 ];
-
-/** Everything that is needed to run one instance of a component. It is plain data. */
-export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, 'options' | 'enter' | 'serves'> {
-  readonly argv: readonly string[];
-  readonly isDaemon: boolean;
-  readonly placement: 'in-process' | 'process';
-  readonly logFile: string | undefined;
-}
 
 export interface PlanOptions {
   /** Names of the machines to plan for. Default: all, as on a laptop. */
@@ -169,16 +189,19 @@ export interface PlanOptions {
 export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): readonly ComponentPlan[] {
   const { machines: names, outputs = {}, entries = catalog } = options;
   const state = stateDirectoryAt(spec.stateDirectory);
-  const identities = entries.flatMap((one) => one.identities?.(spec) ?? []);
+  const identities = entries
+    .flatMap((one) => one.identities?.(spec) ?? [])
+    .filter(({ onNode = false }) => !(onNode && isHost(spec)));
   const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
   const machines = spec.machines.filter(({ name }) => names?.includes(name) ?? true);
   const { processes, logFiles } = spec.supervision;
-  return entries.flatMap(({ kind, summary, plan }) =>
+  const plans = entries.flatMap(({ kind, summary, group, plan }) =>
     machines
       .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
       .map(({ name = kind, ...planned }): ComponentPlan => {
         const isDaemon = summary !== undefined;
-        const hasProcess = isDaemon && (processes === 'separate' || planned.enter !== undefined);
+        const sharesProcess = processes === 'one' || (processes === 'grouped' && group !== undefined);
+        const hasProcess = isDaemon && (!sharesProcess || planned.enter !== undefined);
         return {
           waitsFor: [],
           uses: [],
@@ -193,6 +216,8 @@ export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): re
         };
       }),
   );
+  if (processes !== 'grouped') return plans;
+  return groupedPlans(plans, { state, groupOf: ({ kind }) => entries.find((one) => one.kind === kind)?.group });
 }
 
 /** @throws Error for a kind that is not in the catalog */

@@ -22,7 +22,7 @@ export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<N
   if (!machine.gateway || spec.runtime?.type !== 'sandbox') return [];
   const { serviceCidr, ipv6, dns } = spec.network;
   const nodes = spec.machines.flatMap(({ name, address, worker }) =>
-    worker ? { name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) } : [],
+    worker?.podCidr ? { name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) } : [],
   );
   const network = { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) };
   const options = { network, stateDirectory: spec.stateDirectory, keepPods: spec.runtime.keepPods };

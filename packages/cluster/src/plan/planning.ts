@@ -1,8 +1,9 @@
 /** The vocabulary of plans: what a catalog entry is given and returns, and the addresses and files that several of them need. */
 import { join } from 'node:path';
 import type { Outputs } from '../components/component.ts';
+import type { ManagedComponent } from '../manager/component-manager.ts';
 import { type CertificateFiles, type CertificateSpec, certificateFiles } from '../pki/cluster-certificates.ts';
-import { type ClusterSpec, type Machine, type StoreTlsFiles, gateway } from '../spec.ts';
+import { type ClusterSpec, type Machine, type StoreTlsFiles, gateway, loopback } from '../spec.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
 export interface ClusterInput {
@@ -25,7 +26,7 @@ export interface Identity {
   readonly id: string;
   readonly user: string;
   readonly group?: string;
-  /** Whether it connects from the nodes' network. */
+  /** Whether it connects from the nodes' network. On a host it has the node's credential instead of its own. */
   readonly onNode?: boolean;
 }
 
@@ -46,19 +47,45 @@ export interface Planned<Options> {
   readonly serves?: string;
 }
 
+/** Everything that is needed to run one instance of a component. It is plain data. */
+export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, 'options' | 'enter' | 'serves'> {
+  readonly argv: readonly string[];
+  readonly isDaemon: boolean;
+  readonly placement: 'in-process' | 'process';
+  readonly logFile: string | undefined;
+}
+
 /**
  * Dependencies of a daemon that is a client of the API server. The load balancer holds its connections until an API
  * server answers, so its code loads while the members elect a leader. Stopping takes under 3 s in all: a kubelet gives
  * its pods 1.5 s, and API servers and members get 400 ms each.
  */
-export const apiClient = { waitsFor: ['kubeconfigs', 'api-load-balancer'], uses: ['apiserver'], stopGraceMs: 1_900 };
+export const apiClient = {
+  waitsFor: ['kubeconfigs', 'api-load-balancer', 'node-credential'],
+  uses: ['apiserver'],
+  stopGraceMs: 1_900,
+};
+
+/** Like `apiClient`, for a daemon of a server. On a host it connects directly to the API server beside it. */
+export function serverClient(spec: ClusterSpec): typeof apiClient {
+  return isHost(spec) ? { ...apiClient, waitsFor: ['apiserver'] } : apiClient;
+}
 
 /** For a component whose start must be awaited at shutdown, because it would leave files or processes behind. */
 export const finishesItsStart = { stopGraceMs: 10_000 };
 
 export const admin: Identity = { id: 'admin', user: 'flotilla-admin', group: 'system:masters' };
 
-export function kubeconfigOf({ state }: ClusterInput, { id }: Identity): string {
+/** The id of a host's one credential, which all components of its node share. */
+export const nodeCredential = 'node';
+
+/** True for the spec of one real machine. */
+export function isHost({ machines }: ClusterSpec): boolean {
+  return machines.some((machine) => machine.host);
+}
+
+export function kubeconfigOf({ spec, state }: ClusterInput, { id, onNode = false }: Identity): string {
+  if (onNode && isHost(spec)) return state.kubeconfigOf(nodeCredential);
   return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);
 }
 
@@ -77,9 +104,11 @@ export function gatewayOf({ machines }: ClusterSpec): Machine | undefined {
 
 /** The URL in kubeconfigs: the API load balancer's, or else that of the first API server. */
 export function apiUrl({ spec, outputs }: ClusterInput, { onNode = false }: Pick<Identity, 'onNode'> = {}): string {
+  const host = spec.machines[0]?.host;
+  if (onNode && host) return `https://${loopback}:${host.apiPort}`;
   if (onNode && spec.runtime?.type === 'sandbox') return `https://${gateway.host}:${gateway.port}`;
-  const host = gatewayOf(spec);
-  if (host?.gateway) return `https://${host.address}:${host.gateway.apiPort}`;
+  const local = gatewayOf(spec);
+  if (local?.gateway) return `https://${local.address}:${local.gateway.apiPort}`;
   const [first] = apiServersOf(spec);
   return `https://${first?.port === 0 ? outputs.apiServerAddress : `${first?.host}:${first?.port}`}`;
 }
@@ -88,18 +117,27 @@ export function apiServersOf({ machines }: ClusterSpec): readonly { name: string
   return machines.flatMap(({ address, server }) => (server?.apiServer ? { ...server.apiServer, host: address } : []));
 }
 
-export function memberUrl({ store }: ClusterSpec, { address }: Machine, port: number): string {
+export function memberUrl({ store }: ClusterSpec, { address }: Pick<Machine, 'address'>, port: number): string {
   return `${store.type === 'replicated' && !store.tls ? 'http' : 'https'}://${address}:${port}`;
 }
 
-/** The client URLs of the store. */
+/** The client URLs of the store. On a host, that of its own member comes first. */
 export function storeEndpoints({ spec, outputs }: ClusterInput): readonly string[] {
   if (spec.store.type === 'external') return spec.store.endpoints;
   if (spec.store.type === 'memory') return outputs.storeEndpoints ?? [];
   return spec.machines.flatMap((machine) => {
     const member = machine.server?.member;
-    return member ? memberUrl(spec, machine, member.clientPort) : [];
+    const addresses = [machine.address, ...(machine.host?.otherServers ?? [])];
+    return member ? addresses.map((address) => memberUrl(spec, { address }, member.clientPort)) : [];
   });
+}
+
+/**
+ * True for a host with a member. Its clients stay with that member while it serves, so that another server's death does
+ * not stall them. A learner does not serve.
+ */
+export function hasOwnMember({ host, server }: Machine): boolean {
+  return host !== undefined && server?.member !== undefined;
 }
 
 /** As `etcdctl` takes them: a URL if the member speaks TLS, else `host:port`. */

@@ -11,11 +11,12 @@ import {
   type Identity,
   type PlanInput,
   type Planned,
-  apiClient,
   certificate,
   dualStack,
+  hasOwnMember,
   kubeconfigOf,
   memberUrl,
+  serverClient,
   sharedCertificate,
   storeEndpoints,
   storeTls,
@@ -43,11 +44,14 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     'advertise-client-urls': [memberUrl(spec, machine, clientPort)],
     'listen-peer-urls': [memberUrl(spec, machine, peerPort)],
     'initial-advertise-peer-urls': [memberUrl(spec, machine, peerPort)],
-    'initial-cluster': peers.join(','),
+    'initial-cluster': spec.store.joins ?? peers.join(','),
+    'initial-cluster-state': spec.store.joins === undefined ? 'new' : 'existing',
     'initial-cluster-token': `flotilla-${spec.name}`,
     'heartbeat-interval': spec.store.heartbeatIntervalMs,
     'election-timeout': spec.store.electionTimeoutMs,
     ...memberTls(input),
+    // A host checks for itself (machine/membership.ts). etcd's checks let a dead member block its own replacement.
+    ...(machine.host && { 'strict-reconfig-check': false, 'max-learners': 32 }),
   };
   const serves = `${machine.address}:${clientPort}`;
   return [{ name, options, serves, waitsFor: ['member-certificates'], stopGraceMs: serverGraceMs }];
@@ -108,7 +112,8 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'etcd-cafile': store?.authority,
     'etcd-certfile': store?.certificate,
     'etcd-keyfile': store?.key,
-    'bind-address': machine.address,
+    'etcd-prefer-first': hasOwnMember(machine),
+    'bind-address': machine.host ? '0.0.0.0' : machine.address,
     'secure-port': port,
     ...(spec.authentication === 'tokens' ? tokenOptions(input) : certificateOptions(input)),
     'service-cluster-ip-range': dualStack(spec.network.serviceCidr, spec.network.ipv6?.serviceCidr),
@@ -117,11 +122,7 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'service-account-issuer': ['https://kubernetes.default.svc.cluster.local'],
     'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
     'service-account-key-file': [state.serviceAccountKeys.publicKey],
-    ...(spec.runtime?.type === 'sandbox' && {
-      'egress-selector-config-file': state.egress,
-      'advertise-address': gateway.host,
-      'advertise-port': gateway.port,
-    }),
+    ...networkOptions(input),
     ...spec.apiServer.options,
   };
   return [
@@ -135,6 +136,16 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
       stopGraceMs: serverGraceMs,
     },
   ];
+}
+
+function networkOptions({ spec, state, machine }: PlanInput): ApiServerOptions {
+  if (machine.host) return { 'advertise-address': machine.address };
+  if (spec.runtime?.type !== 'sandbox') return {};
+  return {
+    'egress-selector-config-file': state.egress,
+    'advertise-address': gateway.host,
+    'advertise-port': gateway.port,
+  };
 }
 
 function tokenOptions(input: PlanInput): ApiServerOptions {
@@ -181,7 +192,7 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
     'leader-elect-lease-duration': spec.timings.electionTtlSeconds,
   };
-  return [{ ...apiClient, name, options }];
+  return [{ ...serverClient(spec), name, options }];
 }
 
 export const controllersIdentity: Identity = { id: 'controllers', user: 'system:kube-controller-manager' };
@@ -199,6 +210,7 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     'leader-elect-ttl-seconds': spec.timings.electionTtlSeconds,
     'node-monitor-grace-seconds': spec.timings.monitorGraceSeconds,
     'pod-eviction-seconds': spec.timings.podEvictionSeconds,
+    ...(spec.network.podCidr !== undefined && { 'cluster-cidr': [spec.network.podCidr] }),
     'load-balancer-range': spec.network.loadBalancerCidr,
     'local-volume-directory': spec.runtime && state.volumes,
     'root-ca-file': authority.certificate,
@@ -208,5 +220,5 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
       'cluster-signing-key-file': authority.key,
     }),
   };
-  return [{ ...apiClient, name, options }];
+  return [{ ...serverClient(spec), name, options }];
 }

@@ -26,8 +26,8 @@ export function kubeletIdentities({ machines }: ClusterSpec): readonly Identity[
 }
 
 export function kubeletCertificates({ machines }: ClusterSpec): readonly CertificateSpec[] {
-  return machines.flatMap(({ name, worker }): readonly CertificateSpec[] => {
-    if (!worker) return [];
+  return machines.flatMap(({ name, worker, host }): readonly CertificateSpec[] => {
+    if (!worker || host) return [];
     const { user: commonName, group: organization } = nodeIdentity(name);
     const hosts = [name, 'localhost', ...worker.certSans];
     return [{ id: servingId(name), subject: { commonName, organization }, purpose: { type: 'server', hosts } }];
@@ -40,7 +40,6 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
   if (!worker || !spec.runtime) return [];
   const { keepPods } = spec.runtime;
   const { shutdownGraceSeconds, monitorGraceSeconds } = spec.timings;
-  const serving = certificate(input, servingId(name));
   const options: KubeletOptions = {
     kubeconfig: kubeconfigOf(input, nodeIdentity(name)),
     'hostname-override': name,
@@ -57,12 +56,10 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
     address,
     port: worker.kubeletPort,
     'node-ip': dualStack(address, worker.ipv6?.nodeAddress),
-    'pod-cidr': dualStack(worker.podCidr, worker.ipv6?.podCidr),
-    ...(spec.runtime.type === 'sandbox' ? sandboxOptions(input) : { 'runtime-advice': spec.runtime.advice }),
+    'pod-cidr': worker.podCidr && dualStack(worker.podCidr, worker.ipv6?.podCidr),
+    ...(machine.host ? hostOptions(input) : localOptions(input)),
     'image-fallback': spec.images?.fallback === true,
     registries: spec.images?.registries,
-    'tls-cert-file': serving.certificate,
-    'tls-private-key-file': serving.key,
     'client-ca-file': certificate(input, 'ca').certificate,
     'rotate-certificates': true,
     'rotate-server-certificates': true,
@@ -79,6 +76,25 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
       stopGraceMs: apiClient.stopGraceMs + shutdownGraceSeconds * 1_000,
     },
   ];
+}
+
+function hostOptions({ spec: { runtime, network }, state }: PlanInput): KubeletOptions {
+  return {
+    ...(runtime && { runtime: runtime.type }),
+    ...(runtime?.type === 'containerd' && { 'container-runtime-endpoint': runtime.endpoint }),
+    'cluster-state-dir': state.root,
+    'cluster-dns': network.dns ? [network.dns.address] : [],
+  };
+}
+
+function localOptions(input: PlanInput): KubeletOptions {
+  const { runtime } = input.spec;
+  const serving = certificate(input, servingId(input.machine.name));
+  return {
+    ...(runtime?.type === 'process' ? { 'runtime-advice': runtime.advice } : sandboxOptions(input)),
+    'tls-cert-file': serving.certificate,
+    'tls-private-key-file': serving.key,
+  };
 }
 
 function sandboxOptions({ spec, state, outputs }: PlanInput): KubeletOptions {
@@ -103,7 +119,7 @@ export function planProxy(input: PlanInput): readonly Planned<OptionsOf<typeof p
     kubeconfig: kubeconfigOf(input, proxyIdentity),
     'hostname-override': name,
     'nodeport-addresses': worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address],
-    'cluster-cidr': podCidrs.filter((cidr) => cidr !== undefined),
+    'cluster-cidr': [spec.network.podCidr, ...podCidrs].filter((cidr) => cidr !== undefined),
     // The kernel does not NAT loopback addresses.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
   };

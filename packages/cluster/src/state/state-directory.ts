@@ -1,5 +1,5 @@
 /**
- * The directory with the files that a cluster must find again: `.flotilla/<name>/`.
+ * The directory with the files that a cluster must find again: `.flotilla/<name>/`, or `/var/lib/flotilla/` on a host.
  *
  *   kubeconfig           the admin's credential, mode 0600
  *   etcdctl.env          variables with which `etcdctl` reaches the store
@@ -17,6 +17,8 @@
  *   registries.sock      the socket through which kubelets reach image registries
  *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
+ *   machine.json         a host's role, name and address, and the format version of this directory
+ *   api-servers.json     the API servers that a host knows
  */
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -37,6 +39,8 @@ export interface StateDirectory {
   readonly registriesSocket: string;
   readonly keptNamespaces: string;
   readonly running: string;
+  readonly machine: string;
+  readonly apiServers: string;
   readonly volumes: string;
   brain(member: string): string;
   node(name: string): string;
@@ -51,6 +55,7 @@ export interface KeyPairFiles {
 }
 
 export const defaultStateBase = '.flotilla';
+export const defaultMachineState = '/var/lib/flotilla';
 
 /** @param base the parent of all clusters' state directories */
 export function stateDirectory(cluster: string, base = defaultStateBase): StateDirectory {
@@ -73,6 +78,8 @@ export function stateDirectoryAt(root: string): StateDirectory {
     registriesSocket: join(root, 'registries.sock'),
     keptNamespaces: join(root, 'kept-world.json'),
     running: join(root, 'running.json'),
+    machine: join(root, 'machine.json'),
+    apiServers: join(root, 'api-servers.json'),
     volumes: join(root, 'volumes'),
     brain: (member) => join(root, 'brain', member),
     node: (name) => join(root, 'nodes', name),

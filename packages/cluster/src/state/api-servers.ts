@@ -1,0 +1,26 @@
+/** `api-servers.json`: the API servers that a host knows, each as `host:port`, the most recently seen first. */
+import { existsSync, readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { replaceFile } from './state-directory.ts';
+
+const maxServers = 16;
+
+export function readApiServers(file: string): readonly string[] {
+  const servers: unknown = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : [];
+  return Array.isArray(servers) ? servers.filter((server) => typeof server === 'string') : [];
+}
+
+/**
+ * Puts these servers first. Those that were known before stay behind them: when servers are shut down one by one, the
+ * last one may not be the first to return.
+ */
+export function rememberApiServers(file: string, servers: readonly string[]): void {
+  const known = readApiServers(file);
+  const all = [...new Set([...servers, ...known])].slice(0, maxServers);
+  if (!isDeepStrictEqual(all, known)) replaceFile(file, `${JSON.stringify(all)}\n`, { flush: true });
+}
+
+export function splitHostPort(server: string): { readonly host: string; readonly port: number } {
+  const colon = server.lastIndexOf(':');
+  return { host: server.slice(0, colon), port: Number(server.slice(colon + 1)) };
+}
