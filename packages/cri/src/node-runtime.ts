@@ -58,9 +58,10 @@ export interface NodeRuntime {
 export interface FileOwners {
   /**
    * Runs a program as root in the containers' user namespace, with the host's mounts.
-   * @throws OperatingError `MOUNT_FAILED`
+   * @param id the uid or gid that the files get
+   * @throws OperatingError `MOUNT_FAILED`, `ID_NOT_MAPPED`
    */
-  run(argv: readonly string[]): Promise<void>;
+  run(argv: readonly string[], id: number): Promise<void>;
 }
 
 /** A message about a pod: an unsupported feature, or a problem that the runtime found, with advice. */

@@ -3,7 +3,7 @@ export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-direc
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
 export { readJson, writeAtomically, writeJson } from './atomic-file.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
-export { isBelow, lockedOptions, machineMounts, mountOf } from './machine-mounts.ts';
+export { isBelow, machineMounts, mountOf } from './machine-mounts.ts';
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {

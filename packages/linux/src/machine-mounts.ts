@@ -22,14 +22,6 @@ export function machineMounts(): readonly MachineMount[] {
   });
 }
 
-/**
- * The locked flags of a path's mount, which a user namespace cannot clear, so a read-only bind mount must repeat them.
- * `nosuid` and `nodev` are always set anyway.
- */
-export function lockedOptions(path: string): readonly 'noexec'[] {
-  return mountOf(path)?.options.includes('noexec') === true ? ['noexec'] : [];
-}
-
 /** The mount that contains a path. The path must have no symlinks. */
 export function mountOf(path: string): MachineMount | undefined {
   const holders = machineMounts().filter(

@@ -8,9 +8,8 @@ const tools: Readonly<Record<string, string>> = {
   nsenter: 'util-linux',
   setpriv: 'util-linux',
   mount: 'util-linux',
-  pivot_root: 'util-linux',
   ip: 'iproute2',
-  hostname: 'hostname',
+  perl: 'perl',
 };
 
 /** Includes the sbin directories, which an ordinary user's PATH often lacks. */

@@ -2,9 +2,9 @@
  * The user namespace of a cluster. Root needs none and uses the host's users. An ordinary user is mapped to root;
  * further uids exist only if /etc/subuid and /etc/subgid give the user a range and the uidmap package is installed.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { codeOf } from '@flotilla/base';
+import { OperatingError, codeOf } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 import type { ProcessIdentity } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
@@ -14,23 +14,42 @@ export interface UserNamespace {
   readonly id: string;
   /** True if more than one uid is mapped, so that processes can switch user. */
   readonly hasOtherUsers: boolean;
+  /** @throws OperatingError `ID_NOT_MAPPED`, with the command that extends the user's range */
+  checkIds(ids: readonly number[]): void;
   /** Wraps an argv so that it runs as root in the user namespace, with the host's mounts. */
   command(argv: readonly string[]): readonly string[];
 }
 
 export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
   const map = readFileSync(`/proc/${pid}/uid_map`, 'utf8');
-  const rows = map
-    .trim()
-    .split('\n')
-    .map((range) => range.trim().split(/\s+/));
+  const rows = rowsOf(map);
+  const mappedIds = Math.min(sizeOf(map), sizeOf(readFileSync(`/proc/${pid}/gid_map`, 'utf8')));
   const isMachine = hasAllUsers(map);
   return {
     id: isMachine ? 'machine' : rows.map((row) => row.join('-')).join('_'),
     hasOtherUsers: isMachine || rows.some(([, , count]) => Number(count) > 1),
+    checkIds(ids) {
+      const id = Math.max(...ids);
+      if (id < mappedIds) return;
+      const problem = `user or group ${id} is beyond the subordinate ids of ${userName()}`;
+      const remedy = `use an id below ${mappedIds}, or run "${usermodCommand(id + 1)}" and restart Flotilla`;
+      throw new OperatingError('ID_NOT_MAPPED', `${problem}: ${remedy}`);
+    },
     command: (argv) =>
       process.getuid?.() === 0 ? argv : ['nsenter', `--user=/proc/${pid}/ns/user`, '--preserve-credentials', ...argv],
   };
+}
+
+/** The rows of a uid_map or gid_map: first id inside, first id outside, count. */
+function rowsOf(map: string): readonly (readonly string[])[] {
+  return map
+    .trim()
+    .split('\n')
+    .map((range) => range.trim().split(/\s+/));
+}
+
+function sizeOf(map: string): number {
+  return rowsOf(map).reduce((sum, [, , count]) => sum + Number(count), 0);
 }
 
 /** True for real root, but not for an ordinary user who is mapped to root in a user namespace. */
@@ -62,15 +81,43 @@ function hasSubordinateIds(): boolean {
 
 /** Instructions for giving the current user subordinate uids and gids. */
 export function subordinateIdsRemedy(): string {
-  const user = userName();
-  return (
-    `install the package uidmap, and give ${user} a range in /etc/subuid and /etc/subgid: ` +
-    `sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 ${user}`
-  );
+  return `install the package uidmap, and give ${userName()} a range in /etc/subuid and /etc/subgid: ${usermodCommand(65_536)}`;
 }
 
-/** The current user's name, or the uid if it has none, as under `docker run --user 1234`. */
+/**
+ * The command that gives the user a range of `count` ids which overlaps no other user's. It replaces the present range,
+ * because only the first one is mapped, and keeps its start if it can, so that files keep their owners.
+ */
+function usermodCommand(count: number): string {
+  const user = userName();
+  const ranges = ['subuid', 'subgid'].flatMap((kind) => {
+    const lines = existsSync(`/etc/${kind}`) ? readFileSync(`/etc/${kind}`, 'utf8') : '';
+    return [...lines.matchAll(/^(.+):(\d+):(\d+)$/gm)].map(([, owner, first, size]) => ({
+      kind,
+      isOwn: owner === user,
+      first: Number(first),
+      end: Number(first) + Number(size),
+    }));
+  });
+  const own = ranges.filter(({ isOwn }) => isOwn);
+  const isFree = (first: number): boolean =>
+    ranges.every((range) => range.isOwn || range.end <= first || range.first >= first + count);
+  const start = [own[0]?.first ?? 100_000].find(isFree) ?? Math.max(...ranges.map(({ end }) => end));
+  const removals = own.map(({ kind, first, end }) => `--del-${kind}s ${first}-${end - 1} `).join('');
+  const range = `${start}-${start + count - 1}`;
+  return `sudo usermod ${removals}--add-subuids ${range} --add-subgids ${range} ${user}`;
+}
+
+/**
+ * The current user's name on the machine, also in a user namespace that maps the user to root. It is the uid if there is
+ * no name, as under `docker run --user 1234`.
+ */
 export function userName(): string {
+  if (process.getuid?.() === 0 && !isRootOfMachine()) {
+    const uid = rowsOf(readFileSync('/proc/self/uid_map', 'utf8')).find(([inside]) => inside === '0')?.[1] ?? '0';
+    const { code, stdout } = runProgramSync(['id', '-nu', uid], { env: toolEnvironment() });
+    return code === 0 ? stdout.trim() : uid;
+  }
   try {
     return userInfo().username;
   } catch (error) {

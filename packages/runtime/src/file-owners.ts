@@ -2,13 +2,14 @@
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
-import { toolEnvironment } from '@flotilla/linux';
+import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 
-/** @param asRoot wraps an argv so that it runs as root in the containers' user namespace */
-export function fileOwners(asRoot: (argv: readonly string[]) => readonly string[]): FileOwners {
+/** @param users the containers' user namespace. Default: the kubelet's own. */
+export function fileOwners(users?: UserNamespace): FileOwners {
   return {
-    async run(argv) {
-      const { code, stderr } = await runProgram(asRoot(argv), { env: toolEnvironment() });
+    async run(argv, id) {
+      users?.checkIds([id]);
+      const { code, stderr } = await runProgram(users?.command(argv) ?? argv, { env: toolEnvironment() });
       if (code === 0) return;
       throw new OperatingError('MOUNT_FAILED', stderr.trim() || `${argv[0]} exited with code ${code}`);
     },

@@ -38,11 +38,12 @@ const ignoredEverywhere: readonly string[] = [
 const ignoredWithoutContainerd: readonly string[] = [
   ...ignoredEverywhere,
   'PodSecurityContext.appArmorProfile',
-  'PodSecurityContext.seccompProfile',
   'SecurityContext.appArmorProfile',
   'SecurityContext.privileged',
-  'SecurityContext.seccompProfile',
 ];
+
+/** Fields that the sandbox also rejects on a kernel without seccomp. */
+export const seccompFields: readonly string[] = ['PodSecurityContext.seccompProfile', 'SecurityContext.seccompProfile'];
 
 /** Fields that a runtime also ignores when it has only one uid. */
 export const groupFields: readonly string[] = ['PodSecurityContext.fsGroup', 'PodSecurityContext.supplementalGroups'];
@@ -54,6 +55,7 @@ export const ignoredFieldsOf = {
   process: [
     ...ignoredWithoutContainerd,
     ...groupFields,
+    ...seccompFields,
     'PodSpec.dnsConfig',
     'PodSpec.dnsPolicy',
     'PodSpec.hostAliases',

@@ -157,7 +157,7 @@ await t.test(
     for (let n = 0; ; n++) {
       try { fs.symlinkSync(target, way); fs.unlinkSync(way); } catch { fs.renameSync(way, way + n); }
     }`;
-    const attacker = spawn(process.execPath, ['-e', swap, place('outer/way'), `/old${place('outside')}`]);
+    const attacker = spawn(process.execPath, ['-e', swap, place('outer/way'), place('outside')]);
     await once(attacker.stdout, 'data');
     const mounts = [
       { container_path: '/data', host_path: place('outer'), readonly: false },
@@ -240,7 +240,7 @@ await t.test(
       bench,
       "grep -E '^(Cap(Eff|Bnd)|NoNewPrivs)' /proc/self/status; mount -t tmpfs x /tmp 2>/dev/null || echo refused",
     );
-    test.same(lines, ['CapEff:\t00000000a80425fb', 'CapBnd:\t00000000a80425fb', 'NoNewPrivs:\t1', 'refused']);
+    test.same(lines, ['CapEff:\t00000000a80425fb', 'CapBnd:\t00000000a80425fb', 'NoNewPrivs:\t0', 'refused']);
   },
 );
 

@@ -20,21 +20,13 @@ export interface GroupGift {
 
 export async function giveToGroup(owners: FileOwners, gift: GroupGift): Promise<void> {
   const { path, group, readOnly, unlessGiven = false } = gift;
-  await owners.run([
-    'sh',
-    '-c',
-    giveAll,
-    'sh',
-    String(group),
-    path,
-    readOnly ? 'r' : 'rw',
-    unlessGiven ? 'unless-given' : 'always',
-  ]);
+  const args = [String(group), path, readOnly ? 'r' : 'rw', unlessGiven ? 'unless-given' : 'always'];
+  await owners.run(['sh', '-c', giveAll, 'sh', ...args], group);
 }
 
 /** Gives each file of `directory` to the user that it names. */
 export async function giveToUsers(owners: FileOwners, directory: string, files: VolumeFiles): Promise<void> {
   for (const [path, { owner }] of files) {
-    if (owner !== undefined) await owners.run(['chown', '--', String(owner), `${directory}/${path}`]);
+    if (owner !== undefined) await owners.run(['chown', '--', String(owner), `${directory}/${path}`], owner);
   }
 }

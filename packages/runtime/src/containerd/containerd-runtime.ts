@@ -85,7 +85,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     },
     streaming: criStreaming(client, service),
     // Only root can connect to containerd, so this process needs no other program to act as root.
-    fileOwners: fileOwners((argv) => argv),
+    fileOwners: fileOwners(),
     podsHaveOwnPorts: true,
     ignores: ignoredFieldsOf.containerd,
     rejects: rejectedFieldsOf.containerd,

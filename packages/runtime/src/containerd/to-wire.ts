@@ -10,6 +10,7 @@ import type {
   SecurityProfile,
 } from '@flotilla/cri';
 import { runtime } from '@flotilla/wire/cri';
+import { maskedPaths, readOnlyPaths } from '../masked-paths.ts';
 
 const cri = runtime.v1;
 
@@ -107,7 +108,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
         readonly_rootfs,
         no_new_privs,
         masked_paths: unmasked_proc ? [] : maskedPaths,
-        readonly_paths: unmasked_proc ? [] : readonlyPaths,
+        readonly_paths: unmasked_proc ? [] : readOnlyPaths,
         ...(capabilities && {
           capabilities: {
             add_capabilities: [...capabilities.add_capabilities],
@@ -125,23 +126,6 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
     ...(config.stop_signal !== undefined && { stop_signal: signalToWire(config.stop_signal) }),
   };
 }
-
-/** Kubernetes' default masked and read-only paths in /proc and /sys. */
-const maskedPaths = [
-  '/proc/asound',
-  '/proc/acpi',
-  '/proc/interrupts',
-  '/proc/kcore',
-  '/proc/keys',
-  '/proc/latency_stats',
-  '/proc/timer_list',
-  '/proc/timer_stats',
-  '/proc/sched_debug',
-  '/proc/scsi',
-  '/sys/firmware',
-  '/sys/devices/virtual/powercap',
-];
-const readonlyPaths = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 
 /** CRI spells `SIGRTMIN+3` as `SIGRTMINPLUS3`. An unknown signal becomes the runtime's default. */
 export function signalToWire(name: string): runtime.v1.Signal {

@@ -60,12 +60,20 @@ export interface OwnedNamespaces extends ClusterNamespaces {
 }
 
 /**
+ * The Perl that starts containers, in the cluster's mount namespace. It is mounted read-only because an image can reach it
+ * as /proc/self/exe (CVE-2019-5736).
+ */
+export const readOnlyPerl = '/run/perl';
+
+/**
  * The init process: a shell that reaps orphans while it waits for `cat`. It mounts a private /run, where `ip netns`
  * keeps its names.
  */
 const firstProcess = `set -e
 mount -t tmpfs none /run
 mkdir /run/netns
+: > ${readOnlyPerl}
+mount -o bind,ro,nosuid,nodev "$(PATH=/usr/bin:$PATH command -v perl)" ${readOnlyPerl}
 ip link set lo up
 echo ready
 cat
@@ -207,19 +215,17 @@ export function enterNetwork({ identity: { pid }, network }: Place): string[] {
   return [...enterUser(pid), `--net=${network}`];
 }
 
-/** `nsenter` arguments that enter the container whose init process is `pid`. */
-export function enterContainer(namespaces: ProcessIdentity, pid: number): string[] {
-  const unshared = { mount: 'mnt', uts: 'uts', ipc: 'ipc', cgroup: 'cgroup', net: 'net', pid: 'pid' };
-  const paths = Object.entries(unshared).map(([flag, name]) => `--${flag}=/proc/${pid}/ns/${name}`);
-  return [...enterUser(namespaces.pid), ...paths];
+/** `nsenter` arguments that enter the user namespace. */
+function enterUser(pid: number): string[] {
+  return userNamespaceToEnter(pid).flatMap((path) => [`--user=${path}`, '--preserve-credentials']);
 }
 
 /**
- * `nsenter` arguments that enter the user namespace. Root needs none: root creates no user namespace, and a process
+ * The path of the cluster's user namespace, if this process must enter it. Root creates no user namespace, and a process
  * that has entered one is already root in it.
  */
-function enterUser(pid: number): string[] {
-  return process.getuid?.() === 0 ? [] : [`--user=/proc/${pid}/ns/user`, '--preserve-credentials'];
+export function userNamespaceToEnter(pid: number): string[] {
+  return process.getuid?.() === 0 ? [] : [`/proc/${pid}/ns/user`];
 }
 
 interface Script {

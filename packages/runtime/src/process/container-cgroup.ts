@@ -6,6 +6,8 @@ import type { LinuxContainerResources } from '@flotilla/cri';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
+  /** The controllers that apply to it, such as `memory`. */
+  readonly controllers: readonly string[];
   /** False if the cgroup lacks the memory controller, so that memory usage must be polled. */
   readonly limitsMemory: boolean;
   /** Creates the cgroup if needed, and sets its limits. */
@@ -34,6 +36,7 @@ export function containerCgroup({ parent, id }: { readonly parent: string; reado
     if (existsSync(join(path, file))) writeFileSync(join(path, file), value);
   };
   return {
+    controllers: controllersBelow(parent),
     limitsMemory: controllersBelow(parent).includes('memory'),
     limit(resources) {
       if (!existsSync(path)) mkdirSync(path);

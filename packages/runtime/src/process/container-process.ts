@@ -209,6 +209,7 @@ export class ContainerProcess {
     };
     this.#record = { ...this.#record, config: { ...config, linux } };
     this.#enter(phase);
+    this.#dependencies.isolation.resized?.(this.#context);
     this.#memory?.cancel();
     this.#limitMemory(leader);
   }
@@ -282,7 +283,7 @@ export class ContainerProcess {
 
   async #spawn(startedAtMs: number): Promise<void> {
     const { isolation, cgroup } = this.#dependencies;
-    const program = isolation.firstProgram({ ...this.#context, ...this.#target });
+    const program = isolation.firstProgram({ ...this.#context, ...this.#target }, cgroup);
     cgroup?.limit(this.#record.config.linux?.resources ?? {});
     const { file, args, launch, reportsStart } = cgroup?.enter(program) ?? program;
     mkdirSync(this.#rawDirectory, { recursive: true, mode: 0o700 });

@@ -30,7 +30,7 @@ export interface Isolation {
    */
   prepare(container: Omit<ContainerContext, 'marker'>): Promise<ContainerConfig>;
   /** @throws OperatingError `INVALID_CONTAINER` */
-  firstProgram(context: ContainerContext): Program;
+  firstProgram(context: ContainerContext, cgroup: ContainerCgroup | undefined): Program;
   /** Called right after the container's init process was spawned. */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
@@ -38,6 +38,8 @@ export interface Isolation {
    * @throws OperatingError `INVALID_CONTAINER`
    */
   programForExec(context: ContainerContext, command: Command, leader: ProcessIdentity): Program;
+  /** Called when a running container's resources have changed. */
+  resized?(context: ContainerContext): void;
   /** The recorded exit code of a container that was not this kubelet's child, if there is one. */
   notedExitCode?(context: ContainerContext): number | undefined;
   /** Absent or undefined: containers have no cgroups. */

@@ -78,7 +78,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
         return dialTcp({ host: status.network.ip, port }, options);
       },
     }),
-    fileOwners: isRootOfMachine() ? fileOwners((argv) => argv) : undefined,
+    fileOwners: isRootOfMachine() ? fileOwners() : undefined,
     podsHaveOwnPorts: false,
     ignores: ignoredFieldsOf.process,
     rejects: rejectedFieldsOf.process,

@@ -3,7 +3,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
-import type { ContainerConfig, Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
+import type { Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
 import {
   type UserNamespace,
   initOfNamespace,
@@ -13,18 +13,16 @@ import {
   subordinateIdsRemedy,
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
-import {
-  type ClusterNamespaces,
-  enterContainer,
-  enterNamespaces,
-  podNetwork,
-} from '../namespaces/cluster-namespaces.ts';
+import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
-import { firstProgram, followsMachine, notedExitCode, programForExec } from './container/container-program.ts';
+import { writeCgroupFiles } from './container/cgroup-files.ts';
+import { firstProgram, notedExitCode, programForExec } from './container/container-program.ts';
+import { followsMachine } from './container/container-root.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import { pathsToCover } from './container/machine-files.ts';
+import { userOf } from './init/process-steps.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';
 import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod/pod-processes.ts';
@@ -36,8 +34,6 @@ export interface IsolationOptions {
   readonly nodeAddresses: readonly [string, ...string[]];
   readonly users: UserNamespace;
   readonly images: Images;
-  /** The directory of the starter programs (`container/starter.ts`). */
-  readonly starter: string;
   /** Host paths that no container may see. */
   readonly privatePaths: readonly string[];
   /** Reports a notice, which becomes an event on the pod. */
@@ -45,7 +41,7 @@ export interface IsolationOptions {
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
-  const { namespaces, links, nodeAddresses, images, starter, tell } = options;
+  const { namespaces, links, nodeAddresses, images, tell } = options;
   const { hasOtherUsers } = options.users;
   /** Sandboxes that were already warned that only one uid is mapped. */
   const warned = new Set<string>();
@@ -91,25 +87,28 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const config = await prepareImageVolumes(asked, directory, images);
       for (const mount of config.mounts.filter(cannotFollow)) tell(notSharedNotice(pod.config.metadata, mount));
       const image = await images.prepare(config, directory);
-      if (image && !hasOtherUsers && isRoot(image.config) && !warned.has(pod.id)) {
+      if (image && !hasOtherUsers && userOf(image.config).uid === 0 && !warned.has(pod.id)) {
         warned.add(pod.id);
         tell(oneUserNotice(pod.config.metadata, config.metadata.name));
       }
-      if (image) keepImage(directory, { ...image, starter });
+      const { uid, groups } = userOf(image?.config ?? config);
+      if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
+      if (image) keepImage(directory, image);
       if (image || config.command.length > 0) return image?.config ?? config;
       throw new OperatingError(
         'INVALID_CONTAINER',
         'the image "none" has no entrypoint, so the container needs a "command" that is installed on the machine',
       );
     },
-    firstProgram(context) {
+    firstProgram(context, cgroup) {
       const network = context.pod.ownAddress ? podNetwork(namespaces, context.pod.id) : namespaces.network;
       const ipc = sharesIpc(context.pod.config) ? [enterPodIpc(namespaces, context.pod.id)] : [];
       const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
       const shared = processesOf(context);
       // If an `nsenter` flag is repeated, the last one wins.
       const entry = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
-      return firstProgram({ ...context, covered: pathsToCover(options.privatePaths) }, entry);
+      const covered = pathsToCover(options.privatePaths);
+      return firstProgram({ ...context, covered }, { ...entry, controllers: cgroup?.controllers ?? [] });
     },
     programForExec(context, command, leader) {
       const first = initOfNamespace(leader);
@@ -119,9 +118,10 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
           `the container ${context.config.metadata.name} is not running`,
         );
       }
-      return programForExec(context, command, { enter: enterContainer(namespaces.identity, first), hasOtherUsers });
+      return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
     },
     notedExitCode,
+    resized: writeCgroupFiles,
     cgroupOf: (id) =>
       namespaces.cgroup === undefined ? undefined : containerCgroup({ parent: namespaces.cgroup, id }),
     signal(leader, signal) {
@@ -144,10 +144,6 @@ function sharedBy(config: PodSandboxConfig) {
 
 function sharesProcesses({ linux }: PodSandboxConfig): boolean {
   return linux?.security_context?.namespace_options?.pid === 'POD';
-}
-
-function isRoot({ linux }: ContainerConfig): boolean {
-  return (linux?.security_context?.run_as_user?.value ?? 0) === 0;
 }
 
 function cannotFollow(mount: Mount): boolean {

@@ -16,7 +16,7 @@ import {
 import { type CniSettings, type NodeIpv6, openCni } from '@flotilla/network';
 import { type RegistrySettings, createImages, imageDirectoryFor, openImageLibrary } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { groupFields, ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
+import { groupFields, ignoredFieldsOf, rejectedFieldsOf, seccompFields } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
@@ -26,7 +26,7 @@ import { processNotices } from '../process/process-notices.ts';
 import { processStats } from '../process/process-stats.ts';
 import { processStreaming } from '../process/process-streaming.ts';
 import { hasProgram } from './container/machine-files.ts';
-import { makeStarter } from './container/starter.ts';
+import { canLoadFilter } from './init/seccomp.ts';
 import { sandboxIsolation } from './isolation.ts';
 import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod/pod-links.ts';
 import { openNodeNetwork } from './pod/pod-network.ts';
@@ -86,7 +86,6 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
         nodeAddresses: options.ipv6 ? [nodeAddress, options.ipv6.nodeAddress] : [nodeAddress],
         users,
         images,
-        starter: makeStarter(directory),
         privatePaths: [...privatePaths, directory, imageDirectory, process.env['HOME'] ?? '/'],
         tell: notices.tell,
       }),
@@ -103,10 +102,10 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     mountsImages: true,
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
     streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers) }),
-    fileOwners: users.hasOtherUsers ? fileOwners((argv) => users.command(argv)) : undefined,
+    fileOwners: users.hasOtherUsers ? fileOwners(users) : undefined,
     podsHaveOwnPorts: true,
     ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
-    rejects: rejectedFieldsOf.sandbox,
+    rejects: [...rejectedFieldsOf.sandbox, ...(canLoadFilter() ? [] : seccompFields)],
     dial: namespaces.access.dial,
     notices: ({ signal }) =>
       notices.read(signal, processNotices(containers, { clock, signal, portsAreShared: false, limitsCpu })),

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
 import { hostImage, type RuntimeService } from '@flotilla/cri';
 import { missingPackages, registerCleanupHook } from '@flotilla/linux';
+import { abisOfMachine } from './init/syscalls.ts';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { openClusterNamespaces, type OwnedNamespaces } from '../namespaces/cluster-namespaces.ts';
 
@@ -33,6 +34,13 @@ export async function tryClusterNamespaces(): Promise<
 > {
   if (process.platform !== 'linux') {
     return { works: false, reason: 'only Linux has namespaces', remedy: 'use a Linux machine' };
+  }
+  if (abisOfMachine().length === 0) {
+    return {
+      works: false,
+      reason: `the sandbox does not support ${process.arch}`,
+      remedy: 'use an x64 or arm64 machine',
+    };
   }
   const missing = missingPackages();
   if (missing.length > 0) {

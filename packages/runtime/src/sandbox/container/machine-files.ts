@@ -1,7 +1,7 @@
 /** Which host files containers see, and which are masked. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { defaultPath, isSeenByContainers } from './container-root.ts';
+import { defaultPath, isSeenByContainers } from './machine-root.ts';
 
 export function hasProgram(program: string): boolean {
   // Containers always have the Node that runs this process, wherever it is installed.

@@ -1,0 +1,108 @@
+/**
+ * A container's /sys/fs/cgroup, where the JVM, Go and Node read their limits.
+ *
+ * They look for a hierarchy in /proc/self/cgroup and /proc/self/mountinfo, so the host's hierarchies are always mounted. If
+ * the container has no cgroup of its own in one, the mount would show the kubelet's. It is then covered with a directory
+ * of plain files that state the container's limits.
+ */
+import { chmodSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { LinuxContainerResources } from '@flotilla/cri';
+import type { ContainerContext } from '../../process/isolation.ts';
+import type { Step } from '../init/init.ts';
+import { kernelOptions } from './kernel-mounts.ts';
+
+const top = '/sys/fs/cgroup';
+/** The controllers whose files programs read. The JVM ignores cgroup v1 unless it finds the first four. */
+const shownControllers = ['cpu', 'cpuacct', 'cpuset', 'memory', 'pids'];
+/** cgroup v1 reports no limit as the largest multiple of the page size. */
+const unlimitedBytes = '9223372036854771712';
+
+/** @param own the controllers for which the container has a cgroup of its own */
+export function mountCgroups(context: ContainerContext, own: readonly string[]): Step[] {
+  const options = `ro,${kernelOptions}`;
+  const hierarchies = v1Hierarchies();
+  writeCgroupFiles(context);
+  const cover = (name: string): Step => [
+    'mount_bind',
+    realpathSync(directoryOf(context, name)),
+    join(top, name),
+    options,
+  ];
+  if (hierarchies.length === 0) {
+    return [['mount_new', 'cgroup', top, 'cgroup2', options], ...(own.includes('memory') ? [] : [cover('')])];
+  }
+  const mountHierarchy = (name: string): Step[] => {
+    const controllers = name.split(',');
+    const aliases = controllers.filter((controller) => controller !== name);
+    return [
+      ['mount_new', 'cgroup', join(top, name), 'cgroup', `${options},${name}`],
+      ...(controllers.some((controller) => own.includes(controller)) ? [] : [cover(name)]),
+      ...aliases.map((alias): Step => ['make_link', join(top, alias), name]),
+    ];
+  };
+  return [
+    ['mount_new', 'tmpfs', top, 'tmpfs', `${kernelOptions},mode=755`],
+    ...hierarchies.flatMap(mountHierarchy),
+    ['restrict', `root${top}`, 'ro'],
+  ];
+}
+
+/** Writes the plain files, at the container's start and when it is resized. */
+export function writeCgroupFiles(context: ContainerContext): void {
+  const { v1, v2 } = limitFiles(context.config.linux?.resources ?? {});
+  const hierarchies = v1Hierarchies();
+  if (hierarchies.length === 0) writeFiles(directoryOf(context, ''), Object.entries(v2));
+  for (const name of hierarchies) {
+    const files = Object.entries(v1).filter(([file]) => name.split(',').some((one) => file.startsWith(`${one}.`)));
+    writeFiles(directoryOf(context, name), files);
+  }
+}
+
+function limitFiles(resources: LinuxContainerResources) {
+  const { memory_limit_in_bytes: bytes = 0, cpu_quota: quota = 0, cpu_shares: shares = 0 } = resources;
+  const period = resources.cpu_period || 100_000;
+  const cpus = /^Cpus_allowed_list:\s*(.*)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '';
+  return {
+    v1: {
+      'cpu.cfs_period_us': period,
+      'cpu.cfs_quota_us': quota || -1,
+      'cpu.shares': shares || 1024,
+      'cpuset.cpus': cpus,
+      'memory.limit_in_bytes': bytes || unlimitedBytes,
+      'memory.memsw.limit_in_bytes': bytes || unlimitedBytes,
+      'memory.soft_limit_in_bytes': unlimitedBytes,
+      'pids.max': 'max',
+    },
+    v2: {
+      'cgroup.controllers': 'cpuset cpu memory pids',
+      'cpu.max': `${quota || 'max'} ${period}`,
+      'cpuset.cpus.effective': cpus,
+      'memory.high': 'max',
+      'memory.max': bytes || 'max',
+      'memory.swap.max': 0,
+      'pids.max': 'max',
+    },
+  };
+}
+
+/** Names such as `memory` and `cpu,cpuacct`. Empty on a host with cgroup v2. */
+function v1Hierarchies(): readonly string[] {
+  const lines = readFileSync('/proc/self/cgroup', 'utf8').split('\n');
+  const names = lines.map((line) => line.split(':')[1] ?? '');
+  return names.filter((name) => name.split(',').some((controller) => shownControllers.includes(controller)));
+}
+
+function directoryOf({ directory }: ContainerContext, hierarchy: string): string {
+  return join(directory, 'sandbox/cgroup', hierarchy);
+}
+
+/** World-readable, whatever the kubelet's umask is. */
+function writeFiles(directory: string, files: readonly (readonly [name: string, value: string | number])[]): void {
+  mkdirSync(directory, { recursive: true });
+  chmodSync(directory, 0o755);
+  for (const [name, value] of files) {
+    writeFileSync(join(directory, name), `${value}\n`);
+    chmodSync(join(directory, name), 0o644);
+  }
+}

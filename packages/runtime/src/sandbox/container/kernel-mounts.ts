@@ -1,0 +1,57 @@
+/** A container's /dev, /proc and /sys, with containerd's mount options and Kubernetes' masks. */
+import { existsSync, statSync } from 'node:fs';
+import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
+import type { ContainerContext } from '../../process/isolation.ts';
+import type { Step } from '../init/init.ts';
+import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
+
+const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
+const links = {
+  core: '/proc/kcore',
+  fd: '/proc/self/fd',
+  ptmx: 'pts/ptmx',
+  stdin: '/proc/self/fd/0',
+  stdout: '/proc/self/fd/1',
+  stderr: '/proc/self/fd/2',
+};
+const ttyGroup = 5;
+
+export const kernelOptions = 'nosuid,nodev,noexec';
+
+/**
+ * No device cgroup protects the host's disks, so nodes that a container creates must not work. The usual devices are the
+ * host's own nodes, mounted read-only so that their owner and mode can't be changed.
+ */
+export function mountDev({ pod }: ContainerContext, { hasOtherUsers }: { readonly hasOtherUsers: boolean }): Step[] {
+  const terminals = `nosuid,noexec,newinstance,ptmxmode=0666,mode=0620${hasOtherUsers ? `,gid=${ttyGroup}` : ''}`;
+  return [
+    ['mount_new', 'tmpfs', '/dev', 'tmpfs', 'nosuid,nodev,strictatime,mode=755,size=64m'],
+    ...devices.map((path): Step => ['mount_bind', path, path, 'ro']),
+    ...Object.entries(links).map(([name, target]): Step => ['make_link', `/dev/${name}`, target]),
+    ['mount_new', 'devpts', '/dev/pts', 'devpts', terminals],
+    ['mount_new', 'mqueue', '/dev/mqueue', 'mqueue', kernelOptions],
+    sharesIpc(pod.config)
+      ? ['mount_bind', sharedMemoryOf(pod.id), '/dev/shm', '']
+      : ['mount_new', 'shm', '/dev/shm', 'tmpfs', sharedMemoryOptions],
+  ];
+}
+
+/** /proc shows the PID namespace of the process that mounts it. */
+export function mountProcAndSys({ config }: ContainerContext): Step[] {
+  const masks = [
+    ...readOnlyPaths.filter((path) => existsSync(path)).map((path): Step => ['make_read_only', path]),
+    ...maskedPaths.filter((path) => existsSync(path)).map(mask),
+  ];
+  return [
+    ['mount_new', 'proc', '/proc', 'proc', kernelOptions],
+    ['mount_sysfs', `ro,${kernelOptions}`],
+    ...(config.linux?.security_context?.unmasked_proc === true ? [] : masks),
+  ];
+}
+
+/** Covers a path that the host has too with an empty directory or file. */
+export function mask(path: string): Step {
+  return statSync(path).isDirectory()
+    ? ['mount_new', 'tmpfs', path, 'tmpfs', 'ro']
+    : ['mount_bind', '/dev/null', path, 'ro'];
+}

@@ -1,0 +1,38 @@
+/** The capabilities of a container, computed as containerd does. */
+import { OperatingError } from '@flotilla/base';
+import type { ContainerConfig } from '@flotilla/cri';
+
+/** In the order of their numbers in linux/capability.h. */
+const all =
+  `CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE
+  NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN
+  SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE
+  MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE`.split(/\s+/);
+
+const defaults =
+  `AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP
+  SETUID SYS_CHROOT`.split(/\s+/);
+
+/**
+ * Returns names such as `NET_ADMIN`.
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
+export function capabilitiesOf({ linux }: ContainerConfig): readonly string[] {
+  const { privileged = false, capabilities } = linux?.security_context ?? {};
+  if (privileged) return all;
+  const added = (capabilities?.add_capabilities ?? []).map(plainName);
+  const dropped = (capabilities?.drop_capabilities ?? []).map(plainName);
+  const initial = dropped.includes('ALL') ? [] : added.includes('ALL') ? all : defaults;
+  return all.filter((name) => (initial.includes(name) || added.includes(name)) && !dropped.includes(name));
+}
+
+export function capabilityMask(names: readonly string[]): bigint {
+  return names.reduce((mask, name) => mask | (1n << BigInt(all.indexOf(name))), 0n);
+}
+
+/** The API server accepts any string here. */
+function plainName(name: string): string {
+  const plain = name.toUpperCase().replace(/^CAP_/, '');
+  if (plain === 'ALL' || all.includes(plain)) return plain;
+  throw new OperatingError('INVALID_CONTAINER', `"${name}" is not the name of a capability`);
+}

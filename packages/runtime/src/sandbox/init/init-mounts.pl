@@ -1,0 +1,128 @@
+# The steps that build a container's file system in ./root and make it the root (see init.ts).
+#
+# The image is untrusted, and another container of the pod can swap a symlink into a volume at any moment (CVE-2017-1002101,
+# CVE-2021-30465). So sources and mount points are opened once and then named by their descriptors.
+
+# Arguments: source, target, type, options separated by commas. Those that are no flags go to the file system.
+sub try_mount {
+  my ($source, $target, $type, $options) = @_;
+  my %flag = (ro => 1, nosuid => 2, nodev => 4, noexec => 8, remount => 32, bind => 0x1000, move => 0x2000,
+    rbind => 0x5000, rprivate => 0x44000, strictatime => 0x1000000);
+  my ($flags, @data) = 0;
+  $flag{$_} ? ($flags |= $flag{$_}) : push @data, $_ for split /,/, $options;
+  try_call('mount', "$source", "$target", "$type", $flags, join ',', @data);
+}
+
+sub must_mount { &try_mount or die 'failed to mount ' . (readlink $_[0] // $_[0]) . " ($_[3]): $!\n" }
+
+# Adds flags to a mount. It keeps those that it has, which a user namespace could not clear anyway.
+sub restrict {
+  my ($target, $options) = @_;
+  my $statfs = "\0" x 120;
+  syscall(constant('statfs'), $target, $statfs) == 0 or die "statfs: $!\n";
+  my $flags = unpack 'x80 Q', $statfs;
+  my @kept = map { $flags >> $_ & 1 ? qw(ro nosuid nodev noexec)[$_] : () } 0 .. 3;
+  must_mount('', $target, '', join ',', 'remount', 'bind', @kept, $options || ());
+}
+
+sub path_of { '/proc/self/fd/' . fileno $_[0] }
+
+# O_PATH
+sub open_path {
+  my ($path, $flags) = @_;
+  sysopen(my $handle, $path, 0x200000 | $flags) or return;
+  $handle;
+}
+
+# Opens a path of the container, and creates what is missing. Symlinks are resolved as if ./root were the root.
+sub open_in_root {
+  my ($path, $is_file) = @_;
+  my ($links, @rest) = (0, split m{/}, $path);
+  my @opened = open_path('root', 0);
+  while (defined(my $name = shift @rest)) {
+    next if $name eq '' || $name eq '.';
+    if ($name eq '..') { pop @opened if @opened > 1; next }
+    my $entry = path_of($opened[-1]) . "/$name";
+    if (defined(my $link = readlink $entry)) {
+      ++$links <= 40 or die "too many levels of symbolic links in $path\n";
+      splice @opened, 1 if $link =~ m{^/};
+      unshift @rest, split m{/}, $link;
+      next;
+    }
+    # O_CREAT | O_EXCL. Neither that nor mkdir follows a symlink. EEXIST (17): another container was faster.
+    lstat $entry or ($is_file && !@rest ? sysopen my $file, $entry, 0300, 0644 : mkdir $entry) or $! == 17
+      or die "failed to create $path: $!\n";
+    push @opened, open_path($entry, constant('O_NOFOLLOW')) // die "failed to open $path: $!\n";
+    # S_IFLNK
+    (stat $opened[-1])[2] >> 12 != 10 or die "the mount point $path was replaced by a symlink\n";
+  }
+  $opened[-1];
+}
+
+sub make_directory { open_in_root($_[0]) }
+sub make_link { symlink $_[1], "root$_[0]" or die "failed to create $_[0]: $!\n" }
+
+# Enters a directory and makes its ./root a mount: an overlay if that is asked for and works, or else what the command copies there.
+sub mount_root {
+  my ($directory, $overlay, @copy) = @_;
+  chdir $directory or die "$directory: $!\n";
+  return if length $overlay && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
+  if (@copy) {
+    open(my $copying, '-|', @copy) or die "$copy[0]: $!\n";
+    my $output = join '', <$copying>;
+    close $copying or die "failed to copy the image: $output\n";
+  }
+  must_mount('root', 'root', '', $_) for 'bind', 'rprivate';
+  restrict('root', 'nodev');
+}
+
+# Replaces ./root with one of its directories.
+sub narrow_root {
+  my ($path) = @_;
+  my $whole = open_path('root', 0);
+  my $part = open_path("root/$path/.", 0) or die "the image of a volume has no directory $path\n";
+  index(readlink(path_of($part)) . '/', readlink(path_of($whole)) . '/') == 0
+    or die "the path $path escapes the volume through a symlink\n";
+  must_mount(path_of($part), 'root', '', 'bind');
+}
+
+# An image whose /proc is a symlink could lead the masks astray (CVE-2023-28642).
+sub mount_new {
+  my ($source, $path, $type, $options) = @_;
+  die "$path must not be a symlink\n" if -l "root$path";
+  my $target = open_in_root($path);
+  must_mount($source, path_of($target), $type, $options);
+}
+
+# A user namespace may mount sysfs only if no part of the host's is covered. Like runc, fall back to that one.
+sub mount_sysfs {
+  my ($options) = @_;
+  eval { mount_new('sysfs', '/sys', 'sysfs', $options); 1 } or $! == 1 ? mount_bind('/sys', '/sys', $options) : die $@;
+}
+
+# The source is a path without symlinks. It gets its flags at a staging point, which no container can reach.
+sub mount_bind {
+  my ($source, $path, $options, $propagates) = @_;
+  my $opened = open_path($source, 0) or die "failed to open $source: $!\n";
+  readlink(path_of($opened)) eq $source or die "failed to mount $source: it was replaced by a symlink\n";
+  my $stage = -d $opened ? 'stage' : 'stage-file';
+  must_mount(path_of($opened), $stage, '', 'rbind');
+  must_mount('', $stage, '', 'rprivate') unless $propagates;
+  restrict($stage, $options);
+  my $target = open_in_root($path, !-d $opened);
+  try_mount($stage, path_of($target), '', 'move') or die "failed to mount $source at $path: $!\n";
+}
+
+sub make_read_only {
+  my ($path) = @_;
+  must_mount("root$path", "root$path", '', 'rbind');
+  restrict("root$path", 'ro');
+}
+
+# pivot_root stacks the host's root on top of the new one, and MNT_DETACH takes it off.
+sub enter_root {
+  chdir 'root' or die "root: $!\n";
+  call('pivot_root', '.', '.');
+  call('umount2', '.', 2);
+  chdir '/';
+}

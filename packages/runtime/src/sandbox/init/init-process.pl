@@ -1,0 +1,124 @@
+# The steps that turn this process into a container's program, and the loop that runs them (see init.ts).
+# Arguments: for each step its name, the number of its arguments, and these.
+#
+# No module is loaded, and Perl's own libraries are mapped before the first step. So nothing is read from the image until execve.
+my (%constant, $report);
+
+sub define_constants { %constant = @_ }
+sub constant { $constant{ $_[0] } + 0 }
+
+# Perl passes a string as a pointer, so a number from the arguments needs `+ 0`.
+sub try_call { my ($name, @arguments) = @_; syscall(constant($name), @arguments) != -1 }
+sub call { &try_call or die "$_[0]: $!\n" }
+
+sub write_file {
+  my ($path, $text) = @_;
+  open(my $file, '>', $path) or return;
+  syswrite $file, $text;
+}
+
+# Perl marks the descriptor close-on-exec.
+sub report_to { open $report, '>&=', $_[0] or die "descriptor $_[0]: $!\n" }
+
+# Lowering the score needs CAP_SYS_RESOURCE on the host. Without it the container inherits the kubelet's.
+sub adjust_oom_score { write_file('/proc/self/oom_score_adj', $_[0]) }
+
+# PR_SET_DUMPABLE: until execve, other processes of the pod can neither trace this one nor open its files in /proc.
+sub forbid_tracing { call('prctl', 4, 0, 0, 0, 0) }
+
+sub set_hostname { call('sethostname', "$_[0]", length $_[0]) }
+sub start_session { call('setsid') }
+
+# KEYCTL_JOIN_SESSION_KEYRING. ENOSYS (38) and EPERM (1) mean that the container can't reach a keyring either.
+sub leave_keyring { try_call('keyctl', 1, 0) or $! == 38 or $! == 1 or die "keyctl: $!\n" }
+
+sub join_namespaces {
+  my $host_root = join ':', (stat '/')[0, 1];
+  my @namespaces = map { open(my $namespace, '<', $_) or die "$_: $!\n"; $namespace } @_;
+  call('setns', fileno $_, 0) for @namespaces;
+  join(':', (stat '/')[0, 1]) ne $host_root or die "the container is still starting\n";
+}
+
+# Returns the child's pid, and 0 in the child. The parent passes signals on.
+sub fork_child {
+  my $child = fork // die "fork: $!\n";
+  if ($child) { $SIG{$_} = sub { kill $_[0], $child } for qw(HUP INT QUIT TERM USR1 USR2) }
+  $child;
+}
+
+sub exit_as_child { exit($? & 127 ? 128 + ($? & 127) : $? >> 8) }
+
+# Only a child enters the PID namespace that was joined.
+sub continue_in_child {
+  my $child = fork_child() or return;
+  waitpid $child, 0;
+  exit_as_child();
+}
+
+# A user without subordinate ids has one uid, which a new user namespace (CLONE_NEWUSER) can map to any number.
+sub map_user {
+  my ($uid, $gid) = @_;
+  call('unshare', 0x10000000);
+  write_file("/proc/self/$_->[0]", $_->[1]) or die "$_->[0]: $!\n"
+    for [setgroups => 'deny'], [uid_map => "$uid 0 1"], [gid_map => "$gid 0 1"];
+}
+
+# SECCOMP_SET_MODE_FILTER. Without no_new_privs it needs CAP_SYS_ADMIN, so it comes before the capabilities are dropped.
+sub load_filter {
+  my $filter = pack 'H*', $_[0];
+  call('seccomp', 1, 0, pack 'S x6 P', length($filter) / 8, $filter);
+}
+
+# PR_CAPBSET_DROP. EINVAL (22): this kernel has no such capability.
+sub bound_capabilities {
+  my $kept = $_[0] + 0;
+  $kept >> $_ & 1 or try_call('prctl', 24, $_, 0, 0, 0) or $! == 22 or die "prctl: $!\n" for 0 .. 63;
+}
+
+# PR_SET_KEEPCAPS: as under runc, a user other than root loses its capabilities only in execve.
+sub set_user {
+  my ($uid, $gid, @groups) = map { $_ + 0 } @_;
+  call('prctl', 8, 1, 0, 0, 0);
+  call('setgroups', scalar @groups, pack 'L*', @groups);
+  call('setresgid', $gid, $gid, $gid);
+  call('setresuid', $uid, $uid, $uid);
+}
+
+# The kernel's sets are effective, permitted and inheritable, for the low 32 capabilities and again for the high ones.
+sub set_capabilities {
+  my ($header, $sets) = (pack('L2', 0x20080522, 0), "\0" x 24);
+  syscall(constant('capget'), $header, $sets) == 0 or die "capget: $!\n";
+  my (undef, $low, undef, undef, $high) = unpack 'L6', $sets;
+  call('capset', $header, pack 'L6', map { ($_, $_, 0) } $low & $_[0], $high & $_[0] >> 32);
+}
+
+# PR_SET_NO_NEW_PRIVS
+sub forbid_new_privileges { call('prctl', 38, 1, 0, 0, 0) }
+
+# The directory is entered only now: with more privileges, /proc/1/root could lead out of the container.
+sub execute {
+  my ($directory, $search_path, @argv) = @_;
+  chdir $directory or die "chdir to cwd (\"$directory\") failed: $!\n";
+  my @candidates = $argv[0] =~ m{/} ? $argv[0] : map { "$_/$argv[0]" } grep { length } split /:/, $search_path;
+  my ($program) = grep { -f && -x } @candidates;
+  defined $program or fail(127, "\"$argv[0]\": executable file not found in the container\n");
+  my @environment;
+  push @environment, $ENV{ 'V' . @environment } while exists $ENV{ 'V' . @environment };
+  # Perl ignores SIGFPE, and the program would inherit that.
+  $SIG{FPE} = 'DEFAULT';
+  syswrite $report, "\0" if $report;
+  try_call('execve', $program, pack('p*', @argv, undef), pack('p*', @environment, undef));
+  print STDERR "exec $program: \l$!\n";
+  exit 1;
+}
+
+sub fail {
+  my ($code, $message) = @_;
+  syswrite $report // \*STDERR, $message;
+  exit $code;
+}
+
+umask 022;
+while (my ($step, $count) = splice @ARGV, 0, 2) {
+  eval { main->can($step)->(splice @ARGV, 0, $count); 1 } or fail(126, $@);
+}

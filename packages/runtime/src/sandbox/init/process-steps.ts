@@ -1,0 +1,47 @@
+/** The steps that give a process the user, the privileges and the program of a container. */
+import type { ContainerConfig } from '@flotilla/cri';
+import { capabilitiesOf, capabilityMask } from './capabilities.ts';
+import type { Step } from './init.ts';
+import { canLoadFilter, defaultFilter } from './seccomp.ts';
+
+export interface User {
+  readonly uid: number;
+  readonly gid: number;
+  readonly groups: readonly number[];
+}
+
+export function userOf({ linux }: ContainerConfig): User {
+  const { run_as_user: user, run_as_group: group, supplemental_groups: groups = [] } = linux?.security_context ?? {};
+  const gid = group?.value ?? 0;
+  // As in containerd, the primary group is also a supplementary one (CVE-2023-25173).
+  return { uid: user?.value ?? 0, gid, groups: [...new Set([gid, ...groups])] };
+}
+
+export function firstSteps({ linux }: ContainerConfig): Step[] {
+  const score = linux?.resources?.oom_score_adj;
+  return [...(score === undefined ? [] : [['adjust_oom_score', score] as const]), ['forbid_tracing']];
+}
+
+/**
+ * @param hasOtherUsers false if the process has its user already, because only one uid is mapped
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
+export function dropPrivileges(
+  config: ContainerConfig,
+  { hasOtherUsers }: { readonly hasOtherUsers: boolean },
+): Step[] {
+  const { privileged = false, seccomp, no_new_privs: noNewPrivileges = false } = config.linux?.security_context ?? {};
+  const capabilities = capabilitiesOf(config);
+  const mask = capabilityMask(capabilities);
+  const { uid, gid, groups } = userOf(config);
+  // The kubelet starts no container that asks for a filter which the sandbox can't load (`missing-fields.ts`).
+  const isFiltered = !privileged && seccomp?.profile_type !== 'Unconfined' && canLoadFilter();
+  return [
+    // The filter denies access to keyrings, and a new one for each container would count against the user's quota.
+    isFiltered ? ['load_filter', defaultFilter(capabilities).toString('hex')] : ['leave_keyring'],
+    ['bound_capabilities', mask],
+    ...(hasOtherUsers ? [['set_user', uid, gid, ...groups] as const] : []),
+    ['set_capabilities', mask],
+    ...(noNewPrivileges ? [['forbid_new_privileges'] as const] : []),
+  ];
+}

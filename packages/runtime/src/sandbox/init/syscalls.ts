@@ -1,0 +1,117 @@
+/** The numbers of the Linux system calls that the init program makes or that its seccomp filter names. */
+import { assert } from '@flotilla/base';
+
+export interface Abi {
+  readonly name: (typeof columns)[number];
+  /** AUDIT_ARCH_* of linux/audit.h */
+  readonly auditArchitecture: number;
+}
+
+/** Node's name of an architecture → its own ABI, and that of the 32-bit programs that it runs. */
+const abis: Readonly<Record<string, readonly Abi[]>> = {
+  x64: [
+    { name: 'x64', auditArchitecture: 0xc000_003e },
+    { name: 'ia32', auditArchitecture: 0x4000_0003 },
+  ],
+  arm64: [
+    { name: 'arm64', auditArchitecture: 0xc000_00b7 },
+    { name: 'arm', auditArchitecture: 0x4000_0028 },
+  ],
+};
+
+/** Empty on an architecture that the sandbox does not support. */
+export function abisOfMachine(): readonly Abi[] {
+  return abis[process.arch] ?? [];
+}
+
+export function nativeAbi(): Abi {
+  const [abi] = abisOfMachine();
+  assert(abi !== undefined, 'the sandbox runs only on a supported architecture');
+  return abi;
+}
+
+/** Undefined if the ABI has no such call. */
+export function numberOf(syscall: Syscall, { name }: Abi): number | undefined {
+  return numbers[syscall][columns.indexOf(name)];
+}
+
+export type Syscall = keyof typeof numbers;
+
+const none = undefined;
+const columns = ['x64', 'ia32', 'arm64', 'arm'] as const;
+const numbers = {
+  acct: [163, 51, 89, 51],
+  add_key: [248, 286, 217, 309],
+  bpf: [321, 357, 280, 386],
+  capget: [125, 184, 90, 184],
+  capset: [126, 185, 91, 185],
+  chroot: [161, 61, 51, 61],
+  clock_settime: [227, 264, 112, 262],
+  clock_settime64: [none, 404, none, 404],
+  clone: [56, 120, 220, 120],
+  clone3: [435, 435, 435, 435],
+  delete_module: [176, 129, 106, 129],
+  dup3: [292, 330, 24, 358],
+  execve: [59, 11, 221, 11],
+  fanotify_init: [300, 338, 262, 367],
+  finit_module: [313, 350, 273, 379],
+  fsconfig: [431, 431, 431, 431],
+  fsmount: [432, 432, 432, 432],
+  fsopen: [430, 430, 430, 430],
+  fspick: [433, 433, 433, 433],
+  get_mempolicy: [239, 275, 236, 320],
+  init_module: [175, 128, 105, 128],
+  io_uring_enter: [426, 426, 426, 426],
+  io_uring_register: [427, 427, 427, 427],
+  io_uring_setup: [425, 425, 425, 425],
+  ioperm: [173, 101, none, none],
+  iopl: [172, 110, none, none],
+  kcmp: [312, 349, 272, 378],
+  kexec_file_load: [320, none, 294, 401],
+  kexec_load: [246, 283, 104, 347],
+  keyctl: [250, 288, 219, 311],
+  lookup_dcookie: [212, 253, 18, 249],
+  mbind: [237, 274, 235, 319],
+  migrate_pages: [256, 294, 238, 400],
+  mount: [165, 21, 40, 21],
+  mount_setattr: [442, 442, 442, 442],
+  move_mount: [429, 429, 429, 429],
+  move_pages: [279, 317, 239, 344],
+  open_by_handle_at: [304, 342, 265, 371],
+  open_tree: [428, 428, 428, 428],
+  perf_event_open: [298, 336, 241, 364],
+  personality: [135, 136, 92, 136],
+  pidfd_getfd: [438, 438, 438, 438],
+  pivot_root: [155, 217, 41, 218],
+  prctl: [157, 172, 167, 172],
+  process_madvise: [440, 440, 440, 440],
+  quotactl: [179, 131, 60, 131],
+  quotactl_fd: [443, 443, 443, 443],
+  reboot: [169, 88, 142, 88],
+  request_key: [249, 287, 218, 310],
+  seccomp: [317, 354, 277, 383],
+  set_mempolicy: [238, 276, 237, 321],
+  set_mempolicy_home_node: [450, 450, 450, 450],
+  setdomainname: [171, 121, 162, 121],
+  setgroups: [116, 81, 159, 81],
+  sethostname: [170, 74, 161, 74],
+  setns: [308, 346, 268, 375],
+  setresgid: [119, 170, 149, 170],
+  setresuid: [117, 164, 147, 164],
+  setsid: [112, 66, 157, 66],
+  settimeofday: [164, 79, 170, 79],
+  socket: [41, 359, 198, 281],
+  statfs: [137, 99, 43, 99],
+  stime: [none, 25, none, none],
+  swapoff: [168, 115, 225, 115],
+  swapon: [167, 87, 224, 87],
+  sysfs: [139, 135, none, 135],
+  syslog: [103, 103, 116, 103],
+  umount: [none, 22, none, none],
+  umount2: [166, 52, 39, 52],
+  unshare: [272, 310, 97, 337],
+  uselib: [134, 86, none, 86],
+  userfaultfd: [323, 374, 282, 388],
+  ustat: [136, 62, none, 62],
+  vhangup: [153, 111, 58, 111],
+} as const;
