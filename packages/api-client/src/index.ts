@@ -32,6 +32,7 @@ export {
   isTooManyRequests,
   isUnimplemented,
   isUnreachable,
+  unlessNotFound,
 } from './transport/errors.ts';
 export {
   type EventDraft,

@@ -63,6 +63,7 @@ export {
   logLevels,
   silentLogger,
 } from './observability/logging.ts';
+export { publicKeyHash } from './pki/public-key-hash.ts';
 export { type Randomness, seededRandomness, systemRandomness } from './randomness.ts';
 export { type Clock, type Timer, sleep, systemClock } from './time/clock.ts';
 export { durationMs, durationProblem } from './time/duration.ts';

@@ -45,3 +45,13 @@ export function isUnreachable(error: unknown): error is OperatingError {
 export function isUnimplemented(error: unknown): error is OperatingError {
   return error instanceof OperatingError && error.code === apiUnimplemented;
 }
+
+/** The result of a call; undefined if it fails with NotFound. */
+export async function unlessNotFound<T>(call: Promise<T>): Promise<T | undefined> {
+  try {
+    return await call;
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
+}

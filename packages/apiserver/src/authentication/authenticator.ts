@@ -8,6 +8,7 @@ import { ApiError, unauthorized } from '@flotilla/api';
 import { decodeJwt } from 'jose';
 import { type User, anonymous, authenticated } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
+import type { NodeIdentities } from './node-identities.ts';
 
 /** An authenticator's result for a token of its type. */
 export type TokenVerdict =
@@ -56,6 +57,8 @@ export interface AuthenticatorOptions {
   readonly anonymousAuth: boolean;
   /** The paths that allow anonymous requests. Default: all. */
   readonly anonymousPaths: readonly string[] | undefined;
+  /** Undefined: any valid certificate of a node is accepted. */
+  readonly nodeIdentities?: NodeIdentities | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -65,6 +68,7 @@ export function createAuthenticator({
   audiences,
   anonymousAuth,
   anonymousPaths,
+  nodeIdentities,
   clock,
   logger,
 }: AuthenticatorOptions): Authenticator {
@@ -109,7 +113,8 @@ export function createAuthenticator({
       if (proxied) return proxied;
       if (certificate) {
         if (certificate.commonName === '') throw unauthorized();
-        return authenticated(certificate.commonName, certificate.organizations);
+        const user = authenticated(certificate.commonName, certificate.organizations);
+        return nodeIdentities?.authenticate(user, certificate, signal) ?? user;
       }
       if (authorization === undefined) {
         if (anonymousAuth && path !== undefined && anonymousPaths?.includes(path) !== false) return anonymous;

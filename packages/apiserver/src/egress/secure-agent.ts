@@ -15,12 +15,14 @@ export interface AgentTls {
   readonly key?: string | undefined;
   /** False: a server is trusted whose certificate can't be verified. Default: true. */
   readonly rejectUnauthorized?: boolean;
+  /** Replaces the check of the server's name. */
+  readonly checkServerIdentity?: ConnectionOptions['checkServerIdentity'];
   /** 0: no session is resumed. Default: 100. */
   readonly maxCachedSessions?: number;
 }
 
 export function secureAgent(tls: AgentTls, dial: ClusterDial): Agent {
-  const { ca, cert, key, rejectUnauthorized = true, maxCachedSessions = 100 } = tls;
+  const { ca, cert, key, checkServerIdentity, rejectUnauthorized = true, maxCachedSessions = 100 } = tls;
   const agent = new Agent({ keepAlive: true, timeout: idleMaxMs, rejectUnauthorized, maxCachedSessions });
   // Made once: to read keys and certificates costs more than the rest of a connection.
   const secureContext = createSecureContext({
@@ -37,6 +39,7 @@ export function secureAgent(tls: AgentTls, dial: ClusterDial): Agent {
           ...options,
           socket: underHttps(socket),
           secureContext,
+          ...(checkServerIdentity && { checkServerIdentity }),
         };
         connected?.(null, secure(overSocket) ?? socket);
       },

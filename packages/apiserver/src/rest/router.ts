@@ -1,6 +1,6 @@
 /** Resolves a request to its route, a resource or a non-resource URL, without side effects. */
 import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
-import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed } from '@flotilla/api';
+import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed, serverTokens } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
 import type { Attributes, RequestInfo } from '../request/attributes.ts';
@@ -37,6 +37,8 @@ export interface RouterOptions {
   readonly health: Health;
   /** Serves OIDC discovery for ServiceAccount tokens; undefined for any other path. */
   readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
+  /** Undefined if servers can't join. */
+  readonly serverKeys: ((exchange: Exchange) => Promise<Answer>) | undefined;
   readonly metrics: MetricsRegistry;
   readonly dashboardDirectory: string | undefined;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
@@ -74,6 +76,8 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
   };
 
   const pathAnswer = async (exchange: Exchange): Promise<Answer> => {
+    const isForKeys = exchange.url.pathname === serverTokens.path && exchange.method === 'POST';
+    if (isForKeys && options.serverKeys) return options.serverKeys(exchange);
     const answer = await document(exchange);
     if (!answer) throw missing();
     if (readMethods.has(exchange.method)) return answer;

@@ -18,6 +18,17 @@ export const accessOptionTable = {
     default: false,
     help: 'Accept bootstrap tokens: Secrets of type bootstrap.kubernetes.io/token in kube-system',
   },
+  'enforce-node-identities': {
+    kind: 'boolean',
+    default: false,
+    help: "Accept a node's certificates only for keys that the node-identity-controller has bound to its name",
+  },
+  'server-keys-dir': {
+    kind: 'string',
+    placeholder: 'DIR',
+    help: 'Accept server tokens, and exchange them for the --server-keys in this directory',
+  },
+  'server-keys': { kind: 'list', default: [], placeholder: 'FILE,…', help: 'Files that a joining server gets, where they exist' },
   ...serviceAccountOptionTable,
   'authentication-config': {
     kind: 'string',
@@ -50,11 +61,14 @@ export async function accessOptions(
   if (oidc.some(({ issuer }) => serviceAccounts?.issuers.includes(issuer) === true)) {
     files.problems.push('--oidc-issuer-url: must differ from every --service-account-issuer');
   }
+  const directory = flags['server-keys-dir'];
   return {
     clientCa: await files.read('client-ca-file', flags['client-ca-file']),
     frontProxy: await frontProxySettings(flags, files),
     tokenFile: tokens === undefined ? undefined : { path: flags['token-auth-file'] ?? '', text: tokens },
     bootstrapTokens: flags['enable-bootstrap-token-auth'],
+    serverKeys: directory === undefined ? undefined : { directory, names: flags['server-keys'] },
+    nodeIdentities: flags['enforce-node-identities'],
     serviceAccounts,
     oidc,
     tokenWebhook: await tokenWebhookSettings(flags, files.problems),

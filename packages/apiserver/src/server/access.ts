@@ -10,6 +10,8 @@ import {
   type FrontProxySettings,
   frontProxies,
 } from '../authentication/front-proxy/front-proxies.ts';
+import { type NodeIdentities, nodeIdentities } from '../authentication/node-identities.ts';
+import { type ServerKeyFiles, serverTokenUsers } from '../authentication/server-tokens.ts';
 import { idTokens } from '../authentication/oidc/id-tokens.ts';
 import type { OidcSettings } from '../authentication/oidc/settings.ts';
 import { accountTokens } from '../authentication/service-accounts/account-tokens.ts';
@@ -24,6 +26,7 @@ import { type TokenFile, staticTokens } from '../authentication/static-tokens.ts
 import { type TokenWebhookSettings, reviewedTokens } from '../authentication/webhook/reviewed-tokens.ts';
 import { type Authorizer, createAuthorizer } from '../authorization/authorizer.ts';
 import { type AuthorizerChoice, authorizationModes } from '../authorization/modes.ts';
+import { nodeIdentityMode } from '../authorization/node-identity.ts';
 import { type KnownObjects, knownObjects } from '../cache/known-objects.ts';
 
 export interface AccessOptions {
@@ -35,6 +38,10 @@ export interface AccessOptions {
   readonly tokenFile?: TokenFile | undefined;
   /** Enables bootstrap tokens: Secrets of type `bootstrap.kubernetes.io/token` in kube-system. Default: false. */
   readonly bootstrapTokens?: boolean | undefined;
+  /** Enables server tokens, which are exchanged for these files. Default: disabled. */
+  readonly serverKeys?: ServerKeyFiles | undefined;
+  /** Accepts a node's certificates only for keys that are bound to its name. Default: false. */
+  readonly nodeIdentities?: boolean | undefined;
   /** The OIDC providers whose ID tokens are accepted. */
   readonly oidc?: readonly OidcSettings[] | undefined;
   /** ServiceAccount tokens. Default: disabled. */
@@ -66,6 +73,8 @@ export interface Access {
   readonly authenticator: Authenticator;
   /** Undefined if no front proxy is configured. */
   readonly frontProxies: FrontProxies | undefined;
+  /** Undefined unless nodes' names are bound to keys. */
+  readonly nodeIdentities: NodeIdentities | undefined;
   readonly authorizer: Authorizer;
   /** Settings for issuing ServiceAccount tokens; undefined if they are disabled. */
   readonly accounts: { readonly settings: ServiceAccountSettings; readonly keys: AccountKeys } | undefined;
@@ -85,6 +94,8 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
   const accounts = settings && { settings, keys: readAccountKeys(settings) };
   const audiences = options.apiAudiences ?? settings?.issuers ?? [];
   const uses = legacyUses(clock);
+  const identities = options.nodeIdentities === true ? nodeIdentities(caches, objects) : undefined;
+  const modes = authorizationModes(options.authorizers ?? [{ mode: 'Node' }, { mode: 'RBAC' }], { caches, objects, clock, randomness, logger });
   const ofAccounts = accounts && {
     keys: accounts.keys.verifying,
     issuers: accounts.settings.issuers,
@@ -104,6 +115,7 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
         ...(tokenFile ? [forThisServer(audiences, staticTokens(tokenFile))] : []),
         ...(ofAccounts ? [accountTokens(ofAccounts)] : []),
         ...(options.bootstrapTokens === true ? [forThisServer(audiences, bootstrapTokens(objects, clock))] : []),
+        ...(options.serverKeys ? [forThisServer(audiences, serverTokenUsers(objects, clock))] : []),
         // After ServiceAccount tokens, because an unknown signature triggers a fetch of the provider's keys.
         ...(options.oidc ?? []).map((provider) => forThisServer(audiences, idTokens(provider, clock))),
         ...(options.tokenWebhook ? [reviewedTokens(options.tokenWebhook, audiences, { clock, randomness })] : []),
@@ -111,18 +123,14 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
       audiences,
       anonymousAuth,
       anonymousPaths: options.anonymousPaths,
+      nodeIdentities: identities,
       clock,
       logger,
     }),
+    nodeIdentities: identities,
     frontProxies: options.frontProxy && frontProxies(options.frontProxy, options.clientCa),
     authorizer: createAuthorizer({
-      modes: authorizationModes(options.authorizers ?? [{ mode: 'Node' }, { mode: 'RBAC' }], {
-        caches,
-        objects,
-        clock,
-        randomness,
-        logger,
-      }),
+      modes: identities ? [nodeIdentityMode(identities), ...modes] : modes,
       objects,
       ready,
     }),

@@ -29,6 +29,7 @@ import { createListener } from '../rest/listener.ts';
 import { createResources } from '../rest/resources.ts';
 import { createRouter } from '../rest/router.ts';
 import { openSecurePort } from '../rest/secure-port.ts';
+import { serverKeysHandler } from '../rest/server-keys.ts';
 import { accountTokenHandler } from '../subresources/account-token.ts';
 import { bindingHandlers } from '../subresources/bindings.ts';
 import { componentStatusesHandler } from '../subresources/component-statuses.ts';
@@ -80,7 +81,10 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
     cert: options.tlsCert,
     key: options.tlsKey,
     clientCas: [options.clientCa, options.frontProxy?.ca].filter((ca) => ca !== undefined),
-    onConnection: (socket) => access.frontProxies?.onConnection(socket),
+    onConnection: (socket) => {
+      access.frontProxies?.onConnection(socket);
+      access.nodeIdentities?.onConnection(socket);
+    },
     listener: rest,
     http2: grpcServer(core, pipeline, rest),
     isAggregated: (path) => aggregatedPath(aggregation, path) !== undefined,
@@ -119,8 +123,8 @@ function createFilters(
 
 function openSubresources(core: Core, options: ApiServerOptions): { readonly dispatch: Dispatch; close(): void } {
   const { registry, dial, clock, randomness, logger } = core;
-  const { authenticator, authorizer, accounts } = core.access;
-  const tls = options.kubeletTls ?? { cert: undefined, key: undefined, ca: undefined };
+  const { authenticator, authorizer, accounts, nodeIdentities } = core.access;
+  const tls = { ...options.kubeletTls, checkServerIdentity: nodeIdentities?.checkKubelet };
   const kubelets = createKubeletAccess(registry, { tls, dial });
   const onLoopback = isLoopbackAddress(options.serviceClusterIpRange?.split('/')[0] ?? '0.0.0.0');
   const proxies = createProxies(registry, { kubelets, dial, proxiedAddress: proxiedAddress({ onLoopback }) });
@@ -149,7 +153,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
 
 function restHandler(
   core: Core,
-  { tlsCert, dashboardDirectory }: ApiServerOptions,
+  { tlsCert, dashboardDirectory, serverKeys }: ApiServerOptions,
   {
     filters,
     dispatch,
@@ -167,6 +171,7 @@ function restHandler(
     documents: liveDocuments({ kinds, aggregated, address }),
     health: createHealth({ etcd: storeCheck(core) }),
     tokenDocuments: access.tokenDocuments,
+    serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     metrics,
     dashboardDirectory,
     members: (aborted) => storeMembers(core.rawClient, aborted),

@@ -4,7 +4,7 @@ import { type Agent, request as httpsRequest } from 'node:https';
 import { type Node, type Pod, badRequest, internalError, notFound, serviceUnavailable } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import type { ClusterDial } from '../egress/dial.ts';
-import { secureAgent } from '../egress/secure-agent.ts';
+import { type AgentTls, secureAgent } from '../egress/secure-agent.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { RequestContext } from '../registry/request.ts';
 
@@ -43,7 +43,7 @@ const defaultKubeletPort = 10_250;
 
 export function createKubeletAccess(
   registry: Registry,
-  { tls, dial }: { readonly tls: KubeletTls; readonly dial: ClusterDial },
+  { tls, dial }: { readonly tls: AgentTls; readonly dial: ClusterDial },
 ): KubeletAccess {
   // Kubelets do not resume TLS sessions, and offering one costs more than a millisecond.
   const agent = secureAgent({ ...tls, maxCachedSessions: 0 }, dial);

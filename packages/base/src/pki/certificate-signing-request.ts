@@ -1,6 +1,6 @@
 /** Generates a key and a certificate signing request (PKCS #10). The X.509 library is loaded on first use. */
-import { webcrypto } from 'node:crypto';
-import { type Subject, algorithms, hostNames, keyPem, nameOf } from './certificate.ts';
+import { createPublicKey, generateKeyPairSync, webcrypto } from 'node:crypto';
+import { type Subject, algorithms, hostNames, importKey, nameOf } from './certificate.ts';
 
 /** PEM-encoded CSR and private key. */
 export interface SigningRequest {
@@ -8,17 +8,29 @@ export interface SigningRequest {
   readonly key: string;
 }
 
-/** @param hosts subject alternative names of a server; empty for a client. */
-export async function makeSigningRequest(subject: Subject, hosts: readonly string[]): Promise<SigningRequest> {
+/** Generates a P-256 key, as PEM. */
+export function makeKey(): string {
+  return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'sec1', format: 'pem' }).toString();
+}
+
+/**
+ * @param hosts subject alternative names of a server; empty for a client.
+ * @param key a PEM-encoded P-256 key. Default: a new one.
+ */
+export async function makeSigningRequest(subject: Subject, hosts: readonly string[], key = makeKey()): Promise<SigningRequest> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
   const algorithm = algorithms['P-256'];
-  const keys = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
+  const spki = createPublicKey(key).export({ type: 'spki', format: 'der' });
+  const keys = {
+    privateKey: await importKey(key),
+    publicKey: await webcrypto.subtle.importKey('spki', spki, algorithm, true, ['verify']),
+  };
   const request = await x509.Pkcs10CertificateRequestGenerator.create({
     name: nameOf(subject),
     keys,
     signingAlgorithm: algorithm,
     extensions: hosts.length === 0 ? [] : [hostNames(x509, hosts)],
   });
-  return { request: `${request.toString('pem')}\n`, key: keyPem(keys.privateKey) };
+  return { request: `${request.toString('pem')}\n`, key };
 }

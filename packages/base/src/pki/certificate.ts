@@ -70,7 +70,7 @@ export async function makeCertificate(request: CertificateRequest, issuer?: KeyP
 }
 
 /** SEC 1 encoding, which the Java clients can read too. */
-export function keyPem(key: webcrypto.CryptoKey): string {
+function keyPem(key: webcrypto.CryptoKey): string {
   return KeyObject.from(key).export({ type: 'sec1', format: 'pem' }).toString();
 }
 
@@ -128,7 +128,7 @@ export function hostNames(
   );
 }
 
-function importKey(pem: string): Promise<webcrypto.CryptoKey> {
+export function importKey(pem: string): Promise<webcrypto.CryptoKey> {
   const der = createPrivateKey(pem).export({ type: 'pkcs8', format: 'der' });
   return webcrypto.subtle.importKey('pkcs8', der, algorithms['P-256'], false, ['sign']);
 }

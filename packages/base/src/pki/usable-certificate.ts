@@ -7,8 +7,8 @@ export interface WantedCertificate {
   readonly subject: Subject;
   /** Subject alternative names of a server; empty for a client. */
   readonly hosts: readonly string[];
-  /** PEM-encoded CA bundle. One of its certificates must be the issuer. */
-  readonly authorities: string;
+  /** PEM-encoded CA bundle. One of its certificates must be the issuer. Undefined: any issuer. */
+  readonly authorities: string | undefined;
   /** The certificate must be valid beyond this time, in milliseconds since the epoch. */
   readonly untilMs: number;
 }
@@ -19,7 +19,7 @@ export function isUsableCertificate(pair: KeyPair, wanted: WantedCertificate): b
     const certificate = new X509Certificate(pair.certificate);
     return (
       certificate.checkPrivateKey(createPrivateKey(pair.key)) &&
-      certificatesOf(wanted.authorities).some((one) => certificate.verify(new X509Certificate(one).publicKey)) &&
+      (wanted.authorities === undefined || isIssuedBy(certificate, wanted.authorities)) &&
       Date.parse(certificate.validTo) > wanted.untilMs &&
       isFor(certificate, wanted)
     );
@@ -30,8 +30,9 @@ export function isUsableCertificate(pair: KeyPair, wanted: WantedCertificate): b
   }
 }
 
-function certificatesOf(bundle: string): readonly string[] {
-  return bundle.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/gu) ?? [];
+function isIssuedBy(certificate: X509Certificate, bundle: string): boolean {
+  const authorities = bundle.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/gu) ?? [];
+  return authorities.some((one) => certificate.verify(new X509Certificate(one).publicKey));
 }
 
 function isFor(certificate: X509Certificate, { subject, hosts }: WantedCertificate): boolean {

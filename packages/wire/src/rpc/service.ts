@@ -70,6 +70,8 @@ export interface ClientCertificate {
   readonly organizations: readonly string[];
   /** Expiry in milliseconds since the epoch. A connection may outlive its client's certificate. */
   readonly validUntilMs: number;
+  /** The whole certificate. Absent where there is no TLS, as in a simulation. */
+  readonly der?: Uint8Array;
 }
 
 /** The context of a call, for its handler. */

@@ -39,6 +39,7 @@ export function clientCertificateOf(
     commonName: list(subject['CN'])[0] ?? '',
     organizations: list(subject['O']),
     validUntilMs: Date.parse(certificate.valid_to),
+    der: certificate.raw,
   };
 }
 

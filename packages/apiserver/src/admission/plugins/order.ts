@@ -17,6 +17,7 @@ import { denyServiceExternalIPs } from './deny-service-external-ips.ts';
 import { deviceRights } from './device-rights.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { namespaceLifecycle } from './namespace-lifecycle.ts';
+import { nodeIsolation } from './node-isolation.ts';
 import { nodeRestriction } from './node-restriction.ts';
 import { ownerReferencesPermissionEnforcement } from './owner-references-permission-enforcement.ts';
 import { parameterRights } from './parameter-rights.ts';
@@ -51,7 +52,7 @@ export interface PluginChoice {
   readonly disabled: readonly string[];
 }
 
-const offByDefault = new Set(['DenyServiceExternalIPs', 'OwnerReferencesPermissionEnforcement']);
+const offByDefault = new Set(['DenyServiceExternalIPs', 'NodeIsolation', 'OwnerReferencesPermissionEnforcement']);
 
 function allPlugins({
   clock,
@@ -69,6 +70,7 @@ function allPlugins({
     limitRanger,
     serviceAccount({ clock, randomness, givesTokens }),
     nodeRestriction(allows),
+    nodeIsolation,
     taintNodesByCondition,
     podSecurity(settings.podSecurity ?? plainSettings),
     priority,

@@ -1,0 +1,45 @@
+/**
+ * Keeps a node from posing as another in its own Node object, which NodeRestriction allows. With another node's
+ * hostname label it would attract that node's pods, and with its address or pod CIDR, that node's traffic.
+ * This plugin is Flotilla's own.
+ */
+import { type Node, deepEqual, nodeAddressKey, nodeAddressKeys, nodes } from '@flotilla/api';
+import { nodeNameOf } from '../../request/user.ts';
+import { type AdmissionPlugin, type ClusterReader, rejection } from '../plugin.ts';
+
+const hostnameLabel = 'kubernetes.io/hostname';
+
+export const nodeIsolation: AdmissionPlugin = {
+  name: 'NodeIsolation',
+  resources: ['nodes'],
+  async validate(attributes, cluster) {
+    const { user, operation, object, current } = attributes;
+    const node = nodeNameOf(user);
+    if (node === undefined || operation === 'DELETE') return;
+    const [next, old] = [object as Node, current as Node | undefined];
+    const action = forbiddenChange(next, old) ?? (await foreignAddress(next, old, cluster));
+    if (action !== undefined) throw rejection(attributes, `node "${node}" is not allowed to ${action}`);
+  },
+};
+
+function forbiddenChange(next: Node, old: Node | undefined): string | undefined {
+  const cidrsOf = (node: Node | undefined): unknown => [node?.spec.podCIDR ?? '', node?.spec.podCIDRs ?? []];
+  if (!deepEqual(cidrsOf(next), cidrsOf(old))) return 'set its pod CIDR';
+  const { name, labels } = next.metadata;
+  const allowed = [undefined, name, old?.metadata.labels?.[hostnameLabel]];
+  return allowed.includes(labels?.[hostnameLabel]) ? undefined : `set ${hostnameLabel} to anything but its name`;
+}
+
+async function foreignAddress(next: Node, old: Node | undefined, cluster: ClusterReader): Promise<string | undefined> {
+  const before = new Set(old && nodeAddressKeys(old));
+  const added = new Set(nodeAddressKeys(next).filter((address) => !before.has(address)));
+  // A node's name is its own, even if another node has reported it as an address.
+  added.delete(nodeAddressKey(next.metadata.name));
+  if (added.size === 0) return undefined;
+  for (const other of await cluster.list(nodes)) {
+    const taken = nodeAddressKeys(other).find((address) => added.has(address));
+    if (taken === undefined || other.metadata.name === next.metadata.name) continue;
+    return `report the address ${taken}, which belongs to node "${other.metadata.name}"`;
+  }
+  return undefined;
+}

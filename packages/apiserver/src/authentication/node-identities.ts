@@ -1,0 +1,114 @@
+/**
+ * Enforces node identities (docs/decisions/node-identity.md). A node's certificate counts only while its key is bound
+ * to the node's name: as a client of this server, and as the certificate of a kubelet that this server calls.
+ */
+import { X509Certificate } from 'node:crypto';
+import { type PeerCertificate, type TLSSocket, checkServerIdentity } from 'node:tls';
+import {
+  type ConfigMap,
+  type Node,
+  type NodeKeyUse,
+  boundKeys,
+  configMaps,
+  nodeAddressKey,
+  nodeAddressKeys,
+  nodeIdentityPlace,
+  nodeKeyExtra,
+  nodeOfIdentity,
+  nodes,
+  unauthorized,
+} from '@flotilla/api';
+import { publicKeyHash } from '@flotilla/base';
+import { type ClientCertificate, shownCertificate } from '@flotilla/wire';
+import type { KindCaches } from '../cache/kind-caches.ts';
+import type { KnownObjects } from '../cache/known-objects.ts';
+import { type Version, objectOf } from '../cache/version.ts';
+import { type User, nodeNameOf } from '../request/user.ts';
+
+export interface NodeIdentities {
+  /**
+   * Returns a node's user with the hash of its key in `extra`, and any other user as it is.
+   * @throws ApiError Unauthorized for a key that is not bound.
+   */
+  authenticate(user: User, certificate: ClientCertificate, signal: AbortSignal): User | Promise<User>;
+  /** Answers from the caches. */
+  isBound(node: string, use: NodeKeyUse, keyHash: string): boolean;
+  /** Closes a node's connection, with its watches and streams, when its key ceases to be bound. */
+  onConnection(socket: TLSSocket): void;
+  /** The `checkServerIdentity` of connections to kubelets. */
+  readonly checkKubelet: (host: string, certificate: PeerCertificate) => Error | undefined;
+}
+
+const keyHashes = new WeakMap<Uint8Array, string>();
+
+/** Computed once for each connection. */
+function keyHashOf(der: Uint8Array | undefined): string {
+  if (!der) return 'none';
+  const hash = keyHashes.get(der) ?? publicKeyHash(new X509Certificate(der).publicKey);
+  keyHashes.set(der, hash);
+  return hash;
+}
+
+export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeIdentities {
+  const nodeNamed = (name: string) => objects.find({ kind: nodes, namespace: '', name }) as Node | undefined;
+  const isBound: NodeIdentities['isBound'] = (node, use, keyHash) => {
+    const identity = objects.find({ kind: configMaps, ...nodeIdentityPlace(node) }) as ConfigMap | undefined;
+    return boundKeys(identity, nodeNamed(node), use).includes(keyHash);
+  };
+
+  const connections = new Map<TLSSocket, { readonly node: string; readonly keyHash: string }>();
+  onRevocations(caches, (changed) => {
+    for (const [socket, { node, keyHash }] of connections) {
+      if ((changed ?? node) === node && !isBound(node, 'client', keyHash)) socket.destroy();
+    }
+  });
+
+  return {
+    isBound,
+    authenticate(user, certificate, signal) {
+      const node = nodeNameOf(user);
+      if (node === undefined) return user;
+      const keyHash = keyHashOf(certificate.der);
+      const known = { ...user, extra: { [nodeKeyExtra]: [keyHash] } };
+      if (isBound(node, 'client', keyHash)) return known;
+      return objects.renew([configMaps, nodes], signal).then(() => {
+        if (!isBound(node, 'client', keyHash)) throw unauthorized();
+        return known;
+      });
+    },
+    onConnection(socket) {
+      const certificate = socket.authorized ? shownCertificate(socket) : undefined;
+      const node = certificate && nodeNameOf({ name: certificate.commonName, groups: certificate.organizations });
+      if (node === undefined) return;
+      connections.set(socket, { node, keyHash: keyHashOf(certificate?.der) });
+      socket.on('close', () => connections.delete(socket));
+    },
+    checkKubelet(host, certificate) {
+      const name = String(certificate.subject.CN).replace(/^system:node:/, '');
+      const node = isBound(name, 'serving', keyHashOf(certificate.raw)) ? nodeNamed(name) : undefined;
+      // An address may have passed to another node since the certificate was issued.
+      if (node && nodeAddressKeys(node).includes(nodeAddressKey(host))) return checkServerIdentity(host, certificate);
+      return new Error(`its certificate, for node "${name}", does not belong to the node that has this address`);
+    },
+  };
+}
+
+/** Calls `check` with the name of a node whose keys may have been revoked, or with undefined if any node's may. */
+function onRevocations(caches: KindCaches, check: (node: string | undefined) => void): void {
+  const metadataOf = (version: Version) => objectOf(version).metadata;
+  // Deferred until both caches have all changes of this turn.
+  const later = (node: string | undefined): void => queueMicrotask(() => check(node));
+  caches.of(nodes.resource).follow({
+    onState: () => later(undefined),
+    onEvent({ previous, current }) {
+      if (previous && !current) later(metadataOf(previous).name);
+    },
+  });
+  caches.of(configMaps.resource).follow({
+    onState: () => later(undefined),
+    onEvent({ previous }) {
+      const node = previous?.key.includes('/kube-system/') === true ? nodeOfIdentity(metadataOf(previous)) : undefined;
+      if (node !== undefined) later(node);
+    },
+  });
+}

@@ -1,0 +1,32 @@
+/** Server tokens: `ID.SECRET`, backed by the Secret `server-token-ID` in kube-system. `rest/server-keys.ts` serves their users. */
+import { type Secret, secrets, serverTokenHash, serverTokenOf, serverTokens } from '@flotilla/api';
+import type { Clock } from '@flotilla/base';
+import type { KnownObjects } from '../cache/known-objects.ts';
+import { authenticated } from '../request/user.ts';
+import type { TokenAuthenticator } from './authenticator.ts';
+
+/** The files that a server token is exchanged for. */
+export interface ServerKeyFiles {
+  readonly directory: string;
+  /** Paths relative to the directory. */
+  readonly names: readonly string[];
+}
+
+export function serverTokenUsers(objects: KnownObjects, clock: Clock): TokenAuthenticator {
+  return async ({ token, audiences, signal }) => {
+    const [, id] = serverTokens.form.exec(token) ?? [];
+    if (id === undefined) return undefined;
+    // Never from a stale cache: the token may just have been revoked.
+    await objects.renew([secrets], signal);
+    const secret = findServerToken(objects, id);
+    const known = secret && serverTokenOf(secret);
+    if (known?.hash !== serverTokenHash(token) || known.endMs <= clock.wallMs()) return undefined;
+    return { type: 'known', user: authenticated(`flotilla:server-token:${id}`, [serverTokens.group]), audiences };
+  };
+}
+
+export function findServerToken(objects: KnownObjects, id: string): Secret | undefined {
+  const place = { kind: secrets, namespace: 'kube-system', name: serverTokens.secretPrefix + id };
+  const secret = objects.find(place) as Secret | undefined;
+  return secret?.metadata.deletionTimestamp === undefined ? secret : undefined;
+}

@@ -1,0 +1,32 @@
+/**
+ * The authorizer that comes with node identities. It denies everything to a key that is no longer bound, which a
+ * kubelet may ask about in a SubjectAccessReview. And it lets a node leave: deleting its Node or its identity revokes
+ * its keys, so unlike in Kubernetes it can't shed taints by registering again.
+ */
+import { configMaps, nodeKeyExtra, nodeOfIdentity, nodes } from '@flotilla/api';
+import type { NodeIdentities } from '../authentication/node-identities.ts';
+import { type ResourceAttributes, groupResource } from '../request/attributes.ts';
+import { nodeNameOf } from '../request/user.ts';
+import { type AuthorizationMode, unknown } from './authorizer.ts';
+
+export function nodeIdentityMode(identities: NodeIdentities): AuthorizationMode {
+  return {
+    kinds: [configMaps, nodes],
+    decide(user, attributes) {
+      const node = nodeNameOf(user);
+      const [keyHash] = user.extra?.[nodeKeyExtra] ?? [];
+      if (node === undefined || keyHash === undefined) return unknown;
+      if (!identities.isBound(node, 'client', keyHash)) {
+        return { verdict: 'denied', reason: `this key is not bound to node '${node}'` };
+      }
+      return attributes.type === 'resource' && isLeaving(node, attributes) ? { verdict: 'allowed', reason: '' } : unknown;
+    },
+    rulesFor: () => ({ rules: [], problems: [] }),
+  };
+}
+
+function isLeaving(node: string, attributes: ResourceAttributes): boolean {
+  const { group, resource } = groupResource(attributes);
+  if (attributes.verb !== 'delete' || group !== '' || attributes.subresource !== '') return false;
+  return resource === 'nodes' ? attributes.name === node : resource === 'configmaps' && nodeOfIdentity(attributes) === node;
+}
