@@ -21,6 +21,7 @@ import type { ControllerDefinition } from './framework/controller.ts';
 import { garbageCollector } from './garbage-collector/index.ts';
 import { horizontalPodAutoscalerController } from './horizontal-pod-autoscaler/index.ts';
 import { jobController } from './job/index.ts';
+import { nodeIdentityController } from './node-identity/index.ts';
 import { legacyTokenCleaner } from './legacy-token-cleaner/index.ts';
 import { loadBalancerController } from './load-balancer/index.ts';
 import { localVolumeProvisioner } from './local-volumes/index.ts';
@@ -96,6 +97,7 @@ export const allControllers: readonly ControllerDefinition[] = [
   certificateRequestCleaner,
   tokenCleaner,
   bootstrapSigner,
+  nodeIdentityController,
 ];
 
 const runsByDefault = ({ isOffByDefault = false }: ControllerDefinition): boolean => !isOffByDefault;

@@ -116,6 +116,16 @@ export const controllersOptions = {
     help: 'Private key for --cluster-signing-cert-file',
     placeholder: 'FILE',
   },
+  'cluster-signing-kubelet-serving-cert-file': {
+    kind: 'string',
+    help: "CA certificate that signs kubelets' serving certificates. Default: --cluster-signing-cert-file",
+    placeholder: 'FILE',
+  },
+  'cluster-signing-kubelet-serving-key-file': {
+    kind: 'string',
+    help: 'Private key for --cluster-signing-kubelet-serving-cert-file',
+    placeholder: 'FILE',
+  },
   'cluster-signing-duration': {
     kind: 'string',
     help: 'Maximum duration of signed certificates',

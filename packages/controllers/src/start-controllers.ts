@@ -57,6 +57,7 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     rootCa: options.rootCa,
     serviceAccountKey: options.serviceAccountKey,
     certificateAuthority: options.certificateAuthority,
+    kubeletServingAuthority: options.kubeletServingAuthority,
     certificateLifeMs: options.certificateLifeMs ?? defaults.certificateLifeMs,
   };
   const group = createTaskGroup();

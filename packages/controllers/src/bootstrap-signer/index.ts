@@ -3,22 +3,12 @@
  * bootstrap token that may sign: a machine that knows the token, and nothing else, can verify with the signature that
  * this is the right cluster.
  */
-import { createHmac } from 'node:crypto';
-import { type BootstrapToken, type Secret, bootstrapTokenOf, configMaps, deepEqual, secrets } from '@flotilla/api';
+import { type BootstrapToken, type Secret, bootstrapTokenOf, clusterInfoSignature, configMaps, deepEqual, secrets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 const clusterInfo = 'kube-public/cluster-info';
 const signaturePrefix = 'jws-kubeconfig-';
-
-/** A JSON web signature without its content (RFC 7515, appendix F). */
-function detachedSignature(content: string, { id, secret }: Pick<BootstrapToken, 'id' | 'secret'>): string {
-  const [header, payload] = [JSON.stringify({ alg: 'HS256', kid: id }), content].map((text) =>
-    Buffer.from(text).toString('base64url'),
-  );
-  const signature = createHmac('sha256', secret).update(`${header}.${payload}`).digest('base64url');
-  return `${header}..${signature}`;
-}
 
 function signingToken(secret: Secret, nowMs: number): BootstrapToken | undefined {
   const { name, namespace } = secret.metadata;
@@ -46,7 +36,7 @@ export const bootstrapSigner: ControllerDefinition = {
         .flatMap((secret) => signingToken(secret, nowMs) ?? []);
       const data = Object.fromEntries([
         ...Object.entries(map.data ?? {}).filter(([name]) => !name.startsWith(signaturePrefix)),
-        ...tokens.map((token) => [signaturePrefix + token.id, detachedSignature(kubeconfig, token)] as const),
+        ...tokens.map((token) => [signaturePrefix + token.id, clusterInfoSignature(kubeconfig, token)] as const),
       ]);
       if (!deepEqual(data, map.data)) await client.resource(configMaps).update({ ...map, data }, { signal });
       const firstEndMs = Math.min(...tokens.map(({ endMs }) => endMs));

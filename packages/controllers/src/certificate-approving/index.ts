@@ -9,12 +9,12 @@ import {
   requestedCertificate,
   subjectAccessReviews,
 } from '@flotilla/api';
-import { keyOf } from '@flotilla/api-client';
+import { type ApiClient, keyOf } from '@flotilla/api-client';
 import { kubeletClientProblem, kubeletClientSigner } from '../certificate-signing/signers.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 /** The time until a request is checked again: its requester may get the right later. */
-const askAgainMs = 60_000;
+export const askAgainMs = 60_000;
 
 const messages = {
   selfnodeclient: 'Auto approving self kubelet client certificate after SubjectAccessReview.',
@@ -22,9 +22,13 @@ const messages = {
 } as const;
 type Right = keyof typeof messages;
 
-function isPending({ spec, status }: CertificateSigningRequest): boolean {
+export function isUndecided({ status }: CertificateSigningRequest): boolean {
   const isDecided = status?.conditions?.some(({ type }) => type === 'Approved' || type === 'Denied') === true;
-  return spec.signerName === kubeletClientSigner && !isDecided && (status?.certificate ?? '') === '';
+  return !isDecided && (status?.certificate ?? '') === '';
+}
+
+function isPending(request: CertificateSigningRequest): boolean {
+  return request.spec.signerName === kubeletClientSigner && isUndecided(request);
 }
 
 /** The rights that allow the request; one is enough. Empty for a request that no kubelet would make. */
@@ -50,6 +54,28 @@ function questionOf({ spec }: CertificateSigningRequest, subresource: Right): Su
   };
 }
 
+/** The right that lets the requester have this kubelet client certificate, if it has one. */
+export async function grantedRight(client: ApiClient, request: CertificateSigningRequest, signal: AbortSignal): Promise<Right | undefined> {
+  for (const right of rightsFor(request)) {
+    const { status } = await client.resource(subjectAccessReviews).create(questionOf(request, right), { signal });
+    if (status?.allowed === true) return right;
+  }
+  return undefined;
+}
+
+export interface Verdict {
+  readonly type: 'Approved' | 'Denied';
+  readonly reason: string;
+  readonly message: string;
+}
+
+export async function writeVerdict(client: ApiClient, request: CertificateSigningRequest, verdict: Verdict, signal: AbortSignal): Promise<void> {
+  const conditions = [...(request.status?.conditions ?? []), { ...verdict, status: 'True' }];
+  const decided = { ...request, status: { ...request.status, conditions } };
+  const { name } = request.metadata;
+  await client.resource(certificateSigningRequests).subresource('approval').update({ name }, decided, { signal });
+}
+
 export const certificateApprovingController: ControllerDefinition = {
   name: 'certificatesigningrequest-approving-controller',
   workers: 2,
@@ -59,18 +85,10 @@ export const certificateApprovingController: ControllerDefinition = {
     return async (key, signal) => {
       const request = caches.of(certificateSigningRequests).get(key);
       if (!request || !isPending(request)) return undefined;
-      const rights = rightsFor(request);
-      for (const right of rights) {
-        const { status } = await client.resource(subjectAccessReviews).create(questionOf(request, right), { signal });
-        if (status?.allowed !== true) continue;
-        const approved = { type: 'Approved', status: 'True', reason: 'AutoApproved', message: messages[right] };
-        const conditions = [...(request.status?.conditions ?? []), approved];
-        const decided = { ...request, status: { ...request.status, conditions } };
-        const { name } = request.metadata;
-        await client.resource(certificateSigningRequests).subresource('approval').update({ name }, decided, { signal });
-        return undefined;
-      }
-      return rights.length === 0 ? undefined : { requeueAfterMs: askAgainMs };
+      const right = await grantedRight(client, request, signal);
+      if (!right) return rightsFor(request).length === 0 ? undefined : { requeueAfterMs: askAgainMs };
+      await writeVerdict(client, request, { type: 'Approved', reason: 'AutoApproved', message: messages[right] }, signal);
+      return undefined;
     };
   },
 };

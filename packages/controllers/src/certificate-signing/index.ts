@@ -12,7 +12,7 @@ import {
 import { keyOf } from '@flotilla/api-client';
 import { type CertificateTemplate, signCertificate } from '@flotilla/base/certificate-signing';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { signers } from './signers.ts';
+import { kubeletServingSigner, signers } from './signers.ts';
 import { x509Usages } from './usages.ts';
 
 function waitsForCertificate({ spec, status }: CertificateSigningRequest): boolean {
@@ -26,11 +26,12 @@ export const certificateSigningController: ControllerDefinition = {
   workers: 2,
   reads: [certificateSigningRequests],
   register({ caches, client, clock, settings, enqueueOn }) {
-    const { certificateAuthority: authority, certificateLifeMs: longestLifeMs } = settings;
+    const { certificateAuthority, kubeletServingAuthority = certificateAuthority, certificateLifeMs: longestLifeMs } = settings;
     const resource = client.resource(certificateSigningRequests);
     enqueueOn(certificateSigningRequests, (request) => (waitsForCertificate(request) ? [keyOf(request)] : []));
     return async (key, signal) => {
       const request = caches.of(certificateSigningRequests).get(key);
+      const authority = request?.spec.signerName === kubeletServingSigner ? kubeletServingAuthority : certificateAuthority;
       if (!authority || !request || !waitsForCertificate(request)) return undefined;
       const { request: sent, signerName, usages = [], expirationSeconds } = request.spec;
       const asked = requestedCertificate(sent);

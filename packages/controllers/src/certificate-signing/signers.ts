@@ -8,6 +8,7 @@ import type { RequestedCertificate } from '@flotilla/api';
 type Check = (asked: RequestedCertificate, usages: readonly string[]) => string | undefined;
 
 export const kubeletClientSigner = 'kubernetes.io/kube-apiserver-client-kubelet';
+export const kubeletServingSigner = 'kubernetes.io/kubelet-serving';
 
 /** Whether the usages are the wanted ones. The usage for RSA keys is optional. */
 function areUsages(usages: readonly string[], wanted: readonly string[]): boolean {
@@ -56,6 +57,6 @@ const clientProblem: Check = (_, usages) => {
 export const signers: ReadonlyMap<string, Check> = new Map([
   ['kubernetes.io/kube-apiserver-client', clientProblem],
   [kubeletClientSigner, kubeletClientProblem],
-  ['kubernetes.io/kubelet-serving', kubeletServingProblem],
+  [kubeletServingSigner, kubeletServingProblem],
   ['kubernetes.io/legacy-unknown', () => undefined],
 ]);

@@ -36,6 +36,8 @@ export interface ControllerSettings {
   readonly serviceAccountKey: string | undefined;
   /** Signs approved CertificateSigningRequests. Undefined: none are signed. */
   readonly certificateAuthority: KeyPair | undefined;
+  /** Signs kubelets' serving certificates. Undefined: `certificateAuthority` does. */
+  readonly kubeletServingAuthority: KeyPair | undefined;
   /** Maximum lifetime of a signed certificate. */
   readonly certificateLifeMs: number;
 }

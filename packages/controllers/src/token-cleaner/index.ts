@@ -1,10 +1,10 @@
-/** Deletes bootstrap tokens that have expired. */
-import { type Secret, bootstrapTokenOf, secrets } from '@flotilla/api';
+/** Deletes bootstrap tokens and server tokens that have expired. */
+import { type Secret, bootstrapTokenOf, secrets, serverTokenOf } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 function endMsOf(secret: Secret): number {
-  const token = secret.metadata.namespace === 'kube-system' ? bootstrapTokenOf(secret) : undefined;
+  const token = secret.metadata.namespace === 'kube-system' ? (bootstrapTokenOf(secret) ?? serverTokenOf(secret)) : undefined;
   return token?.endMs ?? Infinity;
 }
 

@@ -1,0 +1,140 @@
+/**
+ * Decides on kubelets' certificate requests, and binds each approved key to the node's name
+ * (docs/decisions/node-identity.md). It replaces the standard approver, which gives a bootstrap token a certificate
+ * for any name, and approves no serving certificates.
+ *
+ * One worker reads the Node and the identity from the API server, and writes the identity before the approval: of two
+ * requests for one name, only the first is approved. Keys are `csr/NAME` and `node/NAME`.
+ */
+import { createPublicKey } from 'node:crypto';
+import {
+  type CertificateSigningRequest,
+  type ConfigMap,
+  type Node,
+  type NodeKeyUse,
+  boundKeys,
+  certificateSigningRequests,
+  configMaps,
+  deepEqual,
+  isRevokedIdentity,
+  nodeIdentityPlace,
+  nodeKeyExtra,
+  nodeOfIdentity,
+  nodes,
+  requestedCertificate,
+} from '@flotilla/api';
+import { type Requeue, unlessNotFound } from '@flotilla/api-client';
+import { publicKeyHash } from '@flotilla/base';
+import { askAgainMs, grantedRight, isUndecided, writeVerdict } from '../certificate-approving/index.ts';
+import { kubeletClientSigner, kubeletServingSigner } from '../certificate-signing/signers.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
+import { type NodeState, judge } from './judge.ts';
+
+/** An identity whose node has not registered by then is deleted, so a token leaves no credential that nobody sees. */
+const registrationTimeoutMs = 10 * 60_000;
+/** A rotation changes the key, and a node's other daemons follow later. */
+const keptKeys = 8;
+
+const uses = new Map<string, NodeKeyUse>([
+  [kubeletClientSigner, 'client'],
+  [kubeletServingSigner, 'serving'],
+]);
+
+const isPending = (request: CertificateSigningRequest): boolean => uses.has(request.spec.signerName) && isUndecided(request);
+
+export const nodeIdentityController: ControllerDefinition = {
+  name: 'node-identity-controller',
+  isOffByDefault: true,
+  workers: 1,
+  reads: [certificateSigningRequests, configMaps, nodes],
+  register(context) {
+    const { caches, enqueueOn } = context;
+    const requests = caches.of(certificateSigningRequests);
+    const keysOf = (request: CertificateSigningRequest) => (isPending(request) ? [`csr/${request.metadata.name}`] : []);
+    enqueueOn(certificateSigningRequests, keysOf);
+    enqueueOn(configMaps, ({ metadata }) => {
+      const node = nodeOfIdentity(metadata);
+      return node === undefined ? [] : [`node/${node}`];
+    });
+    // A request for a serving certificate waits until its node has reported the addresses.
+    enqueueOn(nodes, ({ metadata: { name } }, change) => [
+      ...(change === 'added' || change === 'deleted' ? [`node/${name}`] : []),
+      ...requests.list().flatMap((request) => (request.spec.username === `system:node:${name}` ? keysOf(request) : [])),
+    ]);
+    return async (key, signal) => {
+      const name = key.slice(key.indexOf('/') + 1);
+      if (key.startsWith('node/')) return followNode(name, context, signal);
+      const request = requests.get(name);
+      return request && isPending(request) ? decide(request, context, signal) : undefined;
+    };
+  },
+};
+
+async function decide(request: CertificateSigningRequest, context: ControllerContext, signal: AbortSignal): Promise<Requeue | undefined> {
+  const { client, caches } = context;
+  const { spec } = request;
+  const [use, asked] = [uses.get(spec.signerName), requestedCertificate(spec.request)];
+  if (!use || !asked?.commonName.startsWith('system:node:')) return undefined;
+  if (use === 'client' && !(await grantedRight(client, request, signal))) return { requeueAfterMs: askAgainMs };
+  const name = asked.commonName.slice('system:node:'.length);
+  const state = nodeNameForm.test(name) ? await stateOf(name, context, signal) : undefined;
+  const keyHash = publicKeyHash(createPublicKey({ key: Buffer.from(asked.publicKey), format: 'der', type: 'spki' }));
+  const verdict = judge({ use, spec, asked, keyHash }, state, caches.of(nodes).list());
+  if (!verdict) return undefined;
+  if (state && verdict.type === 'Approved') {
+    // The key that asked stays, however many requests follow.
+    const asking = use === 'client' ? (spec.extra?.[nodeKeyExtra] ?? []) : [];
+    await bindKeys(state, { use, keys: [keyHash, ...asking] }, context, signal);
+  }
+  await writeVerdict(client, request, verdict, signal);
+  return undefined;
+}
+
+/** A DNS subdomain that leaves room for the prefix of the identity's name. */
+const nodeNameForm = /^(?=.{1,239}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
+
+/** Deletes an identity that was revoked. */
+async function stateOf(name: string, { client }: ControllerContext, signal: AbortSignal): Promise<NodeState> {
+  const identity = await unlessNotFound(client.resource(configMaps).get(nodeIdentityPlace(name), { signal }));
+  const node = await unlessNotFound(client.resource(nodes).get({ name }, { signal }));
+  if (!identity || !isRevokedIdentity(identity, node)) return { name, node, identity };
+  await deleteIdentity(identity, client, signal);
+  return { name, node, identity: undefined };
+}
+
+async function bindKeys(
+  { name, node, identity }: NodeState,
+  { use, keys }: { readonly use: NodeKeyUse; readonly keys: readonly string[] },
+  { client }: ControllerContext,
+  signal: AbortSignal,
+): Promise<void> {
+  const all = [...new Set([...keys, ...boundKeys(identity, node, use)])].slice(0, keptKeys);
+  const data = { ...identity?.data, [use]: all.join('\n') };
+  const resource = client.resource(configMaps);
+  if (!identity) await resource.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: nodeIdentityPlace(name), data }, { signal });
+  else if (!deepEqual(data, identity.data)) await resource.update({ ...identity, data }, { signal });
+}
+
+/** Makes a node that has registered the owner of its identity. */
+async function followNode(name: string, context: ControllerContext, signal: AbortSignal): Promise<Requeue | undefined> {
+  const { client, clock } = context;
+  const { node, identity } = await stateOf(name, context, signal);
+  if (!identity || (identity.metadata.ownerReferences ?? []).length > 0) return undefined;
+  if (node) {
+    await client.resource(configMaps).update(ownedBy(node, identity), { signal });
+    return undefined;
+  }
+  const leftMs = Date.parse(identity.metadata.creationTimestamp ?? '') + registrationTimeoutMs - clock.wallMs();
+  if (leftMs > 0) return { requeueAfterMs: leftMs };
+  await deleteIdentity(identity, client, signal);
+  return undefined;
+}
+
+function ownedBy({ metadata: { name, uid = '' } }: Node, identity: ConfigMap): ConfigMap {
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid }];
+  return { ...identity, metadata: { ...identity.metadata, ownerReferences } };
+}
+
+async function deleteIdentity({ metadata }: ConfigMap, client: ControllerContext['client'], signal: AbortSignal): Promise<void> {
+  await unlessNotFound(client.resource(configMaps).delete(metadata, { preconditions: { uid: metadata.uid ?? '' } }, { signal }));
+}
