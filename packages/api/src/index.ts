@@ -109,8 +109,24 @@ export { resourceClaimTemplates, resourceClaims } from './kinds/resource/resourc
 export { resourceSlices } from './kinds/resource/resource-slice.ts';
 export { tokenReviews } from './kinds/authentication/reviews.ts';
 export { subjectAccessReviews } from './kinds/authorization/reviews.ts';
-export { type BootstrapToken, bootstrapTokenOf, clusterInfoSignature, serverTokenHash, serverTokenOf, serverTokens } from './kinds/core/bootstrap-token.ts';
-export { type NodeKeyUse, boundKeys, isRevokedIdentity, nodeAddressKey, nodeAddressKeys, nodeIdentityPlace, nodeKeyExtra, nodeOfIdentity } from './kinds/core/node-identity.ts';
+export {
+  type BootstrapToken,
+  bootstrapTokenOf,
+  clusterInfoSignature,
+  serverTokenHash,
+  serverTokenOf,
+  serverTokens,
+} from './kinds/core/bootstrap-token.ts';
+export {
+  type NodeKeyUse,
+  boundKeys,
+  isRevokedIdentity,
+  nodeAddressKey,
+  nodeAddressKeys,
+  nodeIdentityPlace,
+  nodeKeyExtra,
+  nodeOfIdentity,
+} from './kinds/core/node-identity.ts';
 export { certificateSigningRequests } from './kinds/certificates/certificate-signing-request.ts';
 export { nodeMetrics, podMetrics } from './kinds/metrics/usage.ts';
 export { ingresses } from './kinds/networking/ingress.ts';

@@ -1,7 +1,9 @@
 /** The kubelet: runs the pods that are bound to a node, and reports their status. */
 export { joinCluster } from './certificates/join-cluster.ts';
 export { clientCertificate, keptCertificate, servingCertificate } from './certificates/node-certificate.ts';
+export { readPair } from './certificates/pair-file.ts';
 export { keepRenewed } from './certificates/renewal.ts';
+export { requestCertificate } from './certificates/request-certificate.ts';
 export { type Kubelet, type KubeletOptions, startKubelet } from './kubelet.ts';
 export { Pressure } from './eviction/pressure.ts';
 export { evictionOrder } from './eviction/order.ts';

@@ -19,7 +19,9 @@ export function nodeIdentityMode(identities: NodeIdentities): AuthorizationMode 
       if (!identities.isBound(node, 'client', keyHash)) {
         return { verdict: 'denied', reason: `this key is not bound to node '${node}'` };
       }
-      return attributes.type === 'resource' && isLeaving(node, attributes) ? { verdict: 'allowed', reason: '' } : unknown;
+      return attributes.type === 'resource' && isLeaving(node, attributes)
+        ? { verdict: 'allowed', reason: '' }
+        : unknown;
     },
     rulesFor: () => ({ rules: [], problems: [] }),
   };
@@ -28,5 +30,7 @@ export function nodeIdentityMode(identities: NodeIdentities): AuthorizationMode 
 function isLeaving(node: string, attributes: ResourceAttributes): boolean {
   const { group, resource } = groupResource(attributes);
   if (attributes.verb !== 'delete' || group !== '' || attributes.subresource !== '') return false;
-  return resource === 'nodes' ? attributes.name === node : resource === 'configmaps' && nodeOfIdentity(attributes) === node;
+  return resource === 'nodes'
+    ? attributes.name === node
+    : resource === 'configmaps' && nodeOfIdentity(attributes) === node;
 }

@@ -39,7 +39,10 @@ interface Claim {
   readonly claimHash: string;
 }
 
-export function serverKeysHandler(files: ServerKeyFiles, dependencies: Dependencies): (exchange: Exchange) => Promise<Answer> {
+export function serverKeysHandler(
+  files: ServerKeyFiles,
+  dependencies: Dependencies,
+): (exchange: Exchange) => Promise<Answer> {
   return async (exchange) => {
     const { user, impersonator, signal } = exchange;
     // The token itself is checked, because a name and a group can be put into a certificate, or impersonated.
@@ -47,7 +50,12 @@ export function serverKeysHandler(files: ServerKeyFiles, dependencies: Dependenc
     const [, id] = serverTokens.form.exec(token) ?? [];
     const secret = id === undefined ? undefined : findServerToken(dependencies.objects, id);
     const known = secret && serverTokenOf(secret);
-    if (!secret || known?.hash !== serverTokenHash(token) || impersonator || !user.groups.includes(serverTokens.group)) {
+    if (
+      !secret ||
+      known?.hash !== serverTokenHash(token) ||
+      impersonator ||
+      !user.groups.includes(serverTokens.group)
+    ) {
       throw unauthorized();
     }
     const claim = claimOf(await exchange.readBody());
@@ -77,7 +85,12 @@ function claimOf(body: Buffer): Claim {
 }
 
 /** @throws ApiError 409 for a name that is taken, which leaves the token unused; 403 if another machine was faster */
-async function bindToken(secret: Secret, { node, claimHash }: Claim, { registry, objects }: Dependencies, signal: AbortSignal): Promise<void> {
+async function bindToken(
+  secret: Secret,
+  { node, claimHash }: Claim,
+  { registry, objects }: Dependencies,
+  signal: AbortSignal,
+): Promise<void> {
   await objects.renew([nodes, configMaps], signal);
   const identity = objects.find({ kind: configMaps, ...nodeIdentityPlace(node) }) as ConfigMap | undefined;
   if (objects.find({ kind: nodes, namespace: '', name: node }) || boundKeys(identity, undefined, 'client').length > 0) {

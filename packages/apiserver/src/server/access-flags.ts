@@ -28,7 +28,12 @@ export const accessOptionTable = {
     placeholder: 'DIR',
     help: 'Accept server tokens, and exchange them for the --server-keys in this directory',
   },
-  'server-keys': { kind: 'list', default: [], placeholder: 'FILE,…', help: 'Files that a joining server gets, where they exist' },
+  'server-keys': {
+    kind: 'list',
+    default: [],
+    placeholder: 'FILE,…',
+    help: 'Files that a joining server gets, where they exist',
+  },
   ...serviceAccountOptionTable,
   'authentication-config': {
     kind: 'string',

@@ -95,7 +95,13 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
   const audiences = options.apiAudiences ?? settings?.issuers ?? [];
   const uses = legacyUses(clock);
   const identities = options.nodeIdentities === true ? nodeIdentities(caches, objects) : undefined;
-  const modes = authorizationModes(options.authorizers ?? [{ mode: 'Node' }, { mode: 'RBAC' }], { caches, objects, clock, randomness, logger });
+  const modes = authorizationModes(options.authorizers ?? [{ mode: 'Node' }, { mode: 'RBAC' }], {
+    caches,
+    objects,
+    clock,
+    randomness,
+    logger,
+  });
   const ofAccounts = accounts && {
     keys: accounts.keys.verifying,
     issuers: accounts.settings.issuers,

@@ -10,14 +10,20 @@ export interface SigningRequest {
 
 /** Generates a P-256 key, as PEM. */
 export function makeKey(): string {
-  return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'sec1', format: 'pem' }).toString();
+  return generateKeyPairSync('ec', { namedCurve: 'P-256' })
+    .privateKey.export({ type: 'sec1', format: 'pem' })
+    .toString();
 }
 
 /**
  * @param hosts subject alternative names of a server; empty for a client.
  * @param key a PEM-encoded P-256 key. Default: a new one.
  */
-export async function makeSigningRequest(subject: Subject, hosts: readonly string[], key = makeKey()): Promise<SigningRequest> {
+export async function makeSigningRequest(
+  subject: Subject,
+  hosts: readonly string[],
+  key = makeKey(),
+): Promise<SigningRequest> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
   const algorithm = algorithms['P-256'];

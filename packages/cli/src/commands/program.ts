@@ -15,6 +15,7 @@ import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags
 import { addDashboardCommand } from './dashboard-program.ts';
 import { addImageCommands } from './image-program.ts';
 import { addSchedulingCommands } from './scheduling-program.ts';
+import { addTokenCommands } from './token-program.ts';
 import { tellParent, upDetached } from './up-detached.ts';
 
 export interface ProgramContext {
@@ -33,6 +34,7 @@ export function createProgram(context: ProgramContext): Command {
     .helpCommand('help [command]', 'display help for a command')
     .showHelpAfterError('(use --help for usage)');
   addClusterCommands(program, context);
+  addTokenCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);
   addSchedulingCommands(program, context);

@@ -11,7 +11,7 @@ import {
   persistentVolumes,
   pods,
 } from '@flotilla/api';
-import { type ApiClient, createApiClient, createMemoryServer, keyOf, loadKubeconfig } from '@flotilla/api-client';
+import { createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseeingKinds } from '@flotilla/apiserver';
 import { OperatingError, seededRandomness } from '@flotilla/base';
 import {
@@ -34,6 +34,7 @@ import {
 import { readinessOf } from '@flotilla/sdk';
 import { readManifests } from '@flotilla/sdk/manifests';
 import { textTable } from '../terminal/text-table.ts';
+import { withClient } from './with-client.ts';
 import { workloadPods } from './workload-pods.ts';
 
 interface Asked {
@@ -41,15 +42,6 @@ interface Asked {
   /** A KubeSchedulerConfiguration; undefined for Kubernetes' defaults. */
   readonly configFile: string | undefined;
   readonly signal: AbortSignal;
-}
-
-async function withCluster<T>(kubeconfig: string, use: (client: ApiClient) => Promise<T>): Promise<T> {
-  const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
-  try {
-    return await use(client);
-  } finally {
-    client.close();
-  }
 }
 
 /** The profile that schedules the pods of that scheduler. */
@@ -76,7 +68,7 @@ export async function whyPod({
   configFile,
   signal,
 }: Asked & { readonly kubeconfig: string; readonly pod: string }): Promise<string> {
-  return withCluster(kubeconfig, async (client) => {
+  return withClient(kubeconfig, async (client) => {
     const pod = await client.resource(pods).get({ namespace, name }, { signal });
     const snapshot = await readSnapshot(client, signal);
     const profile = await profileFor(pod.spec.schedulerName, snapshot, configFile);
@@ -172,7 +164,7 @@ const objectsOf = (file: string): readonly KubeObject[] =>
   readManifests(file).map(({ object }) => object as unknown as KubeObject);
 
 const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly KubeObject[]> =>
-  withCluster(kubeconfig, async (client) => {
+  withClient(kubeconfig, async (client) => {
     const { caches } = await readSnapshot(client, signal);
     const lists = await Promise.all(foreseeingKinds.map((kind) => client.resource(kind).list({ signal })));
     return [...[...caches.values()].flatMap((cache) => cache.list()), ...lists.flatMap(({ items }) => items)];

@@ -26,7 +26,8 @@ export const controllers: Daemon<typeof table> = {
     };
     const rootCa = await readFlag(flags, 'root-ca-file');
     const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
-    const certificateAuthority = await readAuthority(flags);
+    const certificateAuthority = await readAuthority(flags, 'cluster-signing');
+    const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
     const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
     const loadBalancerRange = flags['load-balancer-range'];
     const log = logger(logLevelOf(flags['log-level']));
@@ -48,6 +49,7 @@ export const controllers: Daemon<typeof table> = {
         rootCa,
         serviceAccountKey,
         certificateAuthority,
+        kubeletServingAuthority,
         ...(certificateLifeMs !== undefined && { certificateLifeMs }),
         logger: log,
       });
@@ -77,18 +79,16 @@ async function readFlag<T extends string>(
   }
 }
 
-type SigningFlag = 'cluster-signing-cert-file' | 'cluster-signing-key-file';
+type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';
 
 /** @throws OperatingError `INVALID_OPTIONS` unless certificate and key are set together */
 async function readAuthority(
-  flags: Readonly<Partial<Record<SigningFlag, string | undefined>>>,
+  flags: Readonly<Partial<Record<`${Signer}-${'cert' | 'key'}-file`, string | undefined>>>,
+  signer: Signer,
 ): Promise<ControllersOptions['certificateAuthority']> {
-  const certificate = await readFlag(flags, 'cluster-signing-cert-file');
-  const key = await readFlag(flags, 'cluster-signing-key-file');
+  const certificate = await readFlag(flags, `${signer}-cert-file`);
+  const key = await readFlag(flags, `${signer}-key-file`);
   if (certificate !== undefined && key !== undefined) return { certificate, key };
   if (certificate === undefined && key === undefined) return undefined;
-  throw new OperatingError(
-    'INVALID_OPTIONS',
-    '--cluster-signing-cert-file and --cluster-signing-key-file must be set together',
-  );
+  throw new OperatingError('INVALID_OPTIONS', `--${signer}-cert-file and --${signer}-key-file must be set together`);
 }

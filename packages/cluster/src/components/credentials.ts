@@ -9,6 +9,7 @@ import {
   writeTokenFile,
 } from '../pki/credentials.ts';
 import type { KeyPairFiles } from '../state/state-directory.ts';
+import { ensureEncryptionKey } from '../trust/key-files.ts';
 import type { Component } from './component.ts';
 
 /** One CA and the certificates that it signs. */
@@ -17,12 +18,15 @@ type Authority = Omit<ClusterCertificatesOptions, 'nowMs'>;
 export interface CertificatesOptions {
   readonly authorities: readonly Authority[];
   readonly serviceAccountKeys?: KeyPairFiles;
+  /** Path of the EncryptionConfiguration. */
+  readonly encryption?: string;
 }
 
 export const certificates: Component<CertificatesOptions> = {
-  async start({ authorities, serviceAccountKeys }, { clock }) {
+  async start({ authorities, serviceAccountKeys, encryption }, { clock }) {
     await ensureCertificatesOnThread(authorities.map((authority) => ({ ...authority, nowMs: clock.wallMs() })));
     if (serviceAccountKeys) ensureServiceAccountKeys(serviceAccountKeys, { flush: true });
+    if (encryption !== undefined) await ensureEncryptionKey(encryption);
     return {};
   },
 };

@@ -35,6 +35,8 @@ export interface ClusterCertificatesOptions {
   readonly directory: string;
   readonly clusterName: string;
   readonly specs: readonly CertificateSpec[];
+  /** Ids of further CAs to create, which sign none of the specs. */
+  readonly authorities?: readonly string[];
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
 }
@@ -54,7 +56,7 @@ export function certificateFiles(directory: string, id: string): CertificateFile
 
 /** @returns the ids of the certificates that it issued */
 export async function ensureClusterCertificates(options: ClusterCertificatesOptions): Promise<readonly string[]> {
-  const { directory, clusterName, specs, nowMs } = options;
+  const { directory, clusterName, specs, authorities = [], nowMs } = options;
   const made: string[] = [];
   const filesOf = (id: string): CertificateFiles => certificateFiles(directory, id);
   const validity = (lifeMs: number): Pick<CertificateRequest, 'notBefore' | 'notAfter'> => ({
@@ -82,7 +84,11 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
     );
   };
 
-  for (const id of new Set([clusterAuthority, ...specs.map(({ issuer = clusterAuthority }) => issuer)])) {
+  for (const id of new Set([
+    clusterAuthority,
+    ...authorities,
+    ...specs.map(({ issuer = clusterAuthority }) => issuer),
+  ])) {
     const authority = await authorityCalled(id);
     for (const spec of specs.filter(({ issuer = clusterAuthority }) => issuer === id)) {
       if (usablePair(filesOf(spec.id), spec, nowMs + renewBeforeMs, authority)) continue;

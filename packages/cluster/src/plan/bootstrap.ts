@@ -2,11 +2,13 @@
  * Plans what the first machine does for the whole cluster, and what each server does for itself if it is a host: it
  * issues the credentials and holds the administrator's clients.
  */
+import { join } from 'node:path';
 import type { AdminOptions } from '../components/admin.ts';
 import type { CertificatesOptions, KubeconfigsOptions, TokensOptions } from '../components/credentials.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
 import { loopback } from '../spec.ts';
+import { encryptionFile, kubeletAuthority } from '../trust/key-files.ts';
 import {
   type Identity,
   type PlanInput,
@@ -49,16 +51,25 @@ export function planMemberCertificates(input: PlanInput): readonly Planned<Certi
 }
 
 export function planCertificates(input: PlanInput): readonly Planned<CertificatesOptions>[] {
-  const { spec, state, identities, certificates } = input;
+  const { spec, state, machine, identities, certificates } = input;
   if (!holdsKeys(input) || spec.authentication !== 'certificates') return [];
   const authorities = [
     ...storeAuthority(input, [
       { id: 'apiserver', subject: { commonName: 'kube-apiserver-etcd-client' }, purpose: { type: 'client' } },
       { id: 'admin', subject: { commonName: 'root' }, purpose: { type: 'client' } },
     ]),
-    { directory: state.pki, clusterName: spec.name, specs: [...certificates, ...identities.map(clientCertificate)] },
+    {
+      directory: state.pki,
+      clusterName: spec.name,
+      specs: [...certificates, ...identities.map(clientCertificate)],
+      authorities: machine.host ? [kubeletAuthority] : [],
+    },
   ];
-  return [{ ...finishesItsStart, options: { authorities, serviceAccountKeys: state.serviceAccountKeys } }];
+  const keys = {
+    serviceAccountKeys: state.serviceAccountKeys,
+    ...(machine.host && { encryption: join(state.pki, encryptionFile) }),
+  };
+  return [{ ...finishesItsStart, options: { authorities, ...keys } }];
 }
 
 function clientCertificate({ id, user, group }: Identity): CertificateSpec {

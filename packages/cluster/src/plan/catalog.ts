@@ -161,6 +161,12 @@ export const catalog: readonly CatalogEntry[] = [
     plan: bootstrap.planAdmin,
   }),
   entry({
+    kind: 'join-objects',
+    group: 'control-plane',
+    load: async () => (await import('../components/join-objects.ts')).joinObjects,
+    plan: server.planJoinObjects,
+  }),
+  entry({
     kind: 'default-objects',
     group: 'control-plane',
     load: async () => (await import('../components/gateway/default-objects.ts')).defaultObjects,

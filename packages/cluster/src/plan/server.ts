@@ -3,10 +3,12 @@ import type { apiServer } from '../components/apiserver.ts';
 import type { brain } from '../components/brain.ts';
 import type { OptionsOf } from '../components/component.ts';
 import type { controllers } from '../components/controllers.ts';
+import type { JoinObjectsOptions } from '../components/join-objects.ts';
 import type { scheduler } from '../components/scheduler.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
 import { type ClusterSpec, type StoreTlsFiles, gateway } from '../spec.ts';
+import { secureApiServerOptions, secureControllersOptions } from '../trust/options.ts';
 import {
   type Identity,
   type PlanInput,
@@ -123,6 +125,7 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
     'service-account-key-file': [state.serviceAccountKeys.publicKey],
     ...networkOptions(input),
+    ...(machine.host && secureApiServerOptions(state)),
     ...spec.apiServer.options,
   };
   return [
@@ -219,6 +222,22 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
       'cluster-signing-cert-file': authority.certificate,
       'cluster-signing-key-file': authority.key,
     }),
+    ...(machine.host && secureControllersOptions(state, spec.controllers)),
   };
   return [{ ...serverClient(spec), name, options }];
+}
+
+export function planJoinObjects(input: PlanInput): readonly Planned<JoinObjectsOptions>[] {
+  const { spec, machine } = input;
+  if (!machine.host || !machine.server?.apiServer) return [];
+  const { serviceCidr, podCidr, dns } = spec.network;
+  const options = {
+    clusterName: spec.name,
+    serviceCidr,
+    podCidr,
+    dnsAddress: dns?.address,
+    address: `${machine.address}:${machine.server.apiServer.port}`,
+    authorityFile: certificate(input, 'ca').certificate,
+  };
+  return [{ options, waitsFor: ['admin', 'apiserver'] }];
 }

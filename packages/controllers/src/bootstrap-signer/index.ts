@@ -3,7 +3,15 @@
  * bootstrap token that may sign: a machine that knows the token, and nothing else, can verify with the signature that
  * this is the right cluster.
  */
-import { type BootstrapToken, type Secret, bootstrapTokenOf, clusterInfoSignature, configMaps, deepEqual, secrets } from '@flotilla/api';
+import {
+  type BootstrapToken,
+  type Secret,
+  bootstrapTokenOf,
+  clusterInfoSignature,
+  configMaps,
+  deepEqual,
+  secrets,
+} from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 

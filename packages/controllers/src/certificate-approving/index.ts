@@ -55,7 +55,11 @@ function questionOf({ spec }: CertificateSigningRequest, subresource: Right): Su
 }
 
 /** The right that lets the requester have this kubelet client certificate, if it has one. */
-export async function grantedRight(client: ApiClient, request: CertificateSigningRequest, signal: AbortSignal): Promise<Right | undefined> {
+export async function grantedRight(
+  client: ApiClient,
+  request: CertificateSigningRequest,
+  signal: AbortSignal,
+): Promise<Right | undefined> {
   for (const right of rightsFor(request)) {
     const { status } = await client.resource(subjectAccessReviews).create(questionOf(request, right), { signal });
     if (status?.allowed === true) return right;
@@ -69,7 +73,12 @@ export interface Verdict {
   readonly message: string;
 }
 
-export async function writeVerdict(client: ApiClient, request: CertificateSigningRequest, verdict: Verdict, signal: AbortSignal): Promise<void> {
+export async function writeVerdict(
+  client: ApiClient,
+  request: CertificateSigningRequest,
+  verdict: Verdict,
+  signal: AbortSignal,
+): Promise<void> {
   const conditions = [...(request.status?.conditions ?? []), { ...verdict, status: 'True' }];
   const decided = { ...request, status: { ...request.status, conditions } };
   const { name } = request.metadata;
@@ -87,7 +96,12 @@ export const certificateApprovingController: ControllerDefinition = {
       if (!request || !isPending(request)) return undefined;
       const right = await grantedRight(client, request, signal);
       if (!right) return rightsFor(request).length === 0 ? undefined : { requeueAfterMs: askAgainMs };
-      await writeVerdict(client, request, { type: 'Approved', reason: 'AutoApproved', message: messages[right] }, signal);
+      await writeVerdict(
+        client,
+        request,
+        { type: 'Approved', reason: 'AutoApproved', message: messages[right] },
+        signal,
+      );
       return undefined;
     };
   },

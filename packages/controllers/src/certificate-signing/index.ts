@@ -26,12 +26,17 @@ export const certificateSigningController: ControllerDefinition = {
   workers: 2,
   reads: [certificateSigningRequests],
   register({ caches, client, clock, settings, enqueueOn }) {
-    const { certificateAuthority, kubeletServingAuthority = certificateAuthority, certificateLifeMs: longestLifeMs } = settings;
+    const {
+      certificateAuthority,
+      kubeletServingAuthority = certificateAuthority,
+      certificateLifeMs: longestLifeMs,
+    } = settings;
     const resource = client.resource(certificateSigningRequests);
     enqueueOn(certificateSigningRequests, (request) => (waitsForCertificate(request) ? [keyOf(request)] : []));
     return async (key, signal) => {
       const request = caches.of(certificateSigningRequests).get(key);
-      const authority = request?.spec.signerName === kubeletServingSigner ? kubeletServingAuthority : certificateAuthority;
+      const authority =
+        request?.spec.signerName === kubeletServingSigner ? kubeletServingAuthority : certificateAuthority;
       if (!authority || !request || !waitsForCertificate(request)) return undefined;
       const { request: sent, signerName, usages = [], expirationSeconds } = request.spec;
       const asked = requestedCertificate(sent);

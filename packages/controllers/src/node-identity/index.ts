@@ -40,7 +40,8 @@ const uses = new Map<string, NodeKeyUse>([
   [kubeletServingSigner, 'serving'],
 ]);
 
-const isPending = (request: CertificateSigningRequest): boolean => uses.has(request.spec.signerName) && isUndecided(request);
+const isPending = (request: CertificateSigningRequest): boolean =>
+  uses.has(request.spec.signerName) && isUndecided(request);
 
 export const nodeIdentityController: ControllerDefinition = {
   name: 'node-identity-controller',
@@ -70,7 +71,11 @@ export const nodeIdentityController: ControllerDefinition = {
   },
 };
 
-async function decide(request: CertificateSigningRequest, context: ControllerContext, signal: AbortSignal): Promise<Requeue | undefined> {
+async function decide(
+  request: CertificateSigningRequest,
+  context: ControllerContext,
+  signal: AbortSignal,
+): Promise<Requeue | undefined> {
   const { client, caches } = context;
   const { spec } = request;
   const [use, asked] = [uses.get(spec.signerName), requestedCertificate(spec.request)];
@@ -111,7 +116,8 @@ async function bindKeys(
   const all = [...new Set([...keys, ...boundKeys(identity, node, use)])].slice(0, keptKeys);
   const data = { ...identity?.data, [use]: all.join('\n') };
   const resource = client.resource(configMaps);
-  if (!identity) await resource.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: nodeIdentityPlace(name), data }, { signal });
+  if (!identity)
+    await resource.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: nodeIdentityPlace(name), data }, { signal });
   else if (!deepEqual(data, identity.data)) await resource.update({ ...identity, data }, { signal });
 }
 
@@ -135,6 +141,12 @@ function ownedBy({ metadata: { name, uid = '' } }: Node, identity: ConfigMap): C
   return { ...identity, metadata: { ...identity.metadata, ownerReferences } };
 }
 
-async function deleteIdentity({ metadata }: ConfigMap, client: ControllerContext['client'], signal: AbortSignal): Promise<void> {
-  await unlessNotFound(client.resource(configMaps).delete(metadata, { preconditions: { uid: metadata.uid ?? '' } }, { signal }));
+async function deleteIdentity(
+  { metadata }: ConfigMap,
+  client: ControllerContext['client'],
+  signal: AbortSignal,
+): Promise<void> {
+  await unlessNotFound(
+    client.resource(configMaps).delete(metadata, { preconditions: { uid: metadata.uid ?? '' } }, { signal }),
+  );
 }

@@ -43,7 +43,8 @@ export function judge(request: NodeRequest, state: NodeState | undefined, nodes:
   if (use === 'client' && spec.username?.startsWith('system:node:') !== true) {
     if (keys.includes(keyHash)) return approved('The key is already bound to the node.');
     // A name that is an IP address would make its node the owner of that address.
-    const isTaken = node ?? identity ?? (isIP(name) !== 0 && nodes.some((other) => nodeAddressKeys(other).includes(name)));
+    const isTaken =
+      node ?? identity ?? (isIP(name) !== 0 && nodes.some((other) => nodeAddressKeys(other).includes(name)));
     return isTaken ? denied('NodeNameTaken', `The node name "${name}" is taken.`) : approved('The node name is free.');
   }
   // The node may have been removed since it asked, and its name taken by another.
@@ -54,7 +55,11 @@ export function judge(request: NodeRequest, state: NodeState | undefined, nodes:
   return use === 'client' ? approved('The node rotates its own certificate.') : judgeAddresses(asked, state, nodes);
 }
 
-function judgeAddresses({ dnsNames, ipAddresses }: RequestedCertificate, { name, node }: NodeState, nodes: readonly Node[]): Verdict | undefined {
+function judgeAddresses(
+  { dnsNames, ipAddresses }: RequestedCertificate,
+  { name, node }: NodeState,
+  nodes: readonly Node[],
+): Verdict | undefined {
   const foreignName = dnsNames.find((one) => one !== name);
   if (foreignName !== undefined) return denied('ForeignAddress', `"${foreignName}" is not the name of the node.`);
   const addresses = new Set(ipAddresses.map(nodeAddressKey));
@@ -63,5 +68,7 @@ function judgeAddresses({ dnsNames, ipAddresses }: RequestedCertificate, { name,
     if (taken !== undefined) return denied('ForeignAddress', `${taken} belongs to node "${other.metadata.name}".`);
   }
   const own = new Set(node && nodeAddressKeys(node));
-  return node && [...addresses].every((address) => own.has(address)) ? approved('The addresses belong to the node.') : undefined;
+  return node && [...addresses].every((address) => own.has(address))
+    ? approved('The addresses belong to the node.')
+    : undefined;
 }

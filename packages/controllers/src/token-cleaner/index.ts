@@ -4,7 +4,8 @@ import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 function endMsOf(secret: Secret): number {
-  const token = secret.metadata.namespace === 'kube-system' ? (bootstrapTokenOf(secret) ?? serverTokenOf(secret)) : undefined;
+  const token =
+    secret.metadata.namespace === 'kube-system' ? (bootstrapTokenOf(secret) ?? serverTokenOf(secret)) : undefined;
   return token?.endMs ?? Infinity;
 }
 

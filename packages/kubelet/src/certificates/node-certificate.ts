@@ -46,10 +46,10 @@ export function servingCertificate({ nodeName, directory }: NodeOptions, hosts: 
   };
 }
 
-/** Returns the stored certificate, if it is valid now. @param authorities PEM: the CAs that the cluster trusts */
+/** Returns the stored certificate, if it is valid now. @param authorities PEM: the CAs that may have issued it; undefined: any */
 export function keptCertificate(
   { file, subject, hosts }: NodeCertificate,
-  { authorities, nowMs }: { readonly authorities: string; readonly nowMs: number },
+  { authorities, nowMs }: { readonly authorities: string | undefined; readonly nowMs: number },
 ): KeyPair | undefined {
   const pair = readPair(file);
   return pair && isUsableCertificate(pair, { subject, hosts, authorities, untilMs: nowMs }) ? pair : undefined;

@@ -5,13 +5,16 @@ import { OperatingError, createTaskGroup } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import type { NodeCertificate } from './node-certificate.ts';
 
-type Wanted = Pick<NodeCertificate, 'hosts' | 'signerName' | 'subject' | 'usages'>;
+interface Wanted extends Pick<NodeCertificate, 'hosts' | 'signerName' | 'subject' | 'usages'> {
+  /** The private key, as PEM. Default: a new one. */
+  readonly key?: string;
+}
 
 /** @throws ApiError when the request is refused, OperatingError `CERTIFICATE_DENIED`, `CERTIFICATE_REQUEST_GONE`, `ABORTED` */
 export async function requestCertificate(client: ApiClient, wanted: Wanted, signal: AbortSignal): Promise<KeyPair> {
   const { signerName, usages, subject, hosts } = wanted;
   const { makeSigningRequest } = await import('@flotilla/base/certificate-signing-request');
-  const { request, key } = await makeSigningRequest(subject, hosts);
+  const { request, key } = await makeSigningRequest(subject, hosts, wanted.key);
   // The server fills in the requester.
   const spec = { request: Buffer.from(request).toString('base64'), signerName, usages };
   const asked: CertificateSigningRequest = {

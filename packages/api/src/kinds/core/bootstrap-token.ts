@@ -44,7 +44,10 @@ export function bootstrapTokenOf({ type, data }: Secret): BootstrapToken | undef
 }
 
 /** A token's signature of the kubeconfig in `cluster-info`: a JWS without its content (RFC 7515, appendix F). */
-export function clusterInfoSignature(kubeconfig: string, { id, secret }: Pick<BootstrapToken, 'id' | 'secret'>): string {
+export function clusterInfoSignature(
+  kubeconfig: string,
+  { id, secret }: Pick<BootstrapToken, 'id' | 'secret'>,
+): string {
   const [header, payload] = [JSON.stringify({ alg: 'HS256', kid: id }), kubeconfig].map((text) =>
     Buffer.from(text).toString('base64url'),
   );

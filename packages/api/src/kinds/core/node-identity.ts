@@ -19,7 +19,10 @@ export function nodeIdentityPlace(node: string): { readonly namespace: string; r
 }
 
 /** The name of the node whose identity is stored at this place; undefined for any other ConfigMap. */
-export function nodeOfIdentity({ namespace, name }: Pick<ConfigMap['metadata'], 'namespace' | 'name'>): string | undefined {
+export function nodeOfIdentity({
+  namespace,
+  name,
+}: Pick<ConfigMap['metadata'], 'namespace' | 'name'>): string | undefined {
   return namespace === 'kube-system' && name.startsWith(prefix) ? name.slice(prefix.length) : undefined;
 }
 

@@ -51,7 +51,9 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   });
   const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
   const servesOwn = flags['rotate-server-certificates'];
-  const keptServing = servesOwn ? keptCertificate(serving, good) : undefined;
+  // Without a certificate from the flags, the issuer may be a CA that only the API server knows.
+  const issuers = flags['tls-cert-file'] === undefined ? undefined : authorities;
+  const keptServing = servesOwn ? keptCertificate(serving, { ...good, authorities: issuers }) : undefined;
   return {
     client,
     keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },

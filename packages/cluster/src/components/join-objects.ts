@@ -1,0 +1,72 @@
+/** Keeps the objects that let machines join. It runs on every server; all of them write the same. */
+import { readFile } from 'node:fs/promises';
+import { configMaps } from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
+import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
+import { type JoinSettings, type WantedObject, joinObjects as wantedObjects } from '../trust/objects.ts';
+import { apiServers } from '../trust/tokens.ts';
+import { type Component, adminApi } from './component.ts';
+
+export interface JoinObjectsOptions extends JoinSettings {
+  /** `host:port` of this machine's API server. */
+  readonly address: string;
+  /** Path of the cluster's CA certificate. */
+  readonly authorityFile: string;
+}
+
+const intervalMs = 30_000;
+const retryMs = 500;
+
+export const joinObjects: Component<JoinObjectsOptions> = {
+  start(options, context) {
+    const [api, logger] = [adminApi(context), context.logger()];
+    const group = createTaskGroup();
+    group.run('join objects', async (signal) => {
+      for (let failures = 0; !signal.aborted;) {
+        try {
+          await reconcile(api, options, signal);
+          failures = 0;
+        } catch (error) {
+          failures += 1;
+          if (!signal.aborted) logger.warn('failed to reconcile the objects for joining', { reason: messageOf(error) });
+        }
+        await sleep(context.clock, failures === 0 ? intervalMs : Math.min(failures * retryMs, intervalMs), signal);
+      }
+    });
+    return Promise.resolve({ close: () => group.close() });
+  },
+};
+
+async function reconcile(api: ApiClient, options: JoinObjectsOptions, signal: AbortSignal): Promise<void> {
+  const authority = await readFile(options.authorityFile, 'utf8');
+  const objects = wantedObjects(options, { server: await publishedServer(api, options, signal), authority });
+  await allEnded(objects.slice(0, -1).map((wanted) => ensure(api, wanted, signal)));
+  for (const last of objects.slice(-1)) await ensure(api, last, signal);
+}
+
+/** `cluster-info` has room for one API server. The present one stays as long as it is up. */
+async function publishedServer(api: ApiClient, { address }: JoinObjectsOptions, signal: AbortSignal): Promise<string> {
+  const present = readClusterInfo((await unlessNotFound(api.resource(configMaps).get(clusterInfo, { signal }))) ?? {});
+  const servers = ((await apiServers(api)) ?? []).map((one) => `https://${one}`);
+  return servers.find((server) => server === present?.server) ?? `https://${address}`;
+}
+
+async function ensure(api: ApiClient, { type, object, isEditable }: WantedObject, signal: AbortSignal): Promise<void> {
+  const resource = api.resource(type);
+  const present = await unlessNotFound(resource.get(object.metadata, { signal }));
+  if (present && (isEditable === true || includes(present, object))) return;
+  const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
+  await resource.patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });
+}
+
+/** Whether `present` has all fields of `wanted`, with their values. */
+function includes(present: unknown, wanted: unknown): boolean {
+  if (Array.isArray(wanted)) {
+    return (
+      Array.isArray(present) && present.length === wanted.length && wanted.every((one, i) => includes(present[i], one))
+    );
+  }
+  if (!isRecord(wanted)) return present === wanted;
+  return isRecord(present) && Object.entries(wanted).every(([key, value]) => includes(present[key], value));
+}

@@ -1,0 +1,74 @@
+/**
+ * kubeadm's token discovery. A machine reads `cluster-info` without trusting the server, checks the CA in it against the
+ * join string's hash, and reads it again under that CA. No token is sent until the server has been verified.
+ */
+import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
+import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { type ClusterInfo, authorityHash, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
+import { httpsCall } from './https-call.ts';
+import type { JoinString } from './join-string.ts';
+
+const path = `/api/v1/namespaces/${clusterInfo.namespace}/configmaps/${clusterInfo.name}`;
+
+/**
+ * Asks all servers at once, and returns the first that proves to be the cluster's. It changes nothing.
+ * @throws OperatingError `TOKEN_REJECTED`; `DISCOVERY_FAILED`, with the reason for each server
+ */
+export async function discoverCluster(
+  join: JoinString,
+  options: { readonly signal: AbortSignal },
+): Promise<ClusterInfo> {
+  const done = new AbortController();
+  const signal = AbortSignal.any([options.signal, done.signal]);
+  try {
+    return await Promise.any(join.servers.map((address) => discoverAt(`https://${address}`, join, signal)));
+  } catch (error) {
+    options.signal.throwIfAborted();
+    const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
+    if (errors.some((one) => codeOf(one) === 'TOKEN_REJECTED')) throw tokenRejected();
+    const reasons = errors.map((one, i) => `\n  ${join.servers[i]}: ${reasonOf(one)}`).join('');
+    throw new OperatingError('DISCOVERY_FAILED', `no server of the cluster could be reached and verified:${reasons}`, {
+      cause: error,
+    });
+  } finally {
+    done.abort();
+  }
+}
+
+export function tokenRejected(): OperatingError {
+  const message =
+    'the token has expired, was revoked, or is mistyped: run `flotilla token create` on a server for a new one';
+  return new OperatingError('TOKEN_REJECTED', message);
+}
+
+async function discoverAt(server: string, join: JoinString, signal: AbortSignal): Promise<ClusterInfo> {
+  const { authority } = readClusterInfo(await fetchClusterInfo({ server, authority: undefined }, signal)) ?? {};
+  if (authority === undefined || authorityHash(authority) !== join.caHash) {
+    throw new Error(
+      "its CA does not match the join string's hash: it belongs to another cluster, or the string is mistyped",
+    );
+  }
+  const verified = await fetchClusterInfo({ server, authority }, signal);
+  // A server token signs nothing, because a public signature would let anybody guess at it offline.
+  if (join.role === 'worker' && !isSignedWith(join.token, verified)) throw tokenRejected();
+  return { server, authority };
+}
+
+async function fetchClusterInfo(
+  { server, authority }: { readonly server: string; readonly authority: string | undefined },
+  signal: AbortSignal,
+): Promise<Pick<ConfigMap, 'data'>> {
+  const { status, body } = await httpsCall({ url: server + path, authority, signal });
+  if (status !== 200) throw new Error(`it answers ${status} for the ConfigMap kube-public/cluster-info`);
+  return body;
+}
+
+function isSignedWith(token: string, info: Pick<ConfigMap, 'data'>): boolean {
+  const [id = '', secret = ''] = token.split('.');
+  return signatureIn(info, id) === clusterInfoSignature(info.data?.['kubeconfig'] ?? '', { id, secret });
+}
+
+function reasonOf(error: unknown): string {
+  const isAboutTime = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID'].includes(codeOf(error) ?? '');
+  return messageOf(error) + (isAboutTime ? `; check this machine's clock, which says ${new Date().toISOString()}` : '');
+}

@@ -1,0 +1,49 @@
+/** One request to an API server, for the steps of a join that come before there is a client. */
+import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { isRecord } from '@flotilla/base';
+
+export interface HttpsCall {
+  readonly url: string;
+  /** The CA, as PEM. Undefined: the server is not verified, so the call must carry no secret. */
+  readonly authority: string | undefined;
+  /** Makes it a POST. */
+  readonly post?: { readonly token: string; readonly body: object };
+  readonly signal: AbortSignal;
+}
+
+export interface HttpsResponse {
+  readonly status: number;
+  /** Empty unless the response is a JSON object. */
+  readonly body: Readonly<Record<string, unknown>>;
+}
+
+const timeoutMs = 10_000;
+const responseMaxLength = 2 * 1024 * 1024;
+
+/** @throws Error if there is no whole response in 10 s */
+export async function httpsCall({ url, authority, post, signal }: HttpsCall): Promise<HttpsResponse> {
+  const call = request(url, {
+    agent: false,
+    signal,
+    timeout: timeoutMs,
+    ...(authority === undefined ? { rejectUnauthorized: false } : { ca: authority }),
+    ...(post && {
+      method: 'POST',
+      headers: { authorization: `Bearer ${post.token}`, 'content-type': 'application/json' },
+    }),
+  });
+  call.on('timeout', () => call.destroy(new Error(`no response in ${timeoutMs / 1_000} s`)));
+  call.end(post && JSON.stringify(post.body));
+  const [response] = (await once(call, 'response')) as [IncomingMessage];
+  call.on('error', (error) => response.destroy(error));
+  let text = '';
+  for await (const chunk of response.setEncoding('utf8')) {
+    text += String(chunk);
+    if (text.length > responseMaxLength) throw new Error('the response is too large');
+  }
+  const body: unknown =
+    response.headers['content-type']?.startsWith('application/json') === true ? JSON.parse(text) : {};
+  return { status: response.statusCode ?? 0, body: isRecord(body) ? body : {} };
+}

@@ -1,0 +1,39 @@
+/**
+ * The argument of `flotilla join`: all that a machine needs to find a cluster, and for each to trust the other. No
+ * character in it needs quoting in a shell.
+ *
+ *     flotilla-worker:abcdef.0123456789abcdef@10.0.0.1:6443,10.0.0.2:6443/sha256:9f86…
+ */
+import { OperatingError } from '@flotilla/base';
+
+export type MachineRole = 'server' | 'worker';
+
+export interface JoinString {
+  readonly role: MachineRole;
+  /** `ID.SECRET` */
+  readonly token: string;
+  /** `host:port` of each API server. */
+  readonly servers: readonly string[];
+  /** The `publicKeyHash` of the cluster's CA. */
+  readonly caHash: string;
+}
+
+const form = /^flotilla-(server|worker):([a-z0-9]{6}\.[a-z0-9]{16,32})@([^/]+)\/(sha256:[0-9a-f]{64})$/;
+
+export function formatJoinString({ role, token, servers, caHash }: JoinString): string {
+  return `flotilla-${role}:${token}@${servers.join(',')}/${caHash}`;
+}
+
+/** @throws OperatingError `INVALID_JOIN_STRING`, which does not quote the text */
+export function parseJoinString(text: string): JoinString {
+  const [, role, token = '', list = '', caHash = ''] = form.exec(text.trim()) ?? [];
+  const servers = list.split(',');
+  if ((role === 'server' || role === 'worker') && servers.every(isHostAndPort)) return { role, token, servers, caHash };
+  const message =
+    'this is not a join string, or it is incomplete: run `flotilla token create` on a server, and copy all that it prints';
+  throw new OperatingError('INVALID_JOIN_STRING', message);
+}
+
+function isHostAndPort(address: string): boolean {
+  return /^[\w.:[\]-]+:\d+$/.test(address) && URL.canParse(`https://${address}`);
+}

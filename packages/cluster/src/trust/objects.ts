@@ -1,0 +1,140 @@
+/** The objects that let machines join: kubeadm's ConfigMaps and bindings, under kubeadm's names, and a few of Flotilla's own. */
+import {
+  type KubeObject,
+  clusterRoleBindings,
+  clusterRoles,
+  configMaps,
+  gitVersion,
+  type rbacV1,
+  roleBindings,
+  roles,
+  serverTokens,
+} from '@flotilla/api';
+import type { ResourceType } from '@flotilla/api-client';
+import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig } from './cluster-info.ts';
+import { workerTokenGroup } from './tokens.ts';
+
+export interface JoinSettings {
+  readonly clusterName: string;
+  readonly serviceCidr: string;
+  readonly podCidr: string | undefined;
+  /** ClusterIP of the Service `kube-dns`. */
+  readonly dnsAddress: string | undefined;
+}
+
+export interface WantedObject {
+  readonly type: ResourceType & { readonly apiVersion: string };
+  readonly object: Pick<KubeObject, 'metadata'> & Readonly<Record<string, unknown>>;
+  /** Whether administrators may edit it: it is then only created. */
+  readonly isEditable?: boolean;
+}
+
+const apiGroup = 'rbac.authorization.k8s.io';
+const group = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'Group', name });
+const user = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'User', name });
+const [workerTokens, allNodes] = [group(workerTokenGroup), group('system:nodes')];
+const certificateRole = 'system:certificates.k8s.io:certificatesigningrequests';
+
+function binding(name: string, role: string, subject: rbacV1.Subject): WantedObject {
+  const roleRef = { apiGroup, kind: 'ClusterRole', name: role };
+  return { type: clusterRoleBindings, object: { metadata: { name }, roleRef, subjects: [subject] } };
+}
+
+/** A ClusterRole and its binding. */
+function grant(name: string, subject: rbacV1.Subject, rules: readonly rbacV1.PolicyRule[]): readonly WantedObject[] {
+  return [{ type: clusterRoles, object: { metadata: { name }, rules } }, binding(name, name, subject)];
+}
+
+/** A Role and its binding, for reading one ConfigMap. */
+function readers(
+  name: string,
+  map: { readonly namespace: string; readonly name: string },
+  subjects: readonly rbacV1.Subject[],
+): readonly WantedObject[] {
+  const metadata = { namespace: map.namespace, name };
+  const rules = [{ verbs: ['get'], apiGroups: [''], resources: ['configmaps'], resourceNames: [map.name] }];
+  return [
+    { type: roles, object: { metadata, rules } },
+    { type: roleBindings, object: { metadata, roleRef: { apiGroup, kind: 'Role', name }, subjects } },
+  ];
+}
+
+const kubeadmConfig = { namespace: 'kube-system', name: 'kubeadm-config' };
+const kubeletConfig = { namespace: 'kube-system', name: 'kubelet-config' };
+
+const rights: readonly WantedObject[] = [
+  ...readers('kubeadm:bootstrap-signer-clusterinfo', clusterInfo, [user('system:anonymous')]),
+  ...readers('kubeadm:nodes-kubeadm-config', kubeadmConfig, [workerTokens, allNodes]),
+  ...readers('kubeadm:kubelet-config', kubeletConfig, [workerTokens, allNodes]),
+  ...readers('flotilla:config', { namespace: 'kube-system', name: 'flotilla-config' }, [workerTokens, allNodes]),
+  ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
+  binding('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
+  binding('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
+  binding('kubeadm:node-autoapprove-certificate-rotation', `${certificateRole}:selfnodeclient`, allNodes),
+  binding(
+    'flotilla:kubelet-serving-approver',
+    'system:certificates.k8s.io:kubelet-serving-approver',
+    user('system:kube-controller-manager'),
+  ),
+  ...grant('flotilla:server-keys', group(serverTokens.group), [
+    { verbs: ['post'], nonResourceURLs: [serverTokens.path] },
+  ]),
+  // A node's proxy and DNS server use the node's certificate, so that removing the node revokes all that it has.
+  ...grant('flotilla:node-network', allNodes, [
+    { verbs: ['list', 'watch'], apiGroups: [''], resources: ['namespaces', 'nodes', 'pods', 'services'] },
+    { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },
+    { verbs: ['list', 'watch'], apiGroups: ['networking.k8s.io'], resources: ['networkpolicies', 'servicecidrs'] },
+  ]),
+];
+
+/** `cluster-info` comes last: once it exists, a token can be used. */
+export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly WantedObject[] {
+  const configMap = (metadata: KubeObject['metadata'], data: Record<string, string>): WantedObject => ({
+    type: configMaps,
+    object: { metadata, data },
+  });
+  return [
+    ...rights,
+    configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
+    { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },
+    configMap(clusterInfo, { kubeconfig: clusterInfoKubeconfig(info) }),
+  ];
+}
+
+function clusterConfiguration({ clusterName, serviceCidr, podCidr = '' }: JoinSettings): string {
+  return `apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+clusterName: "${clusterName}"
+kubernetesVersion: ${gitVersion}
+networking:
+  dnsDomain: cluster.local
+  podSubnet: "${podCidr}"
+  serviceSubnet: "${serviceCidr}"
+proxy:
+  disabled: true
+`;
+}
+
+/** kubeadm's defaults, and a serving certificate from the cluster instead of a self-signed one. */
+function kubeletConfiguration({ dnsAddress = '' }: JoinSettings): string {
+  return `apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+authentication:
+  anonymous:
+    enabled: false
+  webhook:
+    enabled: true
+  x509:
+    clientCAFile: /etc/kubernetes/pki/ca.crt
+authorization:
+  mode: Webhook
+cgroupDriver: systemd
+clusterDNS: [${dnsAddress}]
+clusterDomain: cluster.local
+healthzBindAddress: 127.0.0.1
+healthzPort: 10248
+rotateCertificates: true
+serverTLSBootstrap: true
+staticPodPath: /etc/kubernetes/manifests
+`;
+}

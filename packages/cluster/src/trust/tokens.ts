@@ -1,0 +1,159 @@
+/** Creates, lists and revokes join tokens. A worker's is a bootstrap token, exactly as `kubeadm token` writes it. */
+import { randomInt } from 'node:crypto';
+import {
+  type Secret,
+  bootstrapTokenOf,
+  configMaps,
+  endpointSlices,
+  secrets,
+  serverTokenHash,
+  serverTokenOf,
+  serverTokens,
+} from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { authorityHash, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
+import { type MachineRole, formatJoinString } from './join-string.ts';
+
+export type { MachineRole };
+
+/** kubeadm's group for the tokens of joining nodes. */
+export const workerTokenGroup = 'system:bootstrappers:kubeadm:default-node-token';
+
+const namespace = 'kube-system';
+const minuteMs = 60_000;
+const defaultTtlMs = { worker: 24 * 60 * minuteMs, server: 15 * minuteMs };
+const serverTtlMaxMs = 60 * minuteMs;
+/** Long enough for a new leader of the controllers. */
+const controllersTimeoutMs = 30_000;
+
+export interface TokenRequest {
+  /** With an administrator's rights. */
+  readonly api: ApiClient;
+  readonly role: MachineRole;
+  /** Default: 24 h for a worker, 15 min for a server, which may have at most 1 h. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** @throws OperatingError `NOT_JOINABLE` for a cluster that `flotilla init` did not create */
+export async function checkJoinable(api: ApiClient): Promise<void> {
+  if (await unlessNotFound(api.resource(configMaps).get(clusterInfo))) return;
+  const message =
+    'this cluster has no ConfigMap kube-public/cluster-info: machines can join only a cluster of `flotilla init`';
+  throw new OperatingError('NOT_JOINABLE', message);
+}
+
+/**
+ * Creates a token, and returns its join string as soon as a machine can use it.
+ * @throws OperatingError `INVALID_OPTIONS`, `NOT_JOINABLE`; ApiError
+ */
+export async function createJoinString({ api, role, ttlMs = defaultTtlMs[role] }: TokenRequest): Promise<string> {
+  if (ttlMs < 1_000) throw new OperatingError('INVALID_OPTIONS', '--ttl must be at least 1s: every token expires');
+  if (role === 'server' && ttlMs > serverTtlMaxMs) {
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      "--ttl must be at most 1h for a server: its token yields the cluster's keys",
+    );
+  }
+  const readInfo = () => unlessNotFound(api.resource(configMaps).get(clusterInfo));
+  const { authority } = await eventually('the ConfigMap kube-public/cluster-info', async () =>
+    readClusterInfo((await readInfo()) ?? {}),
+  );
+  const servers = await eventually('an endpoint of the Service default/kubernetes', () => apiServers(api));
+  const [id, secret] = [randomText(6), randomText(role === 'worker' ? 16 : 32)];
+  const endMs = Date.now() + ttlMs;
+  await api
+    .resource(secrets)
+    .create(tokenSecret(role, { id, secret, expiration: new Date(endMs).toISOString().replace(/\.\d+/, '') }));
+  if (role === 'worker') {
+    const isSettled = async () => signatureIn((await readInfo()) ?? {}, id) ?? (Date.now() > endMs || undefined);
+    await eventually("the token's signature in kube-public/cluster-info", isSettled);
+  }
+  return formatJoinString({ role, token: `${id}.${secret}`, servers, caHash: authorityHash(authority) });
+}
+
+function tokenSecret(
+  role: MachineRole,
+  { id, secret, expiration }: Record<'id' | 'secret' | 'expiration', string>,
+): Secret {
+  const metadata = { namespace, name: secretName(role, id) };
+  const common = { apiVersion: 'v1', kind: 'Secret', metadata };
+  if (role === 'server') {
+    const stringData = { 'token-hash': serverTokenHash(`${id}.${secret}`), expiration };
+    return { ...common, type: serverTokens.secretType, stringData };
+  }
+  const stringData = {
+    'token-id': id,
+    'token-secret': secret,
+    expiration,
+    'usage-bootstrap-authentication': 'true',
+    'usage-bootstrap-signing': 'true',
+    'auth-extra-groups': workerTokenGroup,
+  };
+  return { ...common, type: 'bootstrap.kubernetes.io/token', stringData };
+}
+
+function secretName(role: MachineRole, id: string): string {
+  return (role === 'server' ? serverTokens.secretPrefix : 'bootstrap-token-') + id;
+}
+
+function randomText(length: number): string {
+  return Array.from({ length }, () => randomInt(36).toString(36)).join('');
+}
+
+/** `host:port` of each API server that is up; undefined if none is listed yet. */
+export async function apiServers(api: ApiClient): Promise<readonly string[] | undefined> {
+  const slice = await unlessNotFound(api.resource(endpointSlices).get({ namespace: 'default', name: 'kubernetes' }));
+  const hosts = slice?.endpoints?.flatMap(({ addresses }) => addresses) ?? [];
+  return hosts.length === 0 ? undefined : hosts.map((host) => `${host}:${slice?.ports?.[0]?.port}`);
+}
+
+/** Polls for something that the control plane writes. @throws OperatingError `NOT_JOINABLE` */
+async function eventually<T>(what: string, read: () => Promise<T | undefined>): Promise<T> {
+  const deadlineMs = systemClock.monotonicMs() + controllersTimeoutMs;
+  for (let delayMs = 20; systemClock.monotonicMs() < deadlineMs; delayMs = Math.min(2 * delayMs, 500)) {
+    const value = await read();
+    if (value !== undefined) return value;
+    await sleep(systemClock, delayMs);
+  }
+  throw new OperatingError('NOT_JOINABLE', `timed out waiting for ${what}: see \`flotilla status\``);
+}
+
+export interface TokenSummary {
+  readonly id: string;
+  readonly role: MachineRole;
+  /** Milliseconds since the epoch. Infinity for one that `kubeadm token create --ttl 0` made. */
+  readonly endMs: number;
+  /** The node to which a server token is bound. */
+  readonly usedBy: string | undefined;
+}
+
+/** The tokens that have not expired, kubeadm's too, without their secrets. */
+export async function listTokens(api: ApiClient): Promise<readonly TokenSummary[]> {
+  const { items } = await api.resource(secrets).list({ namespace });
+  return items.flatMap((secret) => summaryOf(secret) ?? []).filter(({ endMs }) => endMs > Date.now());
+}
+
+function summaryOf(secret: Secret): TokenSummary | undefined {
+  const id = secret.metadata.name.slice(-6);
+  const [worker, server] = [bootstrapTokenOf(secret), serverTokenOf(secret)];
+  if (worker) return { id, role: 'worker', endMs: worker.endMs, usedBy: undefined };
+  return server && { id, role: 'server', endMs: server.endMs, usedBy: server.usedBy?.node };
+}
+
+/**
+ * Machines that have joined with the token stay.
+ * @param token its ID, `ID.SECRET`, or a join string
+ * @returns its ID
+ * @throws OperatingError `TOKEN_NOT_FOUND`; ApiError
+ */
+export async function revokeToken(api: ApiClient, token: string): Promise<string> {
+  const [, id] = /^(?:flotilla-\w+:)?([a-z0-9]{6})(?:$|\.)/.exec(token) ?? [];
+  if (id === undefined)
+    throw new OperatingError('TOKEN_NOT_FOUND', 'name a token by its ID, which `flotilla token list` shows');
+  for (const role of ['worker', 'server'] as const) {
+    const deleted = api.resource(secrets).delete({ namespace, name: secretName(role, id) });
+    if (await unlessNotFound(deleted.then(() => true))) return id;
+  }
+  throw new OperatingError('TOKEN_NOT_FOUND', `there is no token ${id}: see \`flotilla token list\``);
+}
