@@ -255,6 +255,7 @@ for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
 }
 copyFileSync(`${root}packages/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
+copyFileSync(`${root}packages/runtime/dist/stdio/log-process.cjs`, `${outdir}.new/log-process.cjs`);
 writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
 writeFileSync(
   `${outdir}.new/LICENSES.txt`,

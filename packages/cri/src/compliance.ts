@@ -216,6 +216,26 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     }
   });
 
+  test('the streams of a container and its commands are pipes, which any user can open again', async (bench) => {
+    const { otherUser: user } = options;
+    const linux = user && { security_context: { run_as_user: { value: user.uid }, run_as_group: { value: user.gid } } };
+    const reopen = 'for n in 1 2; do echo "out $n" > /dev/stdout; echo "err $n" > /dev/stderr; done';
+    const report = `${reopen}; test -c /dev/stdin && test -p /dev/stdout && test -p /dev/stderr && echo pipes >&2`;
+    const id = await bench.create(await bench.runPod(), `${report}; exec sleep 3600`, linux && { linux });
+    await bench.runtime.startContainer({ container_id: id });
+    await logHolds(bench, id, 'out 2');
+    deepEqual([...(await logHolds(bench, id, 'pipes'))].sort(), ['err 1', 'err 2', 'out 1', 'out 2', 'pipes']);
+    const probe = await bench.runtime.execSync({ container_id: id, cmd: options.shell(report), timeout: 0 });
+    const outputs = [probe.stdout, probe.stderr].map((bytes) => Buffer.from(bytes).toString());
+    deepEqual(outputs, ['out 1\nout 2\n', 'err 1\nerr 2\npipes\n']);
+    // The input has ended by the time that it is opened again.
+    const cmd = options.shell('sleep 0.1; cat /dev/stdin > /dev/stdout');
+    const command = await bench.opened.node.streaming.exec({ container_id: id, cmd, tty: false, stdin: true });
+    command.stdin?.end('x');
+    command.stderr?.resume();
+    deepEqual([await text(command.stdout), await command.ended], ['x', 0]);
+  });
+
   if (options.isolates) isolation(test);
 
   test('a pod is reached at its address', async (bench) => {
@@ -266,6 +286,38 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await containers.containerStatus({ container_id: id })).status.state, 'CONTAINER_RUNNING');
     await containers.stopContainer({ container_id: id, timeout: 0 });
     equal((await containers.containerStatus({ container_id: id })).status.state, 'CONTAINER_EXITED');
+  });
+
+  test('the next runtime has the log and the exit code of a container that exited meanwhile', async (bench) => {
+    const program = 'read -r line; sleep 0.3; echo "$line"; exit 9';
+    const id = await bench.create(await bench.runPod(), `echo ready; ${program}`, { stdin: true });
+    await bench.runtime.startContainer({ container_id: id });
+    const visitor = await bench.opened.node.streaming.attach({ container_id: id, stdin: true });
+    visitor.stdin?.write('last words\n');
+    const { log_path: path } = (await bench.runtime.containerStatus({ container_id: id })).status;
+    await bench.opened.node.close();
+    await until(async () => (await readFile(path, 'utf8')).includes('last words'));
+    visitor.leave();
+    const next = createBench(options, { ...bench.opened, node: await bench.opened.reopen() });
+    await next.ended(id);
+    const { status } = await next.runtime.containerStatus({ container_id: id });
+    deepEqual([status.exit_code, status.reason], [9, 'Error']);
+  });
+
+  test('an adopted container can be attached to, and runs commands', async (bench) => {
+    const id = await bench.create(await bench.runPod(), 'read -r line; echo "heard $line"; exit 5', { stdin: true });
+    await bench.runtime.startContainer({ container_id: id });
+    await bench.opened.node.close();
+    const node = await bench.opened.reopen();
+    const { stdout } = await node.containers.execSync({ container_id: id, cmd: options.shell('echo in'), timeout: 0 });
+    equal(Buffer.from(stdout).toString(), 'in\n');
+    const visitor = await node.streaming.attach({ container_id: id, stdin: true });
+    visitor.stdin?.write('one\n');
+    visitor.stderr?.resume();
+    equal(await text(visitor.stdout), 'heard one\n');
+    visitor.leave();
+    await createBench(options, { ...bench.opened, node }).ended(id);
+    equal((await node.containers.containerStatus({ container_id: id })).status.exit_code, 5);
   });
 
   test('stopping a sandbox ends its containers; it takes no new ones', async (bench) => {

@@ -27,15 +27,16 @@ export type {
   RuntimeService,
   SecurityProfile,
 } from './cri.ts';
-export { formatEntries, type LogStream, parseEntry } from './logs/cri-log.ts';
-export {
-  defaultOutputLimits,
-  OutputCollector,
-  type OutputFollower,
-  type OutputLimits,
-} from './logs/output-collector.ts';
+export { type LogStream, parseEntry } from './logs/cri-log.ts';
 export { type LogRequest, readLog } from './logs/read-log.ts';
-export { closedLogFiles, closedLogPath, removeLog, watchDirectory } from './logs/log-files.ts';
+export {
+  closedLogFiles,
+  closedLogPath,
+  defaultLogLimits,
+  type LogLimits,
+  removeLog,
+  watchDirectory,
+} from './logs/log-files.ts';
 export type { FileOwners, NodeRuntime, RuntimeNotice } from './node-runtime.ts';
 export { type SpdySession, spdySession, SpdyStream } from './spdy/session.ts';
 export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';

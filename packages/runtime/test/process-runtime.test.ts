@@ -141,6 +141,16 @@ t.test('an exit by signal has the code that a shell gives it', async (t) => {
   t.equal((await ended(runtime, id)).exit_code, 139);
 });
 
+t.test('a program that starts its own process group gets the stop signal', async (t) => {
+  const { runtime, ...rest } = bench(t);
+  const { pod_sandbox_id: pod } = await runtime.runPodSandbox({ config: sandboxConfig(rest) });
+  const program = 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done';
+  const id = await start(runtime, pod, containerConfig(['timeout', '3600', ...sh(program)]));
+  await firstLine(runtime, id);
+  await runtime.stopContainer({ container_id: id, timeout: 60 });
+  t.equal((await statusOf(runtime, id)).exit_code, 7);
+});
+
 t.test('a container without a command is refused with the reason', async (t) => {
   const { runtime, ...rest } = bench(t);
   const { pod_sandbox_id: pod } = await runtime.runPodSandbox({ config: sandboxConfig(rest) });
@@ -192,7 +202,7 @@ t.test('an adopted container runs on, its log has each line once, and it can be 
   await until(() => logTexts(status.log_path).length >= 3);
   t.same(logTexts(status.log_path).sort(), ['one', 'three', 'two']);
   await next.stopContainer({ container_id: id, timeout: 60 });
-  t.match(await statusOf(next, id), { state: 'CONTAINER_EXITED', exit_code: 137, reason: 'ContainerStatusUnknown' });
+  t.match(await statusOf(next, id), { state: 'CONTAINER_EXITED', exit_code: 143, reason: 'Error' });
 });
 
 t.test(
@@ -246,7 +256,7 @@ t.test(
     await opened.detach();
     const ids = await startAndKill([opened.directory, 'ends']);
     for (const id of Object.values(ids)) await until(() => !processRuns(recordedPid(opened.directory, id)));
-    t.match(await ended(opened.reopen(), ids.runs), { exit_code: 137, reason: 'ContainerStatusUnknown' });
+    t.match(await ended(opened.reopen(), ids.runs), { exit_code: 137 });
   },
 );
 

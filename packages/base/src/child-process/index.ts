@@ -15,6 +15,7 @@ import { type CommandOptions, needsWrapper, wrap } from './wrapper.ts';
 
 export type { ChildProcess, StdioOptions } from 'node:child_process';
 export { readScript } from './script.ts';
+export { lookUpProgram } from './wrapper.ts';
 
 type SpawnOptions = CommandOptions & Pick<node.SpawnOptions, 'detached' | 'serialization' | 'timeout' | 'killSignal'>;
 type StdioList = Extract<node.StdioOptions, unknown[]>;

@@ -30,7 +30,7 @@ export function wrap<Options extends CommandOptions>(command: Command<Options>, 
   const { file, args, options } = command;
   if (!needsWrapper(options)) return command;
   const { env = process.env, cwd = '.', uid, gid, stdio } = options;
-  const found = lookUp(file, { path: env['PATH'] ?? '/bin:/usr/bin', cwd });
+  const found = lookUpProgram(file, { path: env['PATH'] ?? '/bin:/usr/bin', cwd });
   // These paths make Node fail as it would for the program. Spawning the program itself would leak if it appeared meanwhile.
   if (found !== 'found') return { file: found === 'EACCES' ? '/' : join(descriptorDirectory, 'none'), args, options };
 
@@ -87,8 +87,8 @@ function findSystemProgram(name: string): string | undefined {
 
 type Lookup = 'found' | 'ENOENT' | 'EACCES';
 
-/** Searches as execvp(3) does. */
-function lookUp(file: string, { path, cwd }: { readonly path: string; readonly cwd: string }): Lookup {
+/** Searches for a program as execvp(3) does. `path` is the value of PATH. */
+export function lookUpProgram(file: string, { path, cwd }: { readonly path: string; readonly cwd: string }): Lookup {
   let result: Lookup = 'ENOENT';
   for (const directory of file.includes('/') ? [''] : path.split(':')) {
     const one = check(resolve(cwd, directory, file));

@@ -6,6 +6,16 @@ import { existsSync, readdirSync, rmSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 
+export interface LogLimits {
+  /** The size in bytes at which a log file is rotated. */
+  readonly logMaxBytes: number;
+  /** Maximum number of log files for a container, the current one included. */
+  readonly logMaxFiles: number;
+}
+
+/** The kubelet's defaults: 10 MiB, 5 files. */
+export const defaultLogLimits: LogLimits = { logMaxBytes: 10 << 20, logMaxFiles: 5 };
+
 /** Paths of the rotated files, oldest first. */
 export function closedLogFiles(logPath: string): string[] {
   const directory = dirname(logPath);

@@ -3,7 +3,7 @@
  * images and the network. This folder holds only a client, and log rotation, which Kubernetes leaves to the kubelet.
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
-import { defaultOutputLimits, type NodeRuntime, type OutputLimits } from '@flotilla/cri';
+import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
@@ -30,14 +30,13 @@ export interface ContainerdRuntimeOptions {
   readonly seccompDirectory: string;
   /** A directory for `subPath` mounts. containerd must see it too. */
   readonly subPathDirectory: string;
-  readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
-  const { endpoint, podCidr, outputLimits: limits = defaultOutputLimits, clock, logger } = options;
+  const { endpoint, podCidr, clock, logger } = options;
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
@@ -65,7 +64,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const logPathOf = async (id: string): Promise<string> =>
     (await service.containerStatus({ container_id: id })).status.log_path;
   const reopen = (id: string) => client.runtime.ReopenContainerLog({ container_id: id });
-  const rotation = { limits, running: () => watch.running(), logPathOf, reopen, clock, logger };
+  const rotation = { limits: defaultLogLimits, running: () => watch.running(), logPathOf, reopen, clock, logger };
   group.run('logs', (signal) => rotateLogs(rotation, signal));
   return {
     containers: service,

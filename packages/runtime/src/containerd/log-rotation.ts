@@ -5,13 +5,13 @@
  */
 import { renameSync, rmSync, statSync } from 'node:fs';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
-import { closedLogFiles, closedLogPath, type OutputLimits } from '@flotilla/cri';
+import { closedLogFiles, closedLogPath, type LogLimits } from '@flotilla/cri';
 
 const idleRelistMs = 1_000;
 const busyPauseMs = 50;
 
 export interface LogRotationOptions {
-  readonly limits: OutputLimits;
+  readonly limits: LogLimits;
   /** Ids of the running containers. */
   running(): readonly string[];
   /** Path of a container's log. */

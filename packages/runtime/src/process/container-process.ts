@@ -3,11 +3,10 @@
  *
  * Invariants: the record on disk is never ahead of what was done and never more than one step behind it; the phase only
  * goes created → starting → running → exited; `exited` is written when no process with the container's marker runs and
- * the log is whole. The group's leader decides the exit: when it ends, the rest of the group is killed, as in a PID
+ * the log is whole. The group's leader is the container's waiter (`waiter.ts`): when it ends, the rest of the group is killed, as in a PID
  * namespace.
  */
-import { closeSync, fchmodSync, mkdirSync, openSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { Readable, type Writable } from 'node:stream';
 import {
   type Clock,
@@ -19,14 +18,8 @@ import {
   messageOf,
   sleep,
 } from '@flotilla/base';
-import { spawnConfirmed } from '@flotilla/base/child-process';
-import {
-  type LinuxContainerResources,
-  type LogStream,
-  OutputCollector,
-  type OutputFollower,
-  type OutputLimits,
-} from '@flotilla/cri';
+import { spawn } from '@flotilla/base/child-process';
+import type { LinuxContainerResources } from '@flotilla/cri';
 import {
   type ProcessIdentity,
   exitCodeOfSignal,
@@ -35,18 +28,20 @@ import {
   killMarked,
   parseSignal,
 } from '@flotilla/linux';
+import { type ChildDescriptors, ContainerStdio, type NodeStdio } from '../stdio/container-stdio.ts';
+import { type PipedCommand, spawnPiped } from '../stdio/piped-command.ts';
 import type { ContainerCgroup } from './container-cgroup.ts';
-import { type ContainerInput, openContainerInput, writeToContainer } from './container-input.ts';
 import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import { markerVariable } from './environment.ts';
-import type { Command, ContainerContext, Isolation, Program } from './isolation.ts';
+import type { Command, ContainerContext, Isolation } from './isolation.ts';
 import { watchMemory } from './memory-limit.ts';
+import { recordedExitCode, spawnWaiter } from './waiter.ts';
 
 export interface ContainerDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly limits: OutputLimits;
-  /** The container's directory: record, raw output, root. */
+  readonly stdio: NodeStdio;
+  /** The container's directory: record, exit code, root. */
   readonly directory: string;
   /** Value of the marker variable in the environment of all its processes. */
   readonly marker: string;
@@ -75,13 +70,12 @@ const adoptedPollMs = 200;
 const killTimeoutMs = 10_000;
 
 export class ContainerProcess {
+  readonly stdio: ContainerStdio;
   #record: ContainerRecord;
   readonly #dependencies: ContainerDependencies;
-  readonly #rawDirectory: string;
   readonly #ended: Promise<void>;
   #settleEnded: () => void = () => undefined;
-  #collector: OutputCollector | undefined;
-  #input: ContainerInput | undefined;
+  #spawning: Promise<void> | undefined;
   #poll: Timer | undefined;
   #memory: Timer | undefined;
   /** Why the runtime itself killed the container. */
@@ -92,7 +86,15 @@ export class ContainerProcess {
   constructor(record: ContainerRecord, dependencies: ContainerDependencies) {
     this.#record = record;
     this.#dependencies = dependencies;
-    this.#rawDirectory = join(dependencies.directory, 'output');
+    const { stdin = false, tty = false, log_path: logName } = record.config;
+    this.stdio = new ContainerStdio({
+      ...dependencies.stdio,
+      id: record.id,
+      directory: dependencies.directory,
+      logPath: logName === '' ? undefined : this.logPath,
+      // Without a pipe, a program with a terminal would read EOF.
+      hasStdin: stdin || tty,
+    });
     this.#ended = new Promise((resolveEnded) => {
       this.#settleEnded = resolveEnded;
     });
@@ -108,16 +110,22 @@ export class ContainerProcess {
   }
 
   /**
-   * The program that execs a command in the running container.
-   * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER`
+   * Spawns a command in the running container. It carries the container's marker, so it dies with the container.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER`, `PIPE_FAILED`
    */
-  programForExec(command: Command): Program {
-    const { isolation, cgroup } = this.#dependencies;
-    const program = isolation.programForExec(this.#context, command, this.leader);
-    return cgroup?.enter(program) ?? program;
+  exec(command: Command, { hasStdin }: { readonly hasStdin: boolean }): Promise<PipedCommand> {
+    const { isolation, cgroup, stdio } = this.#dependencies;
+    return spawnPiped(
+      (descriptors) => {
+        const program = isolation.programForExec(this.#context, command, this.leader);
+        const { file, args, launch } = cgroup?.enter(program) ?? program;
+        return spawn(file, args, { ...launch, detached: true, stdio: descriptors });
+      },
+      { pipes: stdio.pipes, hasStdin },
+    );
   }
 
-  /** The container's first process. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /** The container's waiter. @throws OperatingError `CONTAINER_NOT_RUNNING` */
   get leader(): ProcessIdentity {
     const { id, phase } = this.#record;
     if (phase.state === 'running') return phase.process;
@@ -129,31 +137,14 @@ export class ContainerProcess {
     return this.#ended;
   }
 
-  /**
-   * Streams the container's output from now on.
-   * @returns a function that unsubscribes
-   */
-  follow(receive: OutputFollower): () => void {
-    return this.#collector?.follow(receive) ?? (() => undefined);
-  }
-
-  /** The container's stdin, if it has one. */
-  write(): Writable | undefined {
-    return writeToContainer(this.#dependencies.directory);
-  }
-
-  /** Closes stdin: when the container exits, or with `stdinOnce` when its client's input ends. */
-  endInput(): void {
-    this.#input?.end();
-  }
-
   /** @throws OperatingError `CONTAINER_START_FAILED`; the container is then exited with code 128. */
   async start(): Promise<void> {
     assert(this.#record.phase.state === 'created', 'a container is started once');
     const startedAtMs = this.#dependencies.clock.wallMs();
     try {
       this.#enter({ state: 'starting', startedAtMs });
-      await this.#spawn(startedAtMs);
+      this.#spawning = this.stdio.create((descriptors) => this.#spawn(descriptors, startedAtMs));
+      await this.#spawning;
     } catch (error) {
       const message = messageOf(error);
       await this.#repeatUntil(() => this.#dependencies.cgroup?.remove() ?? true);
@@ -166,11 +157,11 @@ export class ContainerProcess {
   adopt(leader: ProcessIdentity | undefined): void {
     const { phase } = this.#record;
     assert(phase.state === 'starting' || phase.state === 'running', 'only a started container is adopted');
-    this.#collect();
     if (!leader) {
       void this.#leaderEnded(this.#adoptedExit);
       return;
     }
+    this.stdio.adopt(leader.pid);
     this.#enter({ state: 'running', startedAtMs: phase.startedAtMs, process: leader });
     this.#limitMemory(leader);
     this.#poll = this.#dependencies.clock.every(
@@ -190,6 +181,7 @@ export class ContainerProcess {
     readonly timeoutMs: number;
     readonly signal?: AbortSignal | undefined;
   }): Promise<void> {
+    if (this.#record.phase.state === 'starting') await Promise.allSettled([this.#spawning]);
     const { phase } = this.#record;
     if (phase.state !== 'running') return;
     if (timeoutMs > 0 && !this.#kill) this.#dependencies.isolation.signal(phase.process, this.#stopSignal);
@@ -214,18 +206,12 @@ export class ContainerProcess {
     this.#limitMemory(leader);
   }
 
-  /** Bytes of output that were dropped because they came faster than they could be logged. */
-  get droppedBytes(): number {
-    return this.#collector?.droppedBytes ?? 0;
-  }
-
-  /** Releases everything but the process, which keeps running. */
+  /** Stops watching the process, which keeps running. The caller closes `stdio`. */
   detach(): void {
     this.#closed.abort();
     this.#poll?.cancel();
     this.#memory?.cancel();
     this.#kill?.timer.cancel();
-    this.#collector?.close();
   }
 
   /** The timer of the nearest deadline counts; a later one never delays an earlier one. */
@@ -256,8 +242,10 @@ export class ContainerProcess {
   }
 
   get #adoptedExit(): ContainerExit {
-    const code = this.#dependencies.isolation.notedExitCode?.(this.#context);
-    return code === undefined ? unwatchedExit : exitOf(code, null);
+    const code = recordedExitCode(this.#dependencies.directory);
+    if (code !== undefined) return exitOf(code, null);
+    // Our own SIGKILL may have hit the waiter too.
+    return this.#kill ? exitOf(null, 'SIGKILL') : unwatchedExit;
   }
 
   get #stopSignal(): NodeJS.Signals | number {
@@ -274,46 +262,24 @@ export class ContainerProcess {
     return pid === 'TARGET' && id !== undefined ? { target: this.#dependencies.leaderOf(id) } : {};
   }
 
-  /** Programs that log to /dev/stdout open the file again, maybe as another user. The directory keeps others out. */
-  #openOutput(stream: LogStream): number {
-    const file = openSync(join(this.#rawDirectory, stream), 'a');
-    fchmodSync(file, 0o666);
-    return file;
-  }
-
-  async #spawn(startedAtMs: number): Promise<void> {
-    const { isolation, cgroup } = this.#dependencies;
+  async #spawn(descriptors: ChildDescriptors, startedAtMs: number): Promise<void> {
+    const { isolation, cgroup, directory } = this.#dependencies;
     const program = isolation.firstProgram({ ...this.#context, ...this.#target }, cgroup);
     cgroup?.limit(this.#record.config.linux?.resources ?? {});
-    const { file, args, launch, reportsStart } = cgroup?.enter(program) ?? program;
-    mkdirSync(this.#rawDirectory, { recursive: true, mode: 0o700 });
-    const [stdout, stderr] = [this.#openOutput('stdout'), this.#openOutput('stderr')];
-    this.#input = openContainerInput(this.#dependencies.directory, this.#record.config);
-    const stdin = this.#input?.fd ?? ('ignore' as const);
-    let exited: Promise<ContainerExit>;
-    try {
-      const { child, started } = spawnConfirmed(file, args, {
-        ...launch,
-        detached: true,
-        stdio: [stdin, stdout, stderr, ...(reportsStart ? ['pipe' as const] : [])],
-      });
-      const { pid } = child;
-      exited = new Promise((resolveExit) => {
-        child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
-      });
-      child.unref();
-      // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
-      if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
-      if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
-      // The report is read from now on, because Node discards unread output when a child exits.
-      await allEnded([started, reportsStart && pid !== undefined && programStarted(child.stdio[3])]);
-    } finally {
-      for (const fd of [stdin, stdout, stderr]) if (fd !== 'ignore') closeSync(fd);
-    }
+    const { child, started } = spawnWaiter(cgroup?.enter(program) ?? program, descriptors, directory);
+    const { pid } = child;
+    const exited = new Promise<ContainerExit>((resolveExit) => {
+      child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
+    });
+    child.unref();
+    // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
+    if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
+    if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
+    // The report is read from now on, because Node discards unread output when a child exits.
+    await allEnded([started, pid !== undefined && programStarted(child.stdio[3])]);
     void exited.then((exit) => this.#leaderEnded(exit));
     const { phase } = this.#record;
     if (phase.state === 'running') this.#limitMemory(phase.process);
-    this.#collect();
     this.#dependencies.changed(this, 'started');
   }
 
@@ -332,21 +298,6 @@ export class ContainerProcess {
     });
   }
 
-  #collect(): void {
-    if (this.#collector || this.#closed.signal.aborted || this.#record.phase.state === 'exited') return;
-    const { clock, limits, directory, logger } = this.#dependencies;
-    mkdirSync(this.#rawDirectory, { recursive: true });
-    const positionPath = join(directory, 'position.json');
-    this.#collector = new OutputCollector({
-      rawDirectory: this.#rawDirectory,
-      logPath: this.logPath,
-      positionPath,
-      limits,
-      clock,
-      logger,
-    });
-  }
-
   async #leaderEnded(exit: ContainerExit): Promise<void> {
     this.#poll?.cancel();
     this.#memory?.cancel();
@@ -355,7 +306,7 @@ export class ContainerProcess {
     await this.#repeatUntil(
       () => killMarked({ variable: markerVariable, prefix: marker }) && (cgroup?.remove() ?? true),
     );
-    // After a detach, the next kubelet finds no process and no exit code.
+    // After a detach, the next kubelet records the exit.
     if (this.#closed.signal.aborted) return;
     await this.#exit(this.#ending ?? exit);
   }
@@ -369,13 +320,11 @@ export class ContainerProcess {
   }
 
   async #exit(exit: ContainerExit): Promise<void> {
-    this.#collect();
-    await this.#collector?.finish();
+    await this.stdio.finish();
     if (this.#closed.signal.aborted) return;
     const { phase } = this.#record;
     assert(phase.state === 'starting' || phase.state === 'running', 'a container ends once');
     this.#kill?.timer.cancel();
-    this.endInput();
     const finishedAtMs = this.#dependencies.clock.wallMs();
     this.#enter({ state: 'exited', startedAtMs: phase.startedAtMs, finishedAtMs, exit });
     this.#settleEnded();
@@ -415,7 +364,7 @@ function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerEx
 const reportMaxBytes = 64 << 10;
 
 /**
- * Reads the report of a container's setup (see `Program.reportsStart`), and resolves when its program starts.
+ * Reads the report of a container's setup (see `Isolation.firstProgram`), and resolves when its program starts.
  * @throws OperatingError `INVALID_CONTAINER` with the reported error
  */
 async function programStarted(report: Readable | Writable | null | undefined): Promise<void> {

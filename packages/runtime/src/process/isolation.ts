@@ -29,9 +29,13 @@ export interface Isolation {
    * @throws OperatingError `INVALID_CONTAINER`
    */
   prepare(container: Omit<ContainerContext, 'marker'>): Promise<ContainerConfig>;
-  /** @throws OperatingError `INVALID_CONTAINER` */
+  /**
+   * The program that becomes the container's waiter (`waiter.ts`). The waiter's child sets up the container, and writes
+   * to descriptor 3: a NUL byte when the container's program starts, or an error message.
+   * @throws OperatingError `INVALID_CONTAINER`
+   */
   firstProgram(context: ContainerContext, cgroup: ContainerCgroup | undefined): Program;
-  /** Called right after the container's init process was spawned. */
+  /** Called right after the container's waiter was spawned. */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
    * The program that execs a command in the container of `leader`.
@@ -40,8 +44,6 @@ export interface Isolation {
   programForExec(context: ContainerContext, command: Command, leader: ProcessIdentity): Program;
   /** Called when a running container's resources have changed. */
   resized?(context: ContainerContext): void;
-  /** The recorded exit code of a container that was not this kubelet's child, if there is one. */
-  notedExitCode?(context: ContainerContext): number | undefined;
   /** Absent or undefined: containers have no cgroups. */
   cgroupOf?(containerId: string): ContainerCgroup | undefined;
   /** Sends a stop or kill signal to the container. */
@@ -58,7 +60,7 @@ export interface PodAddress {
 
 export interface ContainerContext {
   readonly config: ContainerConfig;
-  /** The container's directory: record, raw output, root. */
+  /** The container's directory: record, exit code, root. */
   readonly directory: string;
   /** Value of the marker variable in the environment of all its processes. */
   readonly marker: string;
@@ -79,11 +81,6 @@ export interface Program {
   readonly file: string;
   readonly args: readonly string[];
   readonly launch: Launch;
-  /**
-   * Helper programs set up the container and then exec the program. They write to file descriptor 3: a NUL byte when
-   * the program starts, or an error message. Undefined: the spawn itself reports failure.
-   */
-  readonly reportsStart?: true;
 }
 
 /** Options for `spawn`. If a user or group is set, the process has no supplementary groups. */

@@ -2,13 +2,15 @@
 import { chownSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { lookUpProgram } from '@flotilla/base/child-process';
 import type { ContainerConfig } from '@flotilla/cri';
-import { adjustOomScore, readBootId, signalGroup } from '@flotilla/linux';
+import { adjustOomScore, descendantsOf, isRunning, readBootId, sendSignal, signalGroup } from '@flotilla/linux';
 import type { AddressPool } from './address-pool.ts';
 import { prepareRoot, prepareWorkingDirectory } from './container-directory.ts';
-import { processEnvironment } from './environment.ts';
+import { markerVariable, processEnvironment } from './environment.ts';
 import type { Command, ContainerContext, Isolation, Launch, Program } from './isolation.ts';
 import { onTerminal, terminalType } from './terminal.ts';
+import { waiter } from './waiter.ts';
 
 export interface MachineOptions {
   /** Pod IPs. Undefined if pods share the host's address. */
@@ -50,14 +52,43 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
       const launch = launchOf(context);
       if (launch.uid !== undefined || launch.gid !== undefined) chownSync(root, launch.uid ?? 0, launch.gid ?? 0);
       const program = isAbsolute(command) ? mountedCommand(context, command) : command;
-      return spawned({ argv: [program, ...more], tty: context.config.tty === true }, launch);
+      return belowWaiter(spawned({ argv: [program, ...more], tty: context.config.tty === true }, launch));
     },
     spawned(pid, { linux }) {
       const score = linux?.resources?.oom_score_adj;
       if (score !== undefined) adjustOomScore(pid, score);
     },
     programForExec: (context, command) => spawned(command, launchOf(context)),
-    signal: signalGroup,
+    signal(leader, signal) {
+      // Programs such as `timeout` and `tini` start a process group of their own.
+      const [program] = isRunning(leader) ? descendantsOf(leader.pid) : [];
+      if (program !== undefined) sendSignal(-program, signal);
+      signalGroup(leader, signal);
+    },
+  };
+}
+
+/**
+ * The program's environment and arguments pass through the waiter as `V0`, `V1` and so on, so that the shell neither
+ * changes them nor acts on them.
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
+function belowWaiter({ file, args, launch }: Program): Program {
+  const found = lookUpProgram(file, { path: launch.env['PATH'] ?? '', cwd: launch.cwd });
+  if (found !== 'found') {
+    const problem = found === 'EACCES' ? 'permission denied' : 'executable file not found';
+    throw new OperatingError('INVALID_CONTAINER', `"${file}": ${problem}`);
+  }
+  const variables = Object.entries(launch.env).map(([name, value]) => `${name}=${value}`);
+  // `env` would take a program with "=" in its path for a variable.
+  const words = [...variables, ...(file.includes('=') ? ['nice', '-n', '0'] : []), file, ...args];
+  const script = `printf '\\0' >&3; exec /usr/bin/env -i -- ${words.map((_, index) => `"$V${index}"`).join(' ')} 3>&-`;
+  const carriers = Object.fromEntries(words.map((word, index) => [`V${index}`, word]));
+  const [shell, ...waiterArgs] = waiter;
+  return {
+    file: shell,
+    args: [...waiterArgs, shell, '-c', script],
+    launch: { ...launch, env: { [markerVariable]: launch.env[markerVariable], ...carriers } },
   };
 }
 

@@ -25,10 +25,9 @@ import {
   type ContainerEventType,
   type ContainerFilter,
   type ContainerStatus,
-  defaultOutputLimits,
+  defaultLogLimits,
   type ExecSyncResponse,
   type LinuxContainerResources,
-  type OutputLimits,
   type PodSandbox,
   type PodSandboxConfig,
   type PodSandboxFilter,
@@ -45,6 +44,9 @@ import {
   removeTree,
   writeJson,
 } from '@flotilla/linux';
+import type { NodeStdio } from '../stdio/container-stdio.ts';
+import { LogClient } from '../stdio/log-client.ts';
+import { PipePool } from '../stdio/pipes.ts';
 import { ContainerProcess } from './container-process.ts';
 import {
   isContainerRecord,
@@ -62,7 +64,6 @@ import type { Isolation } from './isolation.ts';
 export interface ProcessContainersOptions {
   readonly directory: string;
   readonly isolation: Isolation;
-  readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -73,8 +74,6 @@ export interface RunningContainer {
   readonly pod: PodSandboxMetadata;
   /** True if the pod has its own IP. */
   readonly ownAddress: boolean;
-  /** Bytes of output that were dropped because they came faster than they could be logged. */
-  readonly droppedBytes: number;
 }
 
 interface Sandbox {
@@ -88,6 +87,7 @@ const eventQueueCapacity = 4096;
 export class ProcessContainers implements RuntimeService {
   readonly #options: ProcessContainersOptions;
   readonly #runtimeId: string;
+  readonly #stdio: NodeStdio;
   readonly #sandboxStore: RecordStore<SandboxRecord>;
   readonly #containerStore: RecordStore<ContainerRecord>;
   readonly #sandboxes = new Map<string, Sandbox>();
@@ -97,6 +97,7 @@ export class ProcessContainers implements RuntimeService {
   constructor(options: ProcessContainersOptions) {
     this.#options = options;
     this.#runtimeId = readOrDrawId(join(options.directory, 'runtime.json'));
+    this.#stdio = { pipes: new PipePool(), logs: new LogClient(options), limits: defaultLogLimits };
     this.#sandboxStore = openRecordStore(join(options.directory, 'sandboxes'), isSandboxRecord);
     this.#containerStore = openRecordStore(join(options.directory, 'containers'), isContainerRecord);
     this.#restoreSandboxes();
@@ -261,14 +262,9 @@ export class ProcessContainers implements RuntimeService {
     request: { readonly container_id: string; readonly cmd: readonly string[]; readonly timeout: number },
     options?: CallOptions,
   ): Promise<ExecSyncResponse> {
-    const container = this.#container(request.container_id);
-    return execSync({
-      cmd: request.cmd,
-      program: container.programForExec({ argv: request.cmd, tty: false }),
-      timeoutMs: request.timeout * 1000,
-      clock: this.#options.clock,
-      signal: options?.signal,
-    });
+    const { container_id: id, cmd, timeout } = request;
+    const command = await this.#container(id).exec({ argv: cmd, tty: false }, { hasStdin: false });
+    return execSync(command, { cmd, timeoutMs: timeout * 1000, clock: this.#options.clock, signal: options?.signal });
   }
 
   getContainerEvents({ signal }: { readonly signal: AbortSignal }): AsyncIterable<ContainerEventResponse> {
@@ -296,11 +292,11 @@ export class ProcessContainers implements RuntimeService {
   /** Value of the marker variable → the container whose processes carry it. */
   running(): ReadonlyMap<string, RunningContainer> {
     const running = new Map<string, RunningContainer>();
-    for (const { record, droppedBytes } of this.#containers.values()) {
+    for (const { record } of this.#containers.values()) {
       const sandbox = this.#sandboxes.get(record.sandboxId);
       if (record.phase.state !== 'running' || !sandbox) continue;
       const { config, ownAddress } = sandbox.record;
-      running.set(this.#markerOf(record.id), { record, pod: config.metadata, ownAddress, droppedBytes });
+      running.set(this.#markerOf(record.id), { record, pod: config.metadata, ownAddress });
     }
     return running;
   }
@@ -311,10 +307,14 @@ export class ProcessContainers implements RuntimeService {
   }
 
   /** Detaches from all processes. They keep running. */
-  detach(): void {
+  async detach(): Promise<void> {
     for (const container of this.#containers.values()) container.detach();
     for (const reader of this.#readers) reader.end();
     this.#readers.clear();
+    this.#stdio.pipes.close();
+    // The log process may still be opening pipes through our descriptors.
+    await this.#stdio.logs.close();
+    for (const { stdio } of this.#containers.values()) stdio.close();
   }
 
   #restoreSandboxes(): void {
@@ -386,11 +386,11 @@ export class ProcessContainers implements RuntimeService {
   }
 
   #addContainer(record: ContainerRecord, sandbox: Sandbox): ContainerProcess {
-    const { clock, logger, isolation, outputLimits = defaultOutputLimits } = this.#options;
+    const { clock, logger, isolation } = this.#options;
     const container = new ContainerProcess(record, {
       clock,
       logger,
-      limits: outputLimits,
+      stdio: this.#stdio,
       directory: this.#containerStore.directoryOf(record.id),
       marker: this.#markerOf(record.id),
       isolation,

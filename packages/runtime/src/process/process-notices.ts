@@ -28,11 +28,7 @@ export async function* processNotices(
   const listeners = portsAreShared ? new WildcardListeners(containers, clock) : undefined;
   let reported = new Set<string>();
   while (!signal.aborted) {
-    const found = new Map([
-      ...(listeners?.look() ?? []),
-      ...droppedOutput(containers),
-      ...(limitsCpu ? [] : unlimited(containers)),
-    ]);
+    const found = new Map([...(listeners?.look() ?? []), ...(limitsCpu ? [] : unlimited(containers))]);
     for (const [key, notice] of found) if (!reported.has(key)) yield notice;
     reported = new Set(found.keys());
     await sleep(clock, checkMs, signal);
@@ -97,15 +93,5 @@ function* unlimited(containers: ProcessContainers): Findings {
       '"systemd-run --user --scope -p Delegate=yes"; memory limits are still enforced';
     yield ['processor limits', { pod, type: 'Warning', reason: 'CPULimitNotEnforced', message }];
     return;
-  }
-}
-
-function* droppedOutput(containers: ProcessContainers): Findings {
-  for (const [marker, { record, pod, droppedBytes }] of containers.running()) {
-    if (droppedBytes === 0) continue;
-    const message =
-      `container ${record.config.metadata.name} writes faster than it can be logged, so some of its output was dropped; ` +
-      'let it write less';
-    yield [`${marker} output`, { pod, type: 'Warning', reason: 'OutputDropped', message }];
   }
 }

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
-import type { NodeRuntime, OutputLimits } from '@flotilla/cri';
+import type { NodeRuntime } from '@flotilla/cri';
 import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
@@ -34,7 +34,6 @@ export interface ProcessRuntimeOptions {
    * adopts them.
    */
   readonly endsWhenKilled?: boolean;
-  readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -85,7 +84,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
     dial: dialTcp,
     notices: ({ signal }) => processNotices(containers, { clock, signal, portsAreShared: true, limitsCpu: false }),
     async close() {
-      containers.detach();
+      await containers.detach();
       lock.release();
       await guard?.leave();
     },

@@ -1,12 +1,11 @@
 /** Exec, attach and port forwarding for containers that are host processes. */
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
-import { type Clock, OperatingError, markHandled, messageOf } from '@flotilla/base';
-import { spawn, type ChildProcess } from '@flotilla/base/child-process';
+import { type Clock, type Timer, markHandled } from '@flotilla/base';
 import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
-import { exitCodeOfSignal, sendSignal } from '@flotilla/linux';
+import { sendSignal } from '@flotilla/linux';
+import type { PipedCommand } from '../stdio/piped-command.ts';
 import type { ContainerProcess } from './container-process.ts';
-import type { Program } from './isolation.ts';
 import type { ProcessContainers } from './process-containers.ts';
 import { resizeTerminal } from './terminal.ts';
 
@@ -18,13 +17,11 @@ export interface ProcessStreamingOptions {
 
 export function processStreaming({ containers, clock, dialPod }: ProcessStreamingOptions): StreamingService {
   return {
-    // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
     async exec({ container_id: id, cmd, tty, stdin }) {
-      const program = containers.find(id).programForExec({ argv: cmd, tty });
-      return connectCommand(program, { tty, stdin, clock });
+      const command = await containers.find(id).exec({ argv: cmd, tty }, { hasStdin: stdin || tty });
+      return connectCommand(command, { tty, stdin, clock });
     },
-    // eslint-disable-next-line typescript/require-await -- as above
-    attach: async ({ container_id: id, stdin }) => connectContainer(containers.find(id), { stdin, clock }),
+    attach: async ({ container_id: id, stdin }) => await connectContainer(containers.find(id), { stdin, clock }),
     dialPod,
   };
 }
@@ -37,18 +34,18 @@ interface Visit {
 /** The most output that is buffered for a slow client, in bytes. The rest is dropped. */
 const unreadMaxBytes = 4 << 20;
 
-function connectContainer(container: ContainerProcess, { stdin, clock }: Visit): ConnectedProgram {
-  const leader = container.leader;
+async function connectContainer(container: ContainerProcess, { stdin, clock }: Visit): Promise<ConnectedProgram> {
+  const { leader, stdio } = container;
   const { tty = false, stdin_once: isOnce = false } = container.record.config;
   const outputs = { stdout: new PassThrough(), stderr: new PassThrough() };
-  const input = stdin ? container.write() : undefined;
-  // With `stdinOnce`, the end of the client's input also ends that of the container.
-  if (isOnce) input?.once('close', () => container.endInput());
   const over = new AbortController();
-  const unfollow = container.follow((stream, bytes) => {
+  const unfollow = await stdio.follow((stream, bytes) => {
     const output = outputs[tty ? 'stdout' : stream];
     if (output.writableLength < unreadMaxBytes && !output.writableEnded) output.write(bytes);
   });
+  const input = stdin ? stdio.write() : undefined;
+  // With `stdinOnce`, the end of the client's input also ends that of the container.
+  if (isOnce) input?.once('close', () => void stdio.closeStdin());
   const end = (): void => {
     unfollow();
     over.abort();
@@ -80,25 +77,23 @@ function aborted(signal: AbortSignal): Promise<void> {
 const silenceMs = 1000;
 
 function connectCommand(
-  { file, args, launch }: Program,
+  command: PipedCommand,
   { tty, stdin, clock }: Visit & { readonly tty: boolean },
 ): ConnectedProgram {
-  const hasInput = stdin || tty;
-  const child = spawn(file, args, { ...launch, detached: true, stdio: [hasInput ? 'pipe' : 'ignore', 'pipe', 'pipe'] });
+  const { child } = command;
   const stdout = new PassThrough();
   const stderr = tty ? stdout : new PassThrough();
-  child.stdout?.pipe(stdout, { end: false });
-  child.stderr?.pipe(stderr, { end: false });
-  child.stdin?.on('error', () => child.stdin?.destroy());
+  command.stdout.pipe(stdout, { end: false });
+  command.stderr.pipe(stderr, { end: false });
   const over = new AbortController();
-  const ended = exitOf(child, clock).finally(() => {
+  const ended = exitOf(command, clock).finally(() => {
     over.abort();
     stdout.end();
     stderr.end();
   });
   markHandled(ended);
   return {
-    stdin: stdin ? (child.stdin ?? undefined) : undefined,
+    stdin: stdin ? command.stdin : undefined,
     stdout,
     stderr: tty ? undefined : stderr,
     resize(size) {
@@ -106,9 +101,9 @@ function connectCommand(
     },
     ended,
     leave() {
-      child.stdin?.destroy();
-      child.stdout?.destroy();
-      child.stderr?.destroy();
+      command.stdin?.destroy();
+      command.stdout.destroy();
+      command.stderr.destroy();
       // When a terminal closes, its programs get SIGHUP. Programs without a terminal continue.
       if (tty && child.pid !== undefined) sendSignal(-child.pid, 'SIGHUP');
     },
@@ -116,27 +111,24 @@ function connectCommand(
 }
 
 /** Resolves with the exit code once all output is delivered. A command may leave children that keep its output open. */
-function exitOf(child: ChildProcess, clock: Clock): Promise<number> {
-  return new Promise((resolve, reject) => {
-    child.once('error', (error) => reject(new OperatingError('EXEC_FAILED', messageOf(error), { cause: error })));
-    child.once('exit', (code, signal) => {
-      const exitCode = signal ? exitCodeOfSignal(signal) : (code ?? 0);
-      const streams = [child.stdout, child.stderr].filter((stream) => stream !== null);
-      let known = -1;
-      const timer = clock.every(silenceMs, () => {
-        const passed = streams.reduce((sum, stream) => sum + (stream as Socket).bytesRead, 0);
-        if (passed === known && !streams.some(waitsForReader)) finish();
-        known = passed;
-      });
-      const finish = (): void => {
-        timer.cancel();
-        child.off('close', finish);
-        for (const stream of streams) stream.destroy();
-        resolve(exitCode);
-      };
-      child.once('close', finish);
+async function exitOf({ exited, drained, stdout, stderr }: PipedCommand, clock: Clock): Promise<number> {
+  const streams = [stdout, stderr];
+  const destroy = (): void => streams.forEach((stream) => stream.destroy());
+  let timer: Timer | undefined;
+  try {
+    const exitCode = await exited;
+    let known = -1;
+    timer = clock.every(silenceMs, () => {
+      const passed = streams.reduce((sum, stream) => sum + (stream as Socket).bytesRead, 0);
+      if (passed === known && !streams.some(waitsForReader)) destroy();
+      known = passed;
     });
-  });
+    await drained;
+    return exitCode;
+  } finally {
+    timer?.cancel();
+    destroy();
+  }
 }
 
 function waitsForReader(stream: Readable): boolean {

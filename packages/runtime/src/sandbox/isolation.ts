@@ -17,7 +17,7 @@ import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespac
 import { containerCgroup } from '../process/container-cgroup.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
 import { writeCgroupFiles } from './container/cgroup-files.ts';
-import { firstProgram, notedExitCode, programForExec } from './container/container-program.ts';
+import { firstProgram, programForExec } from './container/container-program.ts';
 import { followsMachine } from './container/container-root.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
@@ -120,7 +120,6 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       }
       return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
     },
-    notedExitCode,
     resized: writeCgroupFiles,
     cgroupOf: (id) =>
       namespaces.cgroup === undefined ? undefined : containerCgroup({ parent: namespaces.cgroup, id }),

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
-import type { NodeRuntime, OutputLimits, RuntimeService, StreamingService } from '@flotilla/cri';
+import type { NodeRuntime, RuntimeService, StreamingService } from '@flotilla/cri';
 import {
   type DirectoryOwner,
   claimDirectory,
@@ -54,7 +54,6 @@ export interface SandboxRuntimeOptions {
    * Paths to mask in containers, even below /usr or /opt. The home, `directory` and the image store are always masked.
    */
   readonly privatePaths?: readonly string[];
-  readonly outputLimits?: OutputLimits;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -109,10 +108,10 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     dial: namespaces.access.dial,
     notices: ({ signal }) =>
       notices.read(signal, processNotices(containers, { clock, signal, portsAreShared: false, limitsCpu })),
-    close() {
-      containers.detach();
+    async close() {
+      await containers.detach();
       lock.release();
-      return library.close();
+      await library.close();
     },
   };
 }

@@ -99,7 +99,7 @@ async function runTrue(containers: RuntimeService, directory: string): Promise<v
   const container = { image: { image: hostImage }, command: ['true'], args: [], working_dir: '', envs: [], mounts: [] };
   const { container_id: containerId } = await containers.createContainer({
     pod_sandbox_id: id,
-    config: { ...common, ...container, log_path: 'log' },
+    config: { ...common, ...container, log_path: '' },
     sandbox_config: sandbox,
   });
   await containers.startContainer({ container_id: containerId });

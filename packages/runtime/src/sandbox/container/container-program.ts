@@ -1,11 +1,11 @@
 /** Builds the commands that start a container's init process in new namespaces, and that exec into the container. */
-import { join } from 'node:path';
 import type { ContainerConfig } from '@flotilla/cri';
-import { type ProcessIdentity, readJson, toolEnvironment } from '@flotilla/linux';
+import { type ProcessIdentity, toolEnvironment } from '@flotilla/linux';
 import { readOnlyPerl, userNamespaceToEnter } from '../../namespaces/cluster-namespaces.ts';
 import { markerVariable } from '../../process/environment.ts';
 import type { Command, ContainerContext, Program } from '../../process/isolation.ts';
 import { terminalType } from '../../process/terminal.ts';
+import { waiter } from '../../process/waiter.ts';
 import { type Step, initArguments } from '../init/init.ts';
 import { dropPrivileges, firstSteps, userOf } from '../init/process-steps.ts';
 import { sharesIpc } from '../pod/pod-ipc.ts';
@@ -14,21 +14,9 @@ import { type RootContext, defaultPath } from './machine-root.ts';
 
 /**
  * The first child is init of the new PID namespace. `unshare --fork` would wait for it too, but loses the exit code of
- * a killed child. The shell's own "Killed" message is discarded. The first argument is a file for the exit code, where
- * a restarted kubelet finds it although it is not the shell's parent.
+ * a killed child. The shell's own "Killed" message is discarded.
  */
-const awaitFirst = 'exec 7>"$1" 5>&2 2>/dev/null; shift; "$@" 2>&5 5>&- 7>&-; code=$?; echo $code >&7; exit $code';
-
-/**
- * Undefined for a container that is running, that died with the cluster namespaces, or that shares its PID namespace.
- */
-export function notedExitCode(context: ContainerContext): number | undefined {
-  return readJson(exitCodeFile(context), (value): value is number => Number.isInteger(value));
-}
-
-function exitCodeFile({ directory }: ContainerContext): string {
-  return join(directory, 'exit-code');
-}
+const awaitFirst = 'exec 5>&2 2>/dev/null; (exec "$@" 2>&5 5>&-); exit $?';
 
 export interface StartOptions extends RootOptions {
   /** `nsenter` arguments that enter the pod's namespaces. */
@@ -58,23 +46,25 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     execute(config, [...config.command, ...config.args]),
   ];
   // Only the init process of a new PID namespace needs a parent that waits for it.
-  const waiter = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh', exitCodeFile(context)];
+  const parent = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh'];
   return {
     file: 'nsenter',
     args: [
       ...enter,
+      // The waiter stays in this process's PID namespace; its child is in the one that `enter` names.
+      '--no-fork',
+      ...waiter,
       'unshare',
       '--mount',
       `--propagation=${config.mounts.some(followsMachine) ? 'slave' : 'private'}`,
       '--uts',
       ...(sharesIpc(pod.config) ? [] : ['--ipc']),
       '--cgroup',
-      ...(sharesProcesses ? [] : waiter),
+      ...(sharesProcesses ? [] : parent),
       readOnlyPerl,
       ...initArguments(steps),
     ],
     launch: { cwd: '/', env: environment(context, tty) },
-    reportsStart: true,
   };
 }
 

@@ -1,0 +1,193 @@
+/**
+ * A runtime's connection to the node's log process (`log-process.cts`). The process is started with the first
+ * container, and again if it dies. Each new connection is told all logs and all unanswered requests.
+ */
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { Socket, connect } from 'node:net';
+import { join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { type Clock, type Logger, assert, codeOf, messageOf, sleep } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import type { LogStream } from '@flotilla/cri';
+import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts';
+
+/** Receives a container's output as it comes, partial lines included. */
+export type OutputFollower = (stream: LogStream, bytes: Buffer) => void;
+
+export interface LogClientOptions {
+  /** The runtime's state directory, which holds the socket. */
+  readonly directory: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Log {
+  request: OpenLog;
+  readonly followers: Set<OutputFollower>;
+}
+
+/** The bundle has this file beside its scripts too. */
+const programPath = fileURLToPath(new URL('./log-process.cjs', import.meta.url));
+/** A flood of output would grow the young generation to 32 MiB. */
+const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1'];
+const socketName = 'log.sock';
+const socketPathMaxBytes = 103;
+const restartDelayMs = 200;
+/** A log process that hangs must not keep a container from exiting, or the kubelet from closing. */
+const replyTimeoutMs = 20_000;
+
+export class LogClient {
+  readonly #options: LogClientOptions;
+  readonly #logs = new Map<string, Log>();
+  readonly #unanswered = new Map<number, { readonly request: LogRequest; readonly answered: () => void }>();
+  readonly #closed = new AbortController();
+  #sequence = 0;
+  #socket: Socket | undefined;
+  #running: Promise<void> | undefined;
+
+  constructor(options: LogClientOptions) {
+    this.#options = options;
+  }
+
+  /** The pipes must stay open at their paths until `finish` or `close` has resolved. */
+  open(request: OpenLog): void {
+    this.#logs.set(request.id, { request, followers: new Set() });
+    this.#send({ type: 'open', ...request });
+  }
+
+  /** Resolves when all that a container has written is in its log. */
+  async finish(id: string): Promise<void> {
+    await this.#call({ type: 'finish', id });
+    this.#logs.delete(id);
+  }
+
+  /** Resolves when the log process has closed its write end of a container's stdin. */
+  closeStdin(id: string): Promise<void> {
+    const log = this.#logs.get(id);
+    if (!log) return Promise.resolve();
+    const { stdout, stderr } = log.request.pipes;
+    log.request = { ...log.request, pipes: { stdout, stderr } };
+    return this.#call({ type: 'close-stdin', id });
+  }
+
+  /**
+   * Streams a container's output, from the moment that the promise resolves.
+   * @returns a function that unsubscribes
+   */
+  async follow(id: string, receive: OutputFollower): Promise<() => void> {
+    const followers = this.#logs.get(id)?.followers;
+    followers?.add(receive);
+    await this.#call({ type: 'follow', id });
+    return () => {
+      if (followers?.delete(receive) === true && followers.size === 0) this.#send({ type: 'unfollow', id });
+    };
+  }
+
+  /** Disconnects. The log process keeps running if it has containers, and has exited otherwise. */
+  async close(): Promise<void> {
+    this.#closed.abort();
+    this.#socket?.end();
+    if (this.#running) await this.#within(this.#running);
+    this.#socket?.destroy();
+    for (const { answered } of this.#unanswered.values()) answered();
+  }
+
+  async #call(request: LogRequest): Promise<void> {
+    if (this.#closed.signal.aborted) return;
+    const sequence = ++this.#sequence;
+    const answer = new Promise<void>((answered) => this.#unanswered.set(sequence, { request, answered }));
+    this.#send(request);
+    this.#send({ type: 'sync', sequence });
+    await this.#within(answer);
+    this.#unanswered.delete(sequence);
+  }
+
+  async #within(reply: Promise<void>): Promise<void> {
+    const over = new AbortController();
+    const timeout = sleep(this.#options.clock, replyTimeoutMs, over.signal).then(() => 'timeout');
+    if ((await Promise.race([reply, timeout])) === 'timeout') this.#options.logger.warn('the log process is stuck');
+    over.abort();
+  }
+
+  #send(request: LogRequest): void {
+    if (this.#socket?.writable === true) this.#socket.write(`${JSON.stringify(request)}\n`);
+    if (!this.#closed.signal.aborted) this.#running ??= this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { directory, clock, logger } = this.#options;
+    const { signal } = this.#closed;
+    while (!signal.aborted) {
+      try {
+        await this.#serve((await connectIfRunning(directory)) ?? (await startLogProcess(directory)));
+        if (!signal.aborted) logger.warn('the log process exited; restarting it');
+        await sleep(clock, restartDelayMs, signal);
+      } catch (error) {
+        logger.error('failed to start the log process', { reason: messageOf(error) });
+        await sleep(clock, 10 * restartDelayMs, signal);
+      }
+    }
+  }
+
+  /** Resolves when the connection has closed. */
+  #serve(socket: Socket): Promise<void> {
+    this.#socket = socket.unref();
+    for (const [id, { request, followers }] of this.#logs) {
+      this.#send({ type: 'open', ...request });
+      if (followers.size > 0) this.#send({ type: 'follow', id });
+    }
+    for (const [sequence, { request }] of this.#unanswered) {
+      this.#send(request);
+      this.#send({ type: 'sync', sequence });
+    }
+    if (this.#closed.signal.aborted) socket.end();
+    let rest = '';
+    socket.setEncoding('utf8').on('data', (text: string) => {
+      const lines = (rest + text).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) this.#receive(JSON.parse(line) as LogReply);
+    });
+    return new Promise((closed) => socket.on('error', () => socket.destroy()).once('close', () => closed()));
+  }
+
+  #receive(reply: LogReply): void {
+    if (reply.type === 'synced') return this.#unanswered.get(reply.sequence)?.answered();
+    if (reply.type === 'failed') {
+      return this.#options.logger.warn('failed to write a container log', { log: reply.logPath, reason: reply.reason });
+    }
+    const bytes = Buffer.from(reply.base64, 'base64');
+    for (const receive of this.#logs.get(reply.id)?.followers ?? []) receive(reply.stream, bytes);
+  }
+}
+
+async function connectIfRunning(directory: string): Promise<Socket | undefined> {
+  const path = join(directory, socketName);
+  if (!existsSync(path)) return undefined;
+  const shortcut = Buffer.byteLength(path) > socketPathMaxBytes ? mkdtempSync('/tmp/flotilla-') : undefined;
+  try {
+    if (shortcut !== undefined) symlinkSync(resolve(path), join(shortcut, socketName));
+    const socket = connect(join(shortcut ?? directory, socketName));
+    await once(socket, 'connect');
+    return socket;
+  } catch (error) {
+    if (codeOf(error) === 'ECONNREFUSED') return undefined;
+    throw error;
+  } finally {
+    if (shortcut !== undefined) rmSync(shortcut, { recursive: true });
+  }
+}
+
+async function startLogProcess(directory: string): Promise<Socket> {
+  const child = spawn(process.execPath, [...nodeFlags, programPath, resolve(directory, socketName)], {
+    // Some builds of Node need this to find their libraries.
+    env: { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] },
+    detached: true,
+    stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+  });
+  await once(child, 'spawn');
+  child.unref();
+  const socket = child.stdio[3];
+  assert(socket instanceof Socket, 'descriptor 3 is a socket');
+  return socket;
+}

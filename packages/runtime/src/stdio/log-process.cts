@@ -1,0 +1,245 @@
+/**
+ * The log process of a node. It drains the containers' pipes into CRI logs, rotates those, and outlives the kubelet.
+ *
+ * It writes synchronously, so a container that is faster than the disk is slowed down. Output is dropped only if the
+ * write fails, as in containerd: a full disk must not stop every container.
+ *
+ * Descriptor 3 is the connection to the runtime that started it. Later runtimes connect to the socket that its argument
+ * names. It exits when it has neither a runtime nor a container. It loads only Node's own modules, to stay small.
+ */
+import type { LogStream } from '@flotilla/cri' with { 'resolution-mode': 'import' };
+import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts' with { 'resolution-mode': 'import' };
+
+const fs = require('node:fs') as typeof import('node:fs');
+const net = require('node:net') as typeof import('node:net');
+const path = require('node:path') as typeof import('node:path');
+
+type Socket = import('node:net').Socket;
+
+/** Maximum bytes of text in one entry, as in containerd. */
+const entryMaxBytes = 16 << 10;
+/** The most that an unprivileged program can make a pipe hold. */
+const pipeMaxBytes = 1 << 20;
+/** Output for a runtime that does not keep up is dropped beyond this. It is still logged. */
+const unsentMaxBytes = 4 << 20;
+
+/** All pipes are read into this buffer, and each read is logged before the next. */
+const buffer = Buffer.allocUnsafeSlow(32 << 10);
+const logs = new Map<string, ContainerLog>();
+const runtimes = new Set<Socket>();
+
+/** The current file of a log. Rotated files are named as `closedLogPath` of `@flotilla/cri` names them. */
+class LogFile {
+  readonly #request: OpenLog;
+  #fd: number | undefined;
+  #size = 0;
+  #rotatedAtMs = 0;
+  #isFailing = false;
+
+  constructor(request: OpenLog) {
+    this.#request = request;
+  }
+
+  /** @param entries one byte a character */
+  append(entries: string): void {
+    try {
+      this.#fd ??= this.#open();
+      if (this.#size > 0 && this.#size + entries.length > this.#request.limits.logMaxBytes) this.#fd = this.#rotate();
+      for (let rest = entries; rest !== '';) rest = rest.slice(fs.writeSync(this.#fd, rest, null, 'latin1'));
+      this.#size += entries.length;
+      this.#isFailing = false;
+    } catch (error) {
+      if (!this.#isFailing) reportFailure(this.#request, error);
+      this.#isFailing = true;
+      this.close();
+    }
+  }
+
+  close(): void {
+    if (this.#fd !== undefined) fs.closeSync(this.#fd);
+    this.#fd = undefined;
+  }
+
+  /** Ends an entry that a full disk or a killed log process has cut short. */
+  #open(): number {
+    const fd = (this.#fd = fs.openSync(this.#request.logPath, 'a+', 0o640));
+    this.#size = fs.fstatSync(fd).size;
+    const last = Buffer.from('\n');
+    if (this.#size > 0) fs.readSync(fd, last, 0, 1, this.#size - 1);
+    if (last.toString() !== '\n') this.#size += fs.writeSync(fd, '\n');
+    return fd;
+  }
+
+  #rotate(): number {
+    const { logPath, limits } = this.#request;
+    this.close();
+    this.#rotatedAtMs = Math.max(Date.now(), this.#rotatedAtMs + 1);
+    const time = new Date(this.#rotatedAtMs).toISOString().replaceAll(/[-:Z]/g, '').replace('T', '-');
+    fs.renameSync(logPath, `${logPath}.${time}`);
+    const { dir, base } = path.parse(logPath);
+    const rotated = fs.readdirSync(dir).filter((name) => name.startsWith(`${base}.`));
+    for (const name of rotated
+      .sort()
+      .reverse()
+      .slice(limits.logMaxFiles - 1))
+      fs.unlinkSync(path.join(dir, name));
+    return this.#open();
+  }
+}
+
+interface Output {
+  readonly stream: LogStream;
+  readonly fd: number;
+  readonly socket: Socket;
+  /** The unfinished last line, one byte a character. */
+  rest: string;
+}
+
+class ContainerLog {
+  readonly followers = new Set<Socket>();
+  readonly #id: string;
+  readonly #file: LogFile;
+  readonly #outputs: Output[] = [];
+  /** A write end, which keeps the container from reading EOF while no kubelet runs. */
+  #stdin: number | undefined;
+
+  constructor(request: OpenLog) {
+    const { O_RDONLY, O_WRONLY, O_NONBLOCK } = fs.constants;
+    const { pipes } = request;
+    this.#id = request.id;
+    this.#file = new LogFile(request);
+    logs.set(this.#id, this);
+    try {
+      for (const stream of ['stdout', 'stderr'] as const) {
+        this.#outputs.push(this.#drain(stream, fs.openSync(pipes[stream], O_RDONLY | O_NONBLOCK)));
+      }
+      if (pipes.stdin !== undefined) this.#stdin = fs.openSync(pipes.stdin, O_WRONLY | O_NONBLOCK);
+    } catch (error) {
+      reportFailure(request, error);
+      if (this.#outputs.length === 0) this.finish();
+    }
+  }
+
+  closeStdin(): void {
+    if (this.#stdin !== undefined) fs.closeSync(this.#stdin);
+    this.#stdin = undefined;
+  }
+
+  /** Logs what is left and closes everything. It does not wait for EOF: a process may have escaped with a pipe. */
+  finish(): void {
+    logs.delete(this.#id);
+    for (const output of this.#outputs.splice(0)) {
+      for (let reads = pipeMaxBytes / buffer.length; reads > 0 && !output.socket.destroyed; reads--) {
+        const length = readWaiting(output.fd);
+        if (length === 0) break;
+        this.#log(output, length);
+      }
+      output.socket.destroy();
+      if (output.rest !== '') this.#file.append(`${timestamp()} ${output.stream} P ${output.rest}\n`);
+    }
+    this.closeStdin();
+    this.#file.close();
+  }
+
+  #drain(stream: LogStream, fd: number): Output {
+    const callback = (length: number): boolean => (this.#log(output, length), true);
+    const options = { fd, readable: true, writable: false, onread: { buffer, callback } };
+    const output: Output = { stream, fd, socket: new net.Socket(options), rest: '' };
+    output.socket.on('error', () => output.socket.destroy());
+    output.socket.once('close', () => {
+      if (logs.get(this.#id) === this && this.#outputs.every(({ socket }) => socket.destroyed)) this.finish();
+      exitIfIdle();
+    });
+    output.socket.resume();
+    return output;
+  }
+
+  #log(output: Output, length: number): void {
+    const { stream } = output;
+    const prefix = `${timestamp()} ${stream} `;
+    const lines = (output.rest + buffer.toString('latin1', 0, length)).split('\n');
+    let entries = '';
+    for (const [index, whole] of lines.entries()) {
+      let line = whole;
+      for (; line.length > entryMaxBytes; line = line.slice(entryMaxBytes)) {
+        entries += `${prefix}P ${line.slice(0, entryMaxBytes)}\n`;
+      }
+      if (index < lines.length - 1) entries += `${prefix}F ${line}\n`;
+      else output.rest = line;
+    }
+    if (entries !== '') this.#file.append(entries);
+    for (const runtime of this.followers) {
+      if (runtime.writableLength > unsentMaxBytes) continue;
+      send(runtime, { type: 'output', id: this.#id, stream, base64: buffer.toString('base64', 0, length) });
+    }
+  }
+}
+
+/** RFC 3339 with the nine digits that log readers expect. */
+function timestamp(): string {
+  return `${new Date().toISOString().slice(0, -1)}000000Z`;
+}
+
+/** Reads into `buffer`. Returns 0 if the pipe is empty. */
+function readWaiting(fd: number): number {
+  try {
+    return fs.readSync(fd, buffer);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return 0;
+    throw error;
+  }
+}
+
+function send(runtime: Socket, reply: LogReply): void {
+  if (runtime.writable) runtime.write(`${JSON.stringify(reply)}\n`);
+}
+
+function reportFailure({ logPath }: OpenLog, error: unknown): void {
+  for (const runtime of runtimes) send(runtime, { type: 'failed', logPath, reason: String(error) });
+}
+
+function handle(request: LogRequest, runtime: Socket): void {
+  if (request.type === 'sync') return send(runtime, { type: 'synced', sequence: request.sequence });
+  const log = logs.get(request.id);
+  if (request.type === 'open' && !log) void new ContainerLog(request);
+  if (request.type === 'finish') log?.finish();
+  if (request.type === 'close-stdin') log?.closeStdin();
+  if (request.type === 'follow') log?.followers.add(runtime);
+  if (request.type === 'unfollow') log?.followers.delete(runtime);
+}
+
+function serve(runtime: Socket): void {
+  runtimes.add(runtime);
+  let rest = '';
+  runtime.setEncoding('utf8').on('data', (text: string) => {
+    const lines = (rest + text).split('\n');
+    rest = lines.pop() ?? '';
+    for (const line of lines) handle(JSON.parse(line) as LogRequest, runtime);
+  });
+  const leave = (): void => {
+    runtimes.delete(runtime);
+    for (const { followers } of logs.values()) followers.delete(runtime);
+    // This comes first, so that the runtime sees the connection close only when this process is gone.
+    exitIfIdle();
+    runtime.destroy();
+  };
+  runtime.once('end', leave).on('error', leave);
+}
+
+function exitIfIdle(): void {
+  if (runtimes.size === 0 && logs.size === 0) process.exit();
+}
+
+const [, , socketPath = ''] = process.argv;
+// A socket's path may be only about 100 bytes long.
+process.chdir(path.dirname(socketPath));
+const socketName = path.basename(socketPath);
+fs.rmSync(socketName, { force: true });
+const umask = process.umask(0o077);
+net.createServer({ allowHalfOpen: true }, serve).listen(socketName);
+process.umask(umask);
+serve(new net.Socket({ fd: 3, allowHalfOpen: true }));
+process.once('SIGTERM', () => {
+  for (const log of logs.values()) log.finish();
+  process.exit();
+});

@@ -1,0 +1,64 @@
+/** Spawns the command of an exec, a probe or a hook, with pipes that it can open again as /dev/stdout. */
+import { closeSync } from 'node:fs';
+import { Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
+import { OperatingError, assert, markHandled, messageOf } from '@flotilla/base';
+import type { ChildProcess, StdioOptions } from '@flotilla/base/child-process';
+import { exitCodeOfSignal } from '@flotilla/linux';
+import { type PipePool, openWriter, pathOfPipe, writeToPipe } from './pipes.ts';
+
+export interface PipedCommand {
+  readonly child: ChildProcess;
+  /** Undefined if the command reads /dev/null. Destroyed when the command exits. */
+  readonly stdin: Writable | undefined;
+  readonly stdout: Readable;
+  readonly stderr: Readable;
+  /** Resolves with the exit code; output may follow. Rejects with `EXEC_FAILED`. */
+  readonly exited: Promise<number>;
+  /** Resolves when stdout and stderr have closed. */
+  readonly drained: Promise<unknown>;
+}
+
+/** @throws OperatingError `PIPE_FAILED`, and what `spawn` throws */
+export async function spawnPiped(
+  spawn: (stdio: StdioOptions) => ChildProcess,
+  { pipes, hasStdin }: { readonly pipes: PipePool; readonly hasStdin: boolean },
+): Promise<PipedCommand> {
+  // Elsewhere, opening /dev/stdout duplicates the descriptor, so Node's sockets will do.
+  if (process.platform !== 'linux') {
+    const child = spawn([hasStdin ? 'pipe' : 'ignore', 'pipe', 'pipe']);
+    const { stdin, stdout, stderr } = child;
+    assert(stdout !== null && stderr !== null, 'stdout and stderr are pipes');
+    return watch({ child, stdin: stdin?.on('error', () => stdin.destroy()), stdout, stderr });
+  }
+  const [out = -1, err = -1, input] = await pipes.take(hasStdin ? 3 : 2);
+  const [stdout, stderr] = [readFrom(out), readFrom(err)];
+  const passed = input === undefined ? [] : [input];
+  let stdin: Writable | undefined;
+  try {
+    for (const fd of [out, err]) passed.push(openWriter(pathOfPipe(fd)));
+    if (input !== undefined) stdin = writeToPipe(pathOfPipe(input));
+    return watch({ child: spawn(hasStdin ? passed : ['ignore', ...passed]), stdin, stdout, stderr });
+  } catch (error) {
+    for (const stream of [stdin, stdout, stderr]) stream?.destroy();
+    throw error;
+  } finally {
+    for (const fd of passed) closeSync(fd);
+  }
+}
+
+function readFrom(fd: number): Readable {
+  const socket = new Socket({ fd, readable: true, writable: false });
+  return socket.on('error', () => socket.destroy());
+}
+
+function watch(command: Omit<PipedCommand, 'exited' | 'drained'>): PipedCommand {
+  const { child, stdin, stdout, stderr } = command;
+  const exited = new Promise<number>((resolve, reject) => {
+    child.once('error', (error) => reject(new OperatingError('EXEC_FAILED', messageOf(error), { cause: error })));
+    child.once('exit', (code, signal) => resolve(signal ? exitCodeOfSignal(signal) : (code ?? 0)));
+  }).finally(() => stdin?.destroy());
+  markHandled(exited);
+  const closed = (stream: Readable) => new Promise((resolve) => stream.once('close', resolve));
+  return { ...command, exited, drained: Promise.all([closed(stdout), closed(stderr)]) };
+}
