@@ -25,8 +25,10 @@ export {
 export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
+export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
 export { type JsonObject, isRecord } from './is-record.ts';
+export { type BudgetLease, connectionBudget, createConnectionBudget } from './net/connection-budget.ts';
 export {
   type Dial,
   type DialOptions,
@@ -51,6 +53,7 @@ export {
   shortIpv6,
 } from './net/ip-range.ts';
 export { joinSockets } from './net/join-sockets.ts';
+export { clientOf, limitConnections, tlsHandshakeTimeoutMs } from './net/limit-connections.ts';
 export { type ResolverSettings, formatResolverFile, parseResolverFile } from './net/resolv-conf.ts';
 export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts';
 export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';

@@ -5,7 +5,15 @@ import { createServer } from 'node:http';
 import { relative } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type Dial, type DialTarget, type Logger, OperatingError, joinSockets, messageOf } from '@flotilla/base';
+import {
+  type Dial,
+  type DialTarget,
+  type Logger,
+  OperatingError,
+  joinSockets,
+  limitConnections,
+  messageOf,
+} from '@flotilla/base';
 
 export interface ConnectProxyOptions {
   /** An old file at this path is replaced. */
@@ -40,6 +48,7 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
   const server = createServer((_, response) => {
     response.writeHead(405, { allow: 'CONNECT' }).end('This is a proxy for CONNECT\n');
   });
+  limitConnections(server, { name: socketPath, isProxy: true, logger });
   server.on('connect', ({ url = '' }, client, head) => {
     track(client);
     const target = parseAuthority(url);

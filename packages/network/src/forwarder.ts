@@ -9,7 +9,15 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, Server, type Socket, createConnection, createServer } from 'node:net';
-import { type Clock, type Logger, OperatingError, type Running, codeOf, messageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  type Running,
+  codeOf,
+  limitConnections,
+  messageOf,
+} from '@flotilla/base';
 
 export interface Backend {
   readonly name: string;
@@ -31,6 +39,8 @@ export interface ForwarderOptions {
   readonly firstByteTimeoutMs?: number;
   /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
   readonly holdTimeoutMs?: number;
+  /** A client's connections beyond this number are reset. Default: only the connection budget limits them. */
+  readonly maxPerClient?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -49,6 +59,9 @@ export interface Forwarder extends Running {
  * client until an answer comes.
  */
 const firstFlightMaxBytes = 64 * 1024;
+
+/** How long a silent client may keep its side open after the backend has closed. */
+const lingerMs = 5000;
 
 /** The pause after all backends have failed for a waiting client, milliseconds. */
 const roundPauseMs = 25;
@@ -74,6 +87,9 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
     track(client);
     forwardToFirstLive(client, typeof backends === 'function' ? backends() : rotate(order));
   });
+
+  const { maxPerClient } = options;
+  const connections = limitConnections(server, { name: 'API load balancer', isProxy: true, maxPerClient, logger });
 
   function forwardToFirstLive(client: Socket, candidates: readonly Backend[]): void {
     const flight: Buffer[] = [];
@@ -109,6 +125,9 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
       attempt.once('data', (first) => {
         answering.set(attempt, candidate.name);
         timer.cancel();
+        // From here on the backend knows better whether the client has authenticated, and closes it if need be.
+        connections.trust(client);
+        attempt.once('end', () => client.setTimeout(lingerMs, () => client.destroy()));
         client.off('data', collect);
         client.off('end', leave);
         client.write(first);

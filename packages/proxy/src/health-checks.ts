@@ -4,7 +4,7 @@
  */
 import { type Server, createServer } from 'node:http';
 import { type EndpointSlice, type Service, portEndpoints } from '@flotilla/api';
-import { type Clock, type Logger, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, limitConnections, messageOf } from '@flotilla/base';
 import { familiesOf } from './table/service-table.ts';
 
 export interface HealthCheck {
@@ -57,6 +57,7 @@ export function createHealthServers(
     const entry = { all: addresses.map(() => createServer()), check };
     servers.set(check.port, entry);
     entry.all.forEach((server, i) => {
+      limitConnections(server, { name: 'health check', logger });
       server.on('request', (_, response) => {
         const { namespace, name, localEndpoints } = entry.check;
         const headers = {

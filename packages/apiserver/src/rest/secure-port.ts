@@ -2,9 +2,8 @@
 import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { type Logger, OperatingError, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
 import {
   type HttpHandler,
   type RpcServer,
@@ -44,7 +43,6 @@ export interface SecurePort {
 
 /** @throws OperatingError `LISTEN_FAILED`. */
 export async function openSecurePort(options: SecurePortOptions): Promise<SecurePort> {
-  const sockets = new Set<Duplex>();
   const server = createServer(
     {
       cert: options.cert,
@@ -55,21 +53,20 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
       noDelay: true,
       minVersion: 'TLSv1.2',
       secureOptions: oneHandshake,
+      handshakeTimeout: tlsHandshakeTimeoutMs,
       // The first protocol that the client also offers wins. There is no ALPN callback: before Node 20.20 a wrong
       // result from one crashes the process.
       ALPNProtocols: ['h2', 'http/1.1'],
     },
     options.listener,
   );
-  const track = (socket: Duplex): void => void sockets.add(socket.on('close', () => sockets.delete(socket)));
-  // A client that never finishes its handshake must not hold up `close` either.
-  server.on('connection', track);
+  const connections = limitConnections(server, { name: 'API server', logger: options.logger });
   // Node's own listener assumes HTTP/1.1, so it gets only the connections that did not negotiate h2.
   const http1 = server.listeners('secureConnection') as ((this: HttpServer, socket: TLSSocket) => void)[];
   server.removeAllListeners('secureConnection');
   server.on('secureConnection', (socket: TLSSocket) => {
     options.onConnection(socket);
-    track(socket);
+    if (socket.authorized) connections.trust(socket);
     socket.on('error', (error) => options.logger.debug('a connection failed', { error: messageOf(error) }));
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket);
@@ -100,9 +97,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
       });
       const drained = options.http2.close(graceMs);
       server.closeIdleConnections();
-      const timer = setTimeout(() => {
-        for (const socket of sockets) socket.destroy();
-      }, graceMs);
+      const timer = setTimeout(() => connections.destroyAll(), graceMs);
       await Promise.all([closed, drained]);
       clearTimeout(timer);
     },

@@ -4,6 +4,7 @@
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { Counter, Gauge, type Registry } from 'prom-client';
+import { maxFileDescriptors } from '../file-descriptors.ts';
 
 type Row = readonly [name: string, help: string, read: () => number];
 
@@ -56,12 +57,6 @@ export function addProcessMetrics(registry: Registry): void {
 function cpuSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
-}
-
-/** The soft limit on open file descriptors. Linux only. */
-export function maxFileDescriptors(): number {
-  const [, limit = '0'] = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? [];
-  return Number(limit);
 }
 
 /** The file has a header line followed by a line of values. */

@@ -1,5 +1,5 @@
 /** `/debug/vars`: variables of the process and raft's view of the cluster, under the names of Go's expvar and of etcd. */
-import { maxFileDescriptors } from '@flotilla/base/metrics';
+import { maxFileDescriptors } from '@flotilla/base';
 import type { ProgressStatus, RaftStatus } from '@flotilla/raft';
 import { idText } from '../log/startup-errors.ts';
 import type { Member } from '../member/member.ts';

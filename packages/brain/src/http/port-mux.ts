@@ -6,6 +6,7 @@
 import http from 'node:http';
 import net from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { limitConnections } from '@flotilla/base';
 import { type RpcServer, type UpgradeListener, listenForUpgrades } from '@flotilla/wire';
 import { type ServerTls, createAcceptor } from '../tls/server-tls.ts';
 import { type ListenOptions, listen } from './listening.ts';
@@ -61,6 +62,8 @@ export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
     else greet(socket);
   });
 
+  const connections = limitConnections(server, { name: options.flag, logger: tls?.logger });
+
   const serve = (socket: net.Socket, hello: Buffer): void => {
     if (grpc && hello.toString('latin1') === 'PRI') return grpc.accept(socket);
     if (!onRequest) return void socket.destroy();
@@ -68,6 +71,7 @@ export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
     socket.resume();
   };
   const onSecure = (secured: TLSSocket): void => {
+    if (secured.authorized) connections.trust(secured);
     if (grpc && secured.alpnProtocol === 'h2') return grpc.accept(secured);
     secured.setTimeout(helloTimeoutMs, () => secured.destroy());
     untilHello(secured, serve);

@@ -16,7 +16,7 @@ import {
 } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, limitConnections, messageOf } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { ownCommand } from '../terminal/hints.ts';
 
@@ -67,8 +67,7 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
     if (call) relayWebSocket(call.end(), socket);
     else socket.destroy();
   });
-  const sockets = new Set<Socket>();
-  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))));
+  const connections = limitConnections(server, { name: 'dashboard', isProxy: true });
 
   try {
     await once(server.listen(port, '127.0.0.1'), 'listening');
@@ -83,7 +82,7 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
     link: `http://127.0.0.1:${(server.address() as AddressInfo).port}${prefix}dashboard/`,
     close() {
       server.close();
-      for (const socket of sockets) socket.destroy();
+      connections.destroyAll();
       agent.destroy();
     },
   };

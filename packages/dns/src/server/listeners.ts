@@ -2,7 +2,7 @@
 import { type Socket as DatagramSocket, type SocketOptions, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Server, type Socket, createServer } from 'node:net';
-import { type EndStep, type Logger, codeOf, messageOf } from '@flotilla/base';
+import { type EndStep, type Logger, codeOf, limitConnections, messageOf } from '@flotilla/base';
 import { type Protocol, readMessages, withLength } from '../protocol/transports.ts';
 import type { Responder } from './responder.ts';
 
@@ -21,7 +21,7 @@ export interface Listeners {
 
 /** The kernel's buffer for questions that arrive while this process is busy. */
 const receiveBufferBytes = 1024 * 1024;
-const connectionsMax = 1_000;
+const connectionsPerClientMax = 1_000;
 /** A client that leaves more of its answers unread loses its connection. */
 const unsentMaxBytes = 128 * 1024;
 /** The time after which an idle connection is closed: RFC 7766 recommends a few seconds. */
@@ -49,13 +49,10 @@ export async function listen({ address, port: wanted, responder, logger }: Liste
       if (reply && !closed) datagrams.send(reply, from.port, from.address);
     });
   });
-  const clients = new Set<Socket>();
-  server.maxConnections = connectionsMax;
+  const clients = limitConnections(server, { name: 'DNS', maxPerClient: connectionsPerClientMax, logger });
   server.on('connection', (client: Socket) => {
-    clients.add(client);
     client.setTimeout(idleMs, () => client.destroy());
     client.on('error', () => client.destroy());
-    client.once('close', () => clients.delete(client));
     let unanswered = 0;
     // A client may end its side after its last question, and still gets its answers.
     const endIfDone = (): void => {
@@ -77,7 +74,7 @@ export async function listen({ address, port: wanted, responder, logger }: Liste
     port,
     async close() {
       closed = true;
-      for (const client of clients) client.destroy();
+      clients.destroyAll();
       datagrams.close();
       await closeServer(server);
     },

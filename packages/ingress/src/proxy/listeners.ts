@@ -4,9 +4,18 @@
 import { once } from 'node:events';
 import { type Server as HttpServer, createServer } from 'node:http';
 import { type Http2SecureServer, type ServerHttp2Session, createSecureServer } from 'node:http2';
-import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
-import { type Clock, type EndStep, codeOf, endAfter, endAll } from '@flotilla/base';
+import {
+  type Clock,
+  type EndStep,
+  clientOf,
+  codeOf,
+  connectionBudget,
+  endAfter,
+  endAll,
+  limitConnections,
+  tlsHandshakeTimeoutMs,
+} from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { listenForUpgrades } from '@flotilla/wire';
 import { type HttpProxy, mayUpgrade } from './http-proxy.ts';
@@ -53,6 +62,7 @@ export async function listen({
   const plain = createServer();
   const secure = createSecureServer({
     allowHTTP1: true,
+    handshakeTimeout: tlsHandshakeTimeoutMs,
     cert,
     key,
     SNICallback: (name, done) => done(null, certificateFor(name)),
@@ -60,6 +70,7 @@ export async function listen({
   // Node keeps the idle connections of this kind of server for ever, with both versions of HTTP.
   Object.assign(secure, { keepAliveTimeout: plain.keepAliveTimeout });
   secure.on('session', (session) => endWhenIdle(session, clock));
+  secure.on('session', limitStreams);
   const endings: EndStep[] = [];
   const open = async (server: Server, port: number): Promise<number> => {
     server.on('request', proxy.serve);
@@ -68,18 +79,12 @@ export async function listen({
     listenForUpgrades(server, proxy.upgrade, (socket) =>
       server.emit(server === secure ? 'secureConnection' : 'connection', socket),
     );
-    const sockets = new Set<Socket>();
-    server.on('connection', (socket: Socket) => {
-      // A connection comes again after each upgrade that was declined.
-      if (sockets.has(socket)) return;
-      sockets.add(socket);
-      socket.once('close', () => sockets.delete(socket));
-    });
+    const connections = limitConnections(server, { name: 'ingress', isProxy: true });
     const bound = await bind(server, { address, port });
     endings.push(async () => {
       const closed = once(server, 'close');
       server.close();
-      for (const socket of sockets) socket.destroy();
+      connections.destroyAll();
       await closed;
     });
     return bound;
@@ -89,6 +94,15 @@ export async function listen({
   } catch (error) {
     return await endAfter(error, endings);
   }
+}
+
+/** Each HTTP/2 stream costs a connection to a backend. */
+function limitStreams(session: ServerHttp2Session): void {
+  const client = `ingress ${clientOf(session.socket.remoteAddress)}`;
+  session.on('stream', (stream) => {
+    const lease = connectionBudget().admit({ client, descriptors: 1, evict: () => stream.destroy() });
+    stream.once('close', () => lease.release());
+  });
 }
 
 function endWhenIdle(session: ServerHttp2Session, clock: Clock): void {

@@ -4,11 +4,11 @@
  */
 import { createServer, type Server } from 'node:https';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import type { Pod } from '@flotilla/api';
-import { codeOf, messageOf, type Clock, type Logger } from '@flotilla/base';
+import { type Clock, type Logger, codeOf, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
 import type { RuntimeService, StreamingService } from '@flotilla/cri';
 import { oneHandshake } from '@flotilla/wire';
 import { cadvisorMetrics, expositionType, resourceMetrics } from '../stats/exposition.ts';
@@ -65,14 +65,12 @@ export async function startKubeletServer(options: KubeletServerOptions): Promise
     rejectUnauthorized: false,
     minVersion: 'TLSv1.2',
     secureOptions: oneHandshake,
+    handshakeTimeout: tlsHandshakeTimeoutMs,
   } as const;
-  const sockets = new Set<Socket>();
   const server = createServer({ ...common, cert, key }, (request, response) => void answer(options, request, response));
   server.on('upgrade', (request, socket: Duplex, head) => void upgrade(options, { request, socket, head }));
-  server.on('connection', (socket: Socket) => {
-    sockets.add(socket);
-    socket.once('close', () => sockets.delete(socket));
-  });
+  const connections = limitConnections(server, { name: 'kubelet', logger: options.logger });
+  server.on('secureConnection', (socket) => socket.authorized && connections.trust(socket));
   await listen(server, options);
   const { port } = server.address() as AddressInfo;
   let closing: Promise<void> | undefined;
@@ -82,7 +80,7 @@ export async function startKubeletServer(options: KubeletServerOptions): Promise
     close() {
       closing ??= new Promise((resolve) => {
         server.close(() => resolve());
-        for (const socket of sockets) socket.destroy();
+        connections.destroyAll();
       });
       return closing;
     },

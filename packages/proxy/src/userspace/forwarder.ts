@@ -33,9 +33,6 @@ export interface ForwarderContext extends RouteNotices {
   leadsBack(protocol: Protocol, endpoint: Endpoint): boolean;
 }
 
-/** The most connections, or UDP clients, of one route at the same time; more are refused. */
-export const maxClientsPerRoute = 10_000;
-
 /** Listens at the route's port or, where this user may not have that one, at its substitute. */
 export async function listenOrMove(
   route: Route,

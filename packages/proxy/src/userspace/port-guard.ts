@@ -7,7 +7,8 @@
  * names. Elsewhere, and where the port belongs to another program, nobody answers. Old versions of Node treat all such
  * names as the same, so a guard says which port it is for.
  */
-import { connect, createServer, type Socket } from 'node:net';
+import { connect, createServer } from 'node:net';
+import { limitConnections } from '@flotilla/base';
 
 const pathOf = (portName: string): string => `\0flotilla/proxy/${portName}`;
 
@@ -17,21 +18,19 @@ export interface PortGuard {
 
 /** Opens the guard. All standby proxies notice when it is closed, or when this process ends. */
 export function guardPort(portName: string): PortGuard {
-  const standbys = new Set<Socket>();
   const server = createServer((standby) => {
-    standbys.add(standby);
     standby.on('error', () => standby.destroy());
-    standby.on('close', () => standbys.delete(standby));
     standby.resume();
     standby.write(portName);
   });
+  const standbys = limitConnections(server, { name: 'port guard' });
   // Without the guard, the other proxies fall back to polling.
   server.on('error', () => server.close());
   server.listen(pathOf(portName));
   return {
     close() {
       server.close();
-      for (const standby of standbys) standby.destroy();
+      standbys.destroyAll();
     },
   };
 }

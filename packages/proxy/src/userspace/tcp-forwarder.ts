@@ -3,17 +3,10 @@
  * endpoint that cannot be connected to is passed over for the next; without any the client gets a reset, as from a closed port.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { codeOf, joinSockets } from '@flotilla/base';
-import { type Endpoint, type Route, endpointKey } from '../table/route.ts';
+import { codeOf, joinSockets, limitConnections } from '@flotilla/base';
+import { type Endpoint, type Route, endpointKey, placeText } from '../table/route.ts';
 import { createRouteChoice } from './endpoint-choice.ts';
-import {
-  isAdmitted,
-  listenOrMove,
-  maxClientsPerRoute,
-  mayReach,
-  type Forwarder,
-  type ForwarderContext,
-} from './forwarder.ts';
+import { isAdmitted, listenOrMove, mayReach, type Forwarder, type ForwarderContext } from './forwarder.ts';
 import { holdPort } from './port-holder.ts';
 
 /** An endpoint that does not answer at all costs a client this long. */
@@ -40,7 +33,7 @@ export function createTcpForwarder(initial: Route, context: ForwarderContext): F
     client.once('close', () => clients.delete(client));
     void serve(client);
   });
-  server.maxConnections = maxClientsPerRoute;
+  limitConnections(server, { name: `TCP ${placeText(initial)}`, isProxy: true, logger });
   server.on('error', (error) => {
     // Before the server listens, the port holder handles its errors. An accept that failed (no file descriptors left)
     // concerns that connection; the next one may succeed.

@@ -4,17 +4,10 @@
  */
 import { once } from 'node:events';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
-import { type Timer, endAfter } from '@flotilla/base';
-import { type Route, endpointKey } from '../table/route.ts';
+import { type BudgetLease, type Timer, clientOf, connectionBudget, endAfter } from '@flotilla/base';
+import { type Route, endpointKey, placeText } from '../table/route.ts';
 import { createRouteChoice } from './endpoint-choice.ts';
-import {
-  isAdmitted,
-  listenOrMove,
-  maxClientsPerRoute,
-  mayReach,
-  type Forwarder,
-  type ForwarderContext,
-} from './forwarder.ts';
+import { isAdmitted, listenOrMove, mayReach, type Forwarder, type ForwarderContext } from './forwarder.ts';
 import { holdPort } from './port-holder.ts';
 
 const idleMs = 60_000;
@@ -22,6 +15,7 @@ const idleMs = 60_000;
 interface Session {
   readonly upstream: Promise<Socket>;
   readonly key: string;
+  readonly lease: BudgetLease;
   idle: Timer;
 }
 
@@ -36,6 +30,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
     const session = sessions.get(client);
     if (!session) return;
     sessions.delete(client);
+    session.lease.release();
     session.idle.cancel();
     void session.upstream.then((socket) => socket.close(), nothingOpen);
   };
@@ -50,7 +45,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
 
   const open = (client: string, { address, port }: RemoteInfo): Session | undefined => {
     const endpoint = choice.order(address).find((one) => mayReach(route, one, context));
-    if (!endpoint || !isAdmitted(route, address) || sessions.size >= maxClientsPerRoute) return undefined;
+    if (!endpoint || !isAdmitted(route, address)) return undefined;
     choice.chose(address, endpoint);
     const upstream = network.openDatagrams(endpoint.address.includes(':') ? 'udp6' : 'udp4').then(async (socket) => {
       socket.on('message', (message) => listener?.send(message, port, address));
@@ -63,7 +58,12 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
     });
     upstream.catch(() => end(client));
     const idle = clock.after(idleMs, () => end(client), { unref: true });
-    const session = { upstream, key: endpointKey(endpoint), idle };
+    const lease = connectionBudget().admit({
+      client: `UDP ${placeText(route)} ${clientOf(address)}`,
+      descriptors: 1,
+      evict: () => end(client),
+    });
+    const session = { upstream, key: endpointKey(endpoint), lease, idle };
     sessions.set(client, session);
     return session;
   };

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type ServerResponse, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Registry } from 'prom-client';
+import { limitConnections } from './limit-connections.ts';
 
 export interface HealthServer {
   readonly port: number;
@@ -31,6 +32,7 @@ export async function startHealthServer(options: HealthServerOptions): Promise<H
     if (pathname === '/metrics/resources' && resourceMetrics) return answerMetrics(response, resourceMetrics());
     answer(response, 404, 'not found');
   });
+  limitConnections(server, { name: 'health' });
   server.listen(Number(address.slice(colon + 1)), host);
   await once(server, 'listening');
   return {
