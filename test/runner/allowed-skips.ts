@@ -23,8 +23,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'interop/envtest.test.ts',
     ],
   },
-  // These depend on the kernel. `test/tools/in-vm.sh` runs them under Debian's.
-  { reason: 'cgroup v2 hands out no cpu and memory here', files: ['sandbox-cgroups.long.test.ts'] },
+  // This depends on the kernel. `test/tools/in-vm.sh` runs it under Debian's.
   { reason: 'the kernel does not track connections of SCTP', files: ['dataplanes.test.ts'] },
 ];
 

@@ -48,4 +48,6 @@ export interface StatsService {
    * because some runtimes must walk every file.
    */
   writableLayer(request: { readonly container_id: string }): Promise<DirectoryUsage>;
+  /** Not in CRI: the pids of a container's processes, as far as they are known. */
+  processesOf(request: { readonly container_id: string }): readonly number[];
 }

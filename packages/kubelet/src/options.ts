@@ -240,6 +240,13 @@ export const kubeletOptions = {
     help: 'Directory of static pod manifests. Default: no static pods',
   },
   'max-pods': { kind: 'integer', default: 110, min: 1, help: 'Maximum number of pods on the node' },
+  'pod-max-pids': {
+    kind: 'integer',
+    default: 4096,
+    min: -1,
+    max: 4_194_304,
+    help: 'Maximum number of processes and threads of a pod; -1 for no limit',
+  },
   'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Duration of the node Lease' },
   'stop-pods-on-exit': {
     kind: 'boolean',

@@ -72,7 +72,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeName } = node;
 
   const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
-  const directories = openPodDirectories({ onDisk: podsDirectory, nodeName, isPassable });
+  const directories = openPodDirectories({ onDisk: podsDirectory, isPassable });
   const statuses = createStatusManager({ client, logger });
   const services = createServiceCache({ client, clock, logger });
   const configWatches = createConfigWatches({ client, clock, logger });

@@ -2,8 +2,26 @@
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
 export { readJson, writeAtomically, writeJson } from './atomic-file.ts';
+export {
+  type Cgroup,
+  cgroupJoinFiles,
+  cgroupOf,
+  childCgroup,
+  childCgroupNames,
+  controllersOf,
+  createCgroup,
+  createParentCgroup,
+  delegatedCgroup,
+  mayManageCgroup,
+  moveToCgroup,
+  processesInCgroup,
+  readCgroupFile,
+  removeCgroup,
+  writeCgroupFile,
+} from './cgroup.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
 export { isBelow, machineMounts, mountOf } from './machine-mounts.ts';
+export { isInMemoryDirectory, openMemoryDirectory } from './memory-directory.ts';
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {
@@ -13,17 +31,22 @@ export {
   identifyChild,
   initOfNamespace,
   isRunning,
+  machineSharedMemoryBytes,
   type MarkedProcess,
+  mountNamespacePeers,
   type NetworkInterfaceUsage,
   networkUsage,
   type ProcessIdentity,
   processUsage,
+  proportionalMemory,
   readBootId,
 } from './process-table.ts';
 export { removeTree } from './remove-tree.ts';
 export { exitCodeOfSignal, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
+export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { missingPackages, toolEnvironment } from './tools.ts';
+export { type UnlinkedFile, unlinkedFilesOf } from './unlinked-files.ts';
 export {
   type UserNamespace,
   isRootOfMachine,

@@ -3,22 +3,38 @@ import { readFileSync } from 'node:fs';
 import { isAbsolute, relative, sep } from 'node:path';
 
 export interface MachineMount {
+  readonly id: number;
   /** The directory of the file system that is mounted at `point`. */
   readonly root: string;
   readonly point: string;
   readonly type: string;
   readonly options: readonly string[];
+  /** The options of the file system, such as a cgroup hierarchy's controllers. */
+  readonly superOptions: readonly string[];
   /** True for shared propagation: new submounts reach other mount namespaces. */
   readonly isShared: boolean;
 }
 
-/** Parses /proc/self/mountinfo, with lines such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda rw`. */
 export function machineMounts(): readonly MachineMount[] {
-  const lines = readFileSync('/proc/self/mountinfo', 'utf8').trim().split('\n');
+  return parseMounts(readFileSync('/proc/self/mountinfo', 'utf8'));
+}
+
+/** Parses /proc/PID/mountinfo, with lines such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda rw`. */
+export function parseMounts(mountinfo: string): readonly MachineMount[] {
+  const lines = mountinfo.trim().split('\n');
   return lines.map((line) => {
-    const [, , , root = '', point = '', options = '', ...rest] = line.split(' ').map(unescapeField);
+    const [id, , , root = '', point = '', options = '', ...rest] = line.split(' ').map(unescapeField);
     const isShared = rest.some((field) => field.startsWith('shared:'));
-    return { isShared, root, point, type: rest[rest.indexOf('-') + 1] ?? '', options: options.split(',') };
+    const [type = '', , superOptions = ''] = rest.slice(rest.indexOf('-') + 1);
+    return {
+      id: Number(id),
+      isShared,
+      root,
+      point,
+      type,
+      options: options.split(','),
+      superOptions: superOptions.split(','),
+    };
   });
 }
 

@@ -2,7 +2,7 @@
  * The machine's processes as /proc shows them. Pids are reused, so a process is identified by its pid, its start time
  * and the boot it belongs to. A zombie counts as gone.
  */
-import { closeSync, openSync, readFileSync, readSync, readdirSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync, readdirSync, readlinkSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
 
 export interface ProcessIdentity {
@@ -60,6 +60,25 @@ export function descendantsOf(pid: number): readonly number[] {
   return childrenOf(pid).flatMap((child) => [child, ...descendantsOf(child)]);
 }
 
+/** Reads the process table once, and returns a function that lists the processes in the mount namespace of one. */
+export function mountNamespacePeers(): (pid: number) => readonly number[] {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  const namespaces = new Map(pids.map((pid) => [pid, mountNamespaceOf(pid)]));
+  return (pid) => {
+    const own = namespaces.get(pid);
+    return own === undefined ? [] : pids.filter((other) => namespaces.get(other) === own);
+  };
+}
+
+function mountNamespaceOf(pid: number): string | undefined {
+  try {
+    return readlinkSync(`/proc/${pid}/ns/mnt`);
+  } catch {
+    // The process is gone, or belongs to somebody else.
+    return undefined;
+  }
+}
+
 function childrenOf(pid: number): readonly number[] {
   return (readProcFile(`/proc/${pid}/task/${pid}/children`) ?? '').trim().split(' ').filter(Boolean).map(Number);
 }
@@ -103,13 +122,38 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
 /** Nanoseconds of one tick in /proc: 100 a second on every system that Node runs on. */
 const tickNs = 10_000_000n;
 
-/** Current resource usage of a process, including the CPU time of its reaped children. Undefined if it is gone. */
-export function processUsage(pid: number): { readonly cpuNs: bigint; readonly residentBytes: number } | undefined {
+interface ProcessUsage {
+  /** Includes the time of its reaped children. */
+  readonly cpuNs: bigint;
+  readonly residentBytes: number;
+  readonly threads: number;
+}
+
+/** Current resource usage of a process. Undefined if it is gone. */
+export function processUsage(pid: number): ProcessUsage | undefined {
   const fields = readStatFields(pid);
   const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1];
   if (!fields || resident === undefined) return undefined;
   const ticks = fields.slice(11, 15).reduce((sum, text) => sum + BigInt(text), 0n);
-  return { cpuNs: ticks * tickNs, residentBytes: Number(resident) * 1024 };
+  return { cpuNs: ticks * tickNs, residentBytes: Number(resident) * 1024, threads: Number(fields[17]) };
+}
+
+/** A process's proportional set size, and the part of it that is shared memory. */
+export function proportionalMemory(pid: number): { readonly totalBytes: number; readonly sharedBytes: number } {
+  const text = readProcFile(`/proc/${pid}/smaps_rollup`);
+  // The process has exited, or now belongs to another user.
+  if (text === undefined) return { totalBytes: processUsage(pid)?.residentBytes ?? 0, sharedBytes: 0 };
+  return { totalBytes: bytesOf('Pss', text), sharedBytes: bytesOf('Pss_Shmem', text) };
+}
+
+/** All files on a tmpfs, memfds, System V segments and shared anonymous mappings. */
+export function machineSharedMemoryBytes(): number {
+  return bytesOf('Shmem', readProcFile('/proc/meminfo') ?? '');
+}
+
+/** From a line such as `Pss:   120 kB`. */
+function bytesOf(name: string, text: string): number {
+  return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1] ?? 0) * 1024;
 }
 
 /**

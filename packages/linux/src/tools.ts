@@ -6,6 +6,7 @@ import { delimiter, join } from 'node:path';
 const tools: Readonly<Record<string, string>> = {
   unshare: 'util-linux',
   nsenter: 'util-linux',
+  prlimit: 'util-linux',
   setpriv: 'util-linux',
   mount: 'util-linux',
   ip: 'iproute2',

@@ -7,7 +7,6 @@ export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
 export type { EgressDatagram, TransparentDatagrams } from './namespaces/transparent-sockets.ts';
 export { remedyFor, type SandboxUnavailable, tryClusterNamespaces, trySandbox } from './sandbox/trial.ts';
 export { openEgress } from './namespaces/egress.ts';
-export { mayManageCgroup, ownCgroups } from './namespaces/cluster-cgroup.ts';
 export { createNodeNetworks, type NodeNetworksOptions, serviceRangeRoutes } from './namespaces/node-networks.ts';
 export {
   enterNetwork,

@@ -1,107 +1,124 @@
-/** Containers in cgroups. The tests of limits need a machine whose controllers are on cgroup v2; the others need any cgroup v2 to write to. */
+/** Containers in cgroups, on each version of cgroups that this user may write to. Limits need its controllers. */
 import { execFileSync, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  rmdirSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { LinuxContainerResources } from '@flotilla/cri';
-import { mayManageCgroup, openClusterNamespaces, ownCgroups } from '@flotilla/runtime';
+import {
+  type Cgroup,
+  cgroupJoinFiles,
+  cgroupOf,
+  childCgroup,
+  childCgroupNames,
+  controllersOf,
+  createCgroup,
+  createParentCgroup,
+  delegatedCgroup,
+  mayManageCgroup,
+  processesInCgroup,
+  readCgroupFile,
+  removeCgroup,
+} from '@flotilla/linux';
+import { openClusterNamespaces } from '@flotilla/runtime';
 import { isRoot, plainUser, plainUid, runAgain } from './support/other-users.ts';
 import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
-const read = (...path: string[]): string => readFileSync(join(...path), 'utf8').trim();
-const top = process.platform === 'linux' ? ownCgroups().find(mayManageCgroup) : undefined;
-const withCgroups = { skip: whereAllowed.skip || (top === undefined && 'this user has no cgroup v2') };
-const hasControllers = top !== undefined && /\bcpu\b.*\bmemory\b/.test(read(top, 'cgroup.subtree_control'));
-const withControllers = { skip: withCgroups.skip || (!hasControllers && 'cgroup v2 hands out no cpu and memory here') };
+const read = (cgroup: Cgroup, file: string): string => readCgroupFile(cgroup, file).trim();
+const delegated = delegatedCgroup();
+const withCgroups = { skip: whereAllowed.skip || (delegated.length === 0 && 'this user has no cgroups') };
+const isV1 = delegated.some(({ version }) => version === 1);
+/** Beside v1 there may be a v2 hierarchy without controllers, which is enough for all but the limits. */
+const bareV2 = isV1 ? cgroupOf('self').filter((one) => one.version === 2 && mayManageCgroup(one)) : [];
 
-/** A process that was killed stays in its cgroup until the kernel has ended it. */
-async function removeWhenEmpty(cgroup: string): Promise<void> {
-  await until(() => read(cgroup, 'cgroup.events').includes('populated 0'));
-  rmdirSync(cgroup);
-}
-
-function ownParent(test: Test): string {
-  const parent = mkdtempSync(join(top ?? '', 'test-'));
-  test.teardown(() => removeWhenEmpty(parent));
+function ownParent(test: Test, top: Cgroup): Cgroup {
+  const parent = childCgroup(top, `test-${randomUUID()}`);
+  createParentCgroup(parent);
+  // A process that was killed stays in its cgroup until the kernel has ended it.
+  test.teardown(() => until(() => removeCgroup(parent)));
   return parent;
-}
-
-function cgroupsIn(parent: string): readonly string[] {
-  return readdirSync(parent, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
 }
 
 async function start(bench: SandboxBench, script: string, resources: LinuxContainerResources = {}) {
   const { containers } = bench.node;
-  const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
-  const id = await createContainer(containers, pod, containerConfig(['sh', '-c', script], { linux: { resources } }));
+  const { pod_sandbox_id: podId } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
+  const id = await createContainer(containers, podId, containerConfig(['sh', '-c', script], { linux: { resources } }));
   await containers.startContainer({ container_id: id });
-  return { id, cgroup: join(bench.namespaces.cgroup ?? '', id) };
+  const pod = childCgroup(bench.namespaces.cgroup, podId);
+  return { id, pod, cgroup: childCgroup(pod, id) };
 }
 
-await t.test(
-  'a container and its commands share a cgroup, which ends with the container',
-  withCgroups,
-  async (test) => {
-    const cgroupParent = ownParent(test);
-    const bench = await openSandboxBench({ cgroupParent });
-    test.teardown(() => bench.close());
-    const { id, cgroup } = await start(bench, 'exec sleep 3600');
-    test.not(read(cgroup, 'cgroup.procs'), '');
-    await bench.node.close();
-    const { containers } = await bench.reopen();
-    const cmd = ['grep', '-h', '^0::', '/proc/1/cgroup', '/proc/self/cgroup'];
-    const { stdout } = await containers.execSync({ container_id: id, cmd, timeout: 0 });
-    test.equal(Buffer.from(stdout).toString(), '0::/\n0::/\n');
-    await containers.stopContainer({ container_id: id, timeout: 0 });
-    test.notOk(existsSync(cgroup));
+for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
+  const version = `v${top[0]?.version ?? 2}`;
 
-    const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench, 'broken') });
-    const broken = await createContainer(containers, pod, containerConfig(['/no/such/program']));
-    await test.rejects(containers.startContainer({ container_id: broken }));
-    test.same(cgroupsIn(bench.namespaces.cgroup ?? ''), [], 'a failed start leaves no cgroup');
-  },
-);
+  await t.test(
+    `${version}: a container and its commands share a cgroup, which ends with the container`,
+    withCgroups,
+    async (test) => {
+      const bench = await openSandboxBench({ cgroupParent: ownParent(test, top) });
+      test.teardown(() => bench.close());
+      const { id, cgroup } = await start(bench, 'exec sleep 3600');
+      test.ok(cgroup.every((directory) => processesInCgroup([directory]).length > 0));
+      await bench.node.close();
+      const { containers } = await bench.reopen();
+      const cmd = ['sh', '-c', 'cut -d: -f3 /proc/1/cgroup /proc/self/cgroup | sort -u'];
+      const { stdout } = await containers.execSync({ container_id: id, cmd, timeout: 0 });
+      test.equal(Buffer.from(stdout).toString(), '/\n');
+      await containers.stopContainer({ container_id: id, timeout: 0 });
+      test.notOk(cgroup.some(({ path }) => existsSync(path)));
 
-await t.test('no cgroup is left when the owner of the namespaces is killed', withCgroups, async (test) => {
-  const parent = ownParent(test);
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
-  test.teardown(() => rmSync(directory, { recursive: true }));
-  const program = fileURLToPath(new URL('support/sandbox-process.js', import.meta.url));
-  const owner = spawn(process.execPath, [program, directory, parent], { stdio: ['ignore', 'pipe', 'inherit'] });
-  await once(owner.stdout, 'data');
-  test.match(read(parent, 'cgroup.events'), 'populated 1');
-  owner.kill('SIGKILL');
-  await until(() => cgroupsIn(parent).length === 0);
-});
-
-await t.test('opening namespaces removes abandoned cgroups, and no others', withCgroups, async (test) => {
-  const cgroupParent = ownParent(test);
-  const [living, ended] = [
-    await openClusterNamespaces({ cgroupParent }),
-    await openClusterNamespaces({ cgroupParent }),
-  ];
-  await ended.close();
-  mkdirSync(join(ended.cgroup ?? cgroupParent, 'container'), { recursive: true });
-  await (await openClusterNamespaces({ cgroupParent })).close();
-  test.same(
-    cgroupsIn(cgroupParent).map((name) => join(cgroupParent, name)),
-    [living.cgroup],
+      const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench, 'broken') });
+      const broken = await createContainer(containers, pod, containerConfig(['/no/such/program']));
+      await test.rejects(containers.startContainer({ container_id: broken }));
+      test.same(childCgroupNames(bench.namespaces.cgroup), ['namespaces'], 'a failed start leaves no cgroup');
+    },
   );
-  await living.close();
-});
+
+  await t.test(
+    `${version}: no cgroup is left when the owner of the namespaces is killed`,
+    withCgroups,
+    async (test) => {
+      const parent = ownParent(test, top);
+      const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
+      test.teardown(() => rmSync(directory, { recursive: true }));
+      const program = fileURLToPath(new URL('support/sandbox-process.js', import.meta.url));
+      const owner = spawn(process.execPath, [program, directory, JSON.stringify(parent)], {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      });
+      await once(owner.stdout, 'data');
+      test.equal(childCgroupNames(parent).length, 1);
+      owner.kill('SIGKILL');
+      await until(() => childCgroupNames(parent).length === 0);
+    },
+  );
+
+  await t.test(`${version}: opening namespaces removes abandoned cgroups, and no others`, withCgroups, async (test) => {
+    const cgroupParent = ownParent(test, top);
+    const living = await openClusterNamespaces({ cgroupParent });
+    const ended = await openClusterNamespaces({ cgroupParent });
+    await ended.close();
+    createCgroup(childCgroup(ended.cgroup, 'pod/container'));
+    createCgroup(childCgroup(living.cgroup, 'pod'));
+    await (await openClusterNamespaces({ cgroupParent })).close();
+    test.same(
+      childCgroupNames(cgroupParent).map((name) => childCgroup(cgroupParent, name)),
+      [living.cgroup],
+    );
+    test.ok(childCgroupNames(living.cgroup).includes('pod'));
+    await living.close();
+  });
+}
+
+const withControllers = {
+  skip:
+    withCgroups.skip ||
+    (!['cpu', 'memory', 'pids'].every((name) => controllersOf(delegated).includes(name)) &&
+      'the cgroups lack a controller'),
+};
 
 await t.test(
   'the kernel keeps the limits of a container, and new ones after a resize',
@@ -110,16 +127,26 @@ await t.test(
     const bench = await openSandboxBench();
     test.teardown(() => bench.close());
     const { containers } = bench.node;
-    const { id, cgroup } = await start(bench, 'while :; do :; done', { cpu_quota: 20_000, cpu_period: 100_000 });
-    await until(() => /^nr_throttled [1-9]/m.test(read(cgroup, 'cpu.stat')));
-    const linux = { memory_limit_in_bytes: 32 << 20, cpu_shares: 1024 };
-    await containers.updateContainerResources({ container_id: id, linux });
-    test.same(
-      ['cpu.max', 'cpu.weight', 'memory.max'].map((file) => read(cgroup, file)),
-      ['max 100000', '39', '33554432'],
+    const resources = { cpu_quota: 20_000, cpu_period: 100_000, memory_limit_in_bytes: 16 << 20 };
+    const { id, pod, cgroup } = await start(
+      bench,
+      'while [ ! -e /dev/shm/stop ]; do :; done; exec cp /dev/zero /dev/shm/full',
+      resources,
     );
-    // Files in memory belong to no process, so measuring would not find them.
-    await containers.execSync({ container_id: id, cmd: ['cp', '/dev/zero', '/dev/shm/full'], timeout: 0 });
+    await until(() => /^nr_throttled [1-9]/m.test(read(cgroup, 'cpu.stat')));
+    await containers.updateContainerResources({
+      container_id: id,
+      linux: { memory_limit_in_bytes: 32 << 20, cpu_shares: 2048 },
+    });
+    const [quota, weight, memory] = isV1
+      ? (['cpu.cfs_quota_us', 'cpu.shares', 'memory.limit_in_bytes'] as const)
+      : (['cpu.max', 'cpu.weight', 'memory.max'] as const);
+    test.same(
+      [quota, weight, memory].map((file) => read(cgroup, file)),
+      isV1 ? ['-1', '2048', '33554432'] : ['max 100000', '79', '33554432'],
+    );
+    test.same([read(pod, weight), read(pod, 'pids.max')], [read(cgroup, weight), '4096']);
+    await containers.execSync({ container_id: id, cmd: ['touch', '/dev/shm/stop'], timeout: 0 });
     const ended = await until(async () => {
       const { status } = await containers.containerStatus({ container_id: id });
       return status.state === 'CONTAINER_EXITED' && status;
@@ -130,13 +157,12 @@ await t.test(
 
 /** Again as a user who starts in a cgroup that was delegated to that user, as under `systemd-run --user --scope`. */
 if (isRoot && withCgroups.skip === false) {
-  const delegated = ownParent(t);
-  const scope = join(delegated, 'scope');
-  mkdirSync(scope);
-  t.teardown(() => removeWhenEmpty(scope));
-  if (hasControllers) writeFileSync(join(delegated, 'cgroup.subtree_control'), '+cpu +memory');
-  execFileSync('chown', ['-R', plainUid, delegated]);
+  const given = ownParent(t, [...delegated, ...bareV2]);
+  const scope = childCgroup(given, 'scope');
+  createCgroup(scope);
+  execFileSync('chown', ['-R', plainUid, ...given.map(({ path }) => path)]);
   const user = plainUser();
-  const become = ['sh', '-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', scope, ...user.become];
+  const enter = 'for file in $0; do echo 0 > "$file"; done; exec "$@"';
+  const become = ['sh', '-ec', enter, cgroupJoinFiles(scope).join(' '), ...user.become];
   await runAgain(import.meta.url, { ...user, name: 'as a user with a delegated cgroup', become });
 }

@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { allEnded } from '@flotilla/base';
+import { childCgroupNames } from '@flotilla/linux';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
@@ -46,7 +47,7 @@ function contentsOf({ namespaces, directory }: SandboxBench) {
     mounts: readFileSync(join(holder, 'mounts'), 'utf8').match(/ \/run\/(netns|pids)\/\S+/g),
     links: firstWords('net/dev'),
     routes: firstWords('net/route'),
-    cgroups: namespaces.cgroup && readdirSync(namespaces.cgroup),
+    cgroups: childCgroupNames(namespaces.cgroup),
     records: ['sandboxes', 'containers'].flatMap((name) => readdirSync(join(directory, 'runtime', name))),
   };
 }
@@ -95,7 +96,7 @@ await t.test(
       process.kill(namespaces.identity.pid, 'SIGKILL');
       await until(() => !runsOnMachine(id));
       await namespaces.close();
-      test.notOk(namespaces.cgroup !== undefined && existsSync(namespaces.cgroup));
+      test.notOk(namespaces.cgroup.some(({ path }) => existsSync(path)));
     }
     test.same(openFiles(directory), []);
   },

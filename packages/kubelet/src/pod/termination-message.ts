@@ -23,8 +23,13 @@ interface Attempt {
   readonly attempt: number;
 }
 
+/** The directory with the termination logs of all attempts of a container. */
+export function terminationLogsOf(podsDirectory: string, pod: Pod, name: string): string {
+  return join(podsDirectory, identityOf(pod).uid, 'containers', name);
+}
+
 function fileOf(podsDirectory: string, { pod, name, attempt }: Attempt): string {
-  return join(podsDirectory, identityOf(pod).uid, 'containers', name, String(attempt));
+  return join(terminationLogsOf(podsDirectory, pod, name), String(attempt));
 }
 
 /** Makes the file that the container finds at its path; any of its users may write there. */

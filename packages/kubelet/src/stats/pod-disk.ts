@@ -1,10 +1,21 @@
-/** Measures a pod's part of the node's disk: its containers' own files and logs, and its empty directories. */
+/**
+ * Measures a pod's part of the node's disk: its containers' own files, logs and termination logs, its volumes on disk,
+ * and the files that its processes have deleted but still hold.
+ */
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import type { StatsService } from '@flotilla/cri';
-import { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from '@flotilla/linux';
+import {
+  addUsage,
+  type DirectoryUsage,
+  directoryUsageOf,
+  noUsage,
+  type UnlinkedFile,
+  unlinkedFilesOf,
+} from '@flotilla/linux';
 import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
+import { terminationLogsOf } from '../pod/termination-message.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
@@ -28,21 +39,51 @@ export async function podDiskOf(
   pod: Pod,
   running: readonly ContainerUsage[],
 ): Promise<PodDisk> {
+  const { uid } = identityOf(pod);
+  const logs = podLogDirectory(logsDirectory, pod);
   const containers = new Map<string, DirectoryUsage>();
+  const unlinked = new Map<string, UnlinkedFile>();
+  // The pod's directory has only links to the volumes in memory.
+  let total = await usageOf([join(podsDirectory, uid), logs]);
   for (const { id, name } of running) {
-    const layer = await stats.writableLayer({ container_id: id });
-    containers.set(name, addUsage(layer, await directoryUsageOf(join(podLogDirectory(logsDirectory, pod), name))));
+    const held = await unlinkedFilesOf(stats.processesOf({ container_id: id }));
+    for (const file of held) unlinked.set(file.id, file);
+    const inLayer = held.filter(
+      (file) =>
+        isFrom(file, id) ||
+        (file.mount?.type === 'overlay' && file.mount.point === '/' && !file.path.startsWith(podsDirectory)),
+    );
+    const layer = addUsage(await stats.writableLayer({ container_id: id }), unlinkedUsage(inLayer));
+    containers.set(
+      name,
+      addUsage(layer, await usageOf([join(logs, name), terminationLogsOf(podsDirectory, pod, name)])),
+    );
+    total = addUsage(total, layer);
   }
   const emptyDirs = new Map<string, DirectoryUsage>();
-  let total = [...containers.values()].reduce(addUsage, noUsage);
   for (const { name, emptyDir } of pod.spec.volumes ?? []) {
-    const path = join(podsDirectory, identityOf(pod).uid, 'volumes', name);
+    const path = join(podsDirectory, uid, 'volumes', name);
     // A pod that waits for one volume lacks the later ones.
     if (!emptyDir || !existsSync(path)) continue;
-    // A directory in memory is a symbolic link here.
-    const use = await directoryUsageOf(realpathSync(path));
-    emptyDirs.set(name, use);
-    if (emptyDir.medium !== 'Memory') total = addUsage(total, use);
+    const isOnDisk = emptyDir.medium !== 'Memory';
+    const inVolume = [...unlinked.values()].filter((file) =>
+      isFrom(file, isOnDisk ? `${uid}/volumes/${name}` : `${uid}/${name}`),
+    );
+    emptyDirs.set(name, addUsage(await directoryUsageOf(realpathSync(path)), unlinkedUsage(inVolume)));
+    if (isOnDisk) total = addUsage(total, unlinkedUsage(inVolume));
   }
   return { containers, emptyDirs, total };
+}
+
+async function usageOf(directories: readonly string[]): Promise<DirectoryUsage> {
+  return (await Promise.all(directories.map(directoryUsageOf))).reduce(addUsage, noUsage);
+}
+
+/** True if the file lay in a directory of the node whose path ends with `directory`: it is mounted, or used as it is. */
+function isFrom({ mount, path }: UnlinkedFile, directory: string): boolean {
+  return [mount?.root ?? '', path].some((place) => `${place}/`.includes(`/${directory}/`));
+}
+
+function unlinkedUsage(files: readonly UnlinkedFile[]): DirectoryUsage {
+  return files.map(({ bytes }) => ({ bytes, inodes: 1 })).reduce(addUsage, noUsage);
 }

@@ -1,6 +1,5 @@
 /** Empty directories: below the pod's own directory, or in memory with a link in their place. */
-import { chmodSync, existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { chmodSync, existsSync, mkdirSync, realpathSync } from 'node:fs';
 import type { EmptyDirVolumeSource } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { PodDirectories } from './pod-directories.ts';
@@ -15,19 +14,12 @@ export interface EmptyDirPlace {
 /** @throws OperatingError `VOLUME_UNSUPPORTED` */
 export function prepareEmptyDir({ medium = '' }: EmptyDirVolumeSource, place: EmptyDirPlace): string {
   const { directories, uid, name } = place;
-  const path = join(directories.onDisk, uid, 'volumes', name);
-  if (medium === '') return existsSync(path) ? realpathSync(path) : makeOpenDirectory(path);
-  if (medium !== 'Memory') {
+  if (medium !== '' && medium !== 'Memory') {
     throw new OperatingError('VOLUME_UNSUPPORTED', `emptyDir medium ${medium} is not supported`);
   }
-  const target = join(directories.inMemory(), uid, name);
-  if (existsSync(target) && existsSync(path)) return target;
-  makeOpenDirectory(target);
-  mkdirSync(dirname(path), { recursive: true });
-  // A link from before the machine's last boot points to nothing.
-  rmSync(path, { force: true });
-  symlinkSync(target, path);
-  return target;
+  const path = medium === '' ? directories.volumeOnDisk(uid, name) : directories.volumeInMemory(uid, name);
+  if (path === undefined) throw new OperatingError('VOLUME_UNSUPPORTED', 'emptyDir medium Memory needs /dev/shm');
+  return existsSync(path) ? realpathSync(path) : makeOpenDirectory(path);
 }
 
 /** Containers may have any user. */

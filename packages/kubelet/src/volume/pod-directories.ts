@@ -1,19 +1,18 @@
 /**
- * The files of a node's pods lie in one directory on disk and one in the machine's shared memory, each with a folder for each pod's
- * uid. Volumes are open to every user of a container, so these two directories keep the other users of the machine out.
+ * The files of a node's pods lie in one directory on disk and one in memory, each with a folder for each pod's uid.
+ * Volumes are open to every user of a container, so these two directories keep the other users of the machine out.
  */
-import { createHash } from 'node:crypto';
-import { chmodSync, existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import { OperatingError } from '@flotilla/base';
-import { removeTree } from '@flotilla/linux';
-
-const sharedMemory = '/dev/shm';
+import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { openMemoryDirectory, removeTree } from '@flotilla/linux';
 
 export interface PodDirectories {
-  readonly onDisk: string;
-  /** Makes the directory when it is first needed. @throws OperatingError `VOLUME_UNSUPPORTED` */
-  inMemory(): string;
+  /** The path of a volume on disk. */
+  volumeOnDisk(uid: string, name: string): string;
+  /**
+   * The path of a volume in memory, to which its path on disk then links. Undefined on a machine without /dev/shm.
+   */
+  volumeInMemory(uid: string, name: string): string | undefined;
   /** The pods that have files in either place. */
   uids(): readonly string[];
   remove(uid: string): Promise<void>;
@@ -23,52 +22,41 @@ export interface PodDirectories {
 
 export interface PodDirectoriesOptions {
   readonly onDisk: string;
-  readonly nodeName: string;
   /** Containers of other users reach their volumes by the machine's paths: every user may then pass, but not list. */
   readonly isPassable: boolean;
 }
 
-export function openPodDirectories({ onDisk, nodeName, isPassable }: PodDirectoriesOptions): PodDirectories {
+export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions): PodDirectories {
   const mode = isPassable ? 0o711 : 0o700;
   mkdirSync(onDisk, { recursive: true });
   chmodSync(onDisk, mode);
-  // The next kubelet of the node finds the directory by this prefix. The rest is random, so that nobody can take the name first.
-  const node = createHash('sha256')
-    .update(`${nodeName}\n${resolve(onDisk)}`)
-    .digest('hex');
-  const prefix = `flotilla-volumes-${node.slice(0, 16)}-`;
-  let memory = namesIn(sharedMemory)
-    .filter((name) => name.startsWith(prefix))
-    .map((name) => join(sharedMemory, name))
-    .find(isOwnDirectory);
-  const places = (): readonly string[] =>
-    memory !== undefined && isOwnDirectory(memory) ? [memory, onDisk] : [onDisk];
+  const memory = openMemoryDirectory(onDisk, mode);
+  const volumeOnDisk = (uid: string, name: string): string => join(onDisk, uid, 'volumes', name);
   return {
-    onDisk,
-    inMemory() {
-      if (!existsSync(sharedMemory)) {
-        throw new OperatingError('VOLUME_UNSUPPORTED', `emptyDir medium Memory needs ${sharedMemory}`);
-      }
-      if (memory === undefined || !isOwnDirectory(memory)) memory = mkdtempSync(join(sharedMemory, prefix));
-      chmodSync(memory, mode);
-      return memory;
+    volumeOnDisk,
+    volumeInMemory(uid, name) {
+      if (!memory) return undefined;
+      const link = volumeOnDisk(uid, name);
+      const found = lstatSync(link, { throwIfNoEntry: false });
+      // The running containers of an older kubelet have mounted this directory.
+      if (found?.isDirectory() === true) return link;
+      const path = join(memory.path(), uid, name);
+      if (found && readlinkSync(link) === path) return path;
+      mkdirSync(dirname(link), { recursive: true });
+      // A link from before the machine's last boot points to nothing.
+      rmSync(link, { force: true });
+      symlinkSync(path, link);
+      return path;
     },
-    uids: () => [...new Set(places().flatMap(namesIn))],
+    uids: () => [...new Set([...(memory?.entries().keys() ?? []), ...(existsSync(onDisk) ? readdirSync(onDisk) : [])])],
     async remove(uid) {
-      for (const place of places()) await removeTree(join(place, uid));
+      const inMemory = memory?.entries().get(uid);
+      if (inMemory !== undefined) await removeTree(inMemory);
+      await removeTree(join(onDisk, uid));
     },
     async freeMemory() {
-      if (memory !== undefined && isOwnDirectory(memory)) await removeTree(memory);
+      for (const path of memory?.entries().values() ?? []) await removeTree(path);
+      memory?.removeIfEmpty();
     },
   };
-}
-
-function namesIn(directory: string): readonly string[] {
-  return existsSync(directory) ? readdirSync(directory) : [];
-}
-
-/** Checks the owner, because any user can create names in shared memory. */
-function isOwnDirectory(path: string): boolean {
-  const found = lstatSync(path, { throwIfNoEntry: false });
-  return found?.isDirectory() === true && found.uid === process.getuid?.();
 }

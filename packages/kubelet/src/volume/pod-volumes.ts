@@ -2,7 +2,6 @@
  * The volumes of one pod, as host paths. They are set up before its first container starts. While the pod runs,
  * projected files follow their ConfigMaps and Secrets, and tokens are renewed before they expire.
  */
-import { join } from 'node:path';
 import type { Pod, ProjectedVolumeSource, Volume } from '@flotilla/api';
 import { revisionOf, type ApiClient } from '@flotilla/api-client';
 import { OperatingError, messageOf, type Clock } from '@flotilla/base';
@@ -62,6 +61,10 @@ function isStale({ current, isRead, seenRevision }: Followed): boolean {
   return !isRead || seenRevision > (current ? revisionOf(current.revision) : 0);
 }
 
+function isConfidential({ sources = [] }: ProjectedVolumeSource): boolean {
+  return sources.some(({ secret, serviceAccountToken }) => (secret ?? serviceAccountToken) !== undefined);
+}
+
 /** @param changed called when `refresh` has work to do */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
   const { client, configWatches, tokens, directories, fileOwners, mountsImages, node, clock } = options;
@@ -101,7 +104,9 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     { name, projection }: { readonly name: string; readonly projection: ProjectedVolumeSource },
     signal: AbortSignal,
   ): Promise<string> => {
-    const path = join(directories.onDisk, identityOf(pod).uid, 'volumes', name);
+    const { uid } = identityOf(pod);
+    const inMemory = isConfidential(projection) ? directories.volumeInMemory(uid, name) : undefined;
+    const path = inMemory ?? directories.volumeOnDisk(uid, name);
     const files = await projectedFiles(projection, {
       pod,
       placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },

@@ -144,6 +144,7 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
     stats: {
       listContainerStats: () => Promise.resolve({ stats: [] }),
       writableLayer: () => Promise.resolve({ bytes: 0, inodes: 0 }),
+      processesOf: () => [],
     },
     streaming: { exec: nobody, attach: nobody, dialPod: nobody },
     fileOwners: undefined,

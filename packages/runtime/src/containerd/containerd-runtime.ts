@@ -4,9 +4,11 @@
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
 import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
+import { childCgroup, processesInCgroup } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
+import { defaultPodMaxPids } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { createCriContainers } from './cri-containers.ts';
 import { failed, openCriClient } from './cri-client.ts';
@@ -14,6 +16,7 @@ import { createImageService } from './cri-images.ts';
 import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { rotateLogs } from './log-rotation.ts';
+import { podCgroupOf } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -30,18 +33,20 @@ export interface ContainerdRuntimeOptions {
   readonly seccompDirectory: string;
   /** A directory for `subPath` mounts. containerd must see it too. */
   readonly subPathDirectory: string;
+  /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
+  readonly podMaxPids?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
-  const { endpoint, podCidr, clock, logger } = options;
+  const { endpoint, podCidr, podMaxPids = defaultPodMaxPids, clock, logger } = options;
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
   const images = createImageService(client);
-  const { service, watch } = createCriContainers({ ...options, client, images, pins, tell: notices.tell });
+  const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, pins, tell: notices.tell });
   try {
     if (podCidr !== undefined) {
       await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config: { pod_cidr: podCidr } } });
@@ -80,6 +85,10 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
         const [stats] = (await failed(answer, 'RUNTIME_FAILED')).stats;
         const { used_bytes: bytes, inodes_used: inodes } = stats?.writable_layer ?? {};
         return { bytes: toSafeInteger(bytes?.value), inodes: toSafeInteger(inodes?.value) };
+      },
+      processesOf({ container_id: id }) {
+        const pod = watch.podOf(id);
+        return pod ? processesInCgroup(childCgroup(podCgroupOf(pod.metadata), id)) : [];
       },
     },
     streaming: criStreaming(client, service),

@@ -1,7 +1,7 @@
 /** The RuntimeService of `cri.ts`, with its errors and events, as calls to containerd's RuntimeService. */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { OperatingError, type Clock, type Logger, unlessAborted } from '@flotilla/base';
+import { OperatingError, type Clock, type Logger, endAfter, unlessAborted } from '@flotilla/base';
 import type {
   ContainerConfig,
   Image,
@@ -10,10 +10,13 @@ import type {
   RuntimeNotice,
   RuntimeService,
 } from '@flotilla/cri';
+import { removeCgroup } from '@flotilla/linux';
 import { StatusCode, isRpcError } from '@flotilla/wire';
+import { limitPodPids, sumCpuWeights } from '../pod-cgroup.ts';
 import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
+import { podCgroupOf } from './pod-cgroups.ts';
 import type { SubPathPins } from './sub-path-pins.ts';
 import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sandboxFilterToWire } from './to-wire.ts';
 
@@ -22,6 +25,7 @@ export interface CriContainersOptions {
   readonly images: ImageService;
   readonly pins: SubPathPins;
   readonly seccompDirectory: string;
+  readonly podMaxPids: number;
   /** The IP of `hostNetwork` pods. */
   readonly nodeAddress: string;
   tell(notice: RuntimeNotice): void;
@@ -35,7 +39,7 @@ export interface CriContainers {
 }
 
 export function createCriContainers(options: CriContainersOptions): CriContainers {
-  const { client, images, pins, seccompDirectory, nodeAddress, tell } = options;
+  const { client, images, pins, seccompDirectory, podMaxPids, nodeAddress, tell } = options;
   const { runtime } = client;
 
   const statusOf = async (id: string): Promise<PodSandboxStatus> => {
@@ -66,6 +70,13 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
   const stopSandbox = async (id: string): Promise<void> => {
     await failed(unlessGone(runtime.StopPodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
     watch.announce();
+    for (const { metadata } of (await service.listPodSandbox({ filter: { id } })).items)
+      removeCgroup(podCgroupOf(metadata));
+  };
+
+  const weighPodOf = (containerId: string): void => {
+    const pod = watch.podOf(containerId);
+    if (pod) sumCpuWeights(podCgroupOf(pod.metadata));
   };
 
   const service: RuntimeService = {
@@ -83,7 +94,14 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
 
     async runPodSandbox({ config, runtime_handler = '' }) {
       mkdirSync(config.log_directory, { recursive: true });
-      return failed(runtime.RunPodSandbox({ config: sandboxConfigToWire(config), runtime_handler }), 'SANDBOX_FAILED');
+      const cgroup = podCgroupOf(config.metadata);
+      const running = failed(
+        runtime.RunPodSandbox({ config: sandboxConfigToWire(config), runtime_handler }),
+        'SANDBOX_FAILED',
+      );
+      const sandbox = await running.catch((error: unknown) => endAfter(error, [() => void removeCgroup(cgroup)]));
+      limitPodPids(cgroup, podMaxPids);
+      return sandbox;
     },
     stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => stopSandbox(id)),
     async removePodSandbox({ pod_sandbox_id: id }) {
@@ -129,6 +147,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       } finally {
         await pins.release(id);
       }
+      weighPodOf(id);
     },
     async stopContainer({ container_id, timeout }, { signal } = {}) {
       const stop = unlessGone(runtime.StopContainer({ container_id, timeout: Math.ceil(timeout) }));
@@ -138,6 +157,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     async updateContainerResources({ container_id, linux }) {
       const answer = runtime.UpdateContainerResources({ container_id, linux });
       await failed(answer, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND');
+      weighPodOf(container_id);
     },
     async removeContainer({ container_id }) {
       await failed(unlessGone(runtime.RemoveContainer({ container_id })), 'CONTAINER_STOP_FAILED');

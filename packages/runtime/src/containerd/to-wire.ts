@@ -11,6 +11,7 @@ import type {
 } from '@flotilla/cri';
 import { runtime } from '@flotilla/wire/cri';
 import { maskedPaths, readOnlyPaths } from '../masked-paths.ts';
+import { cgroupParentOf } from './pod-cgroups.ts';
 
 const cri = runtime.v1;
 
@@ -29,6 +30,7 @@ export function sandboxConfigToWire(config: PodSandboxConfig): WireSandboxConfig
     annotations,
     port_mappings: config.port_mappings.map((port) => ({ ...port, protocol: cri.Protocol[port.protocol] })),
     linux: {
+      cgroup_parent: cgroupParentOf(metadata),
       security_context: { namespace_options: namespaceOptions(options), privileged },
       sysctls: { ...config.linux?.sysctls },
     },

@@ -19,12 +19,14 @@ import { text } from 'node:stream/consumers';
 import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
+  type Cgroup,
   createSocketFactory,
   identify,
   identifyChild,
   isRunning,
   newUserNamespaceArgs,
   type ProcessIdentity,
+  sharedTaskLimit,
   toolEnvironment,
 } from '@flotilla/linux';
 import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
@@ -37,8 +39,8 @@ export interface ClusterNamespaces {
   readonly network: string;
   /** True if the node uses the host network. */
   readonly hasMachineNetwork: boolean;
-  /** The parent cgroup of the containers' cgroups. Undefined if no cgroup is delegated to this user. */
-  readonly cgroup: string | undefined;
+  /** The parent cgroup of the pods' cgroups. Empty if no cgroup is delegated to this user. */
+  readonly cgroup: Cgroup;
   /**
    * Runs a shell script in the node's network namespace, with `args` as $1, $2 and so on.
    * @throws OperatingError `NAMESPACE_COMMAND_FAILED`
@@ -82,11 +84,8 @@ exit`;
 export interface NamespacesOptions {
   /** Uses the host network; for root only. Default: a new network namespace. */
   readonly hasMachineNetwork?: boolean;
-  /**
-   * The parent of the cluster's cgroup. Default: the highest cgroup that the user may write to and that can limit
-   * memory.
-   */
-  readonly cgroupParent?: string | undefined;
+  /** The parent of the cluster's cgroup. Default: `delegatedCgroup()`. */
+  readonly cgroupParent?: Cgroup | undefined;
 }
 
 /**
@@ -106,8 +105,10 @@ export async function openClusterNamespaces({
     '--kill-child',
     '--mount-proc',
   ];
+  // A user namespace keeps its creator's limit on processes for all that run in it, which needs no cgroup.
+  const limit = [`--nproc=${sharedTaskLimit()}:`, 'unshare'];
   // Mounts propagate from the host into the namespaces, never the other way.
-  const child = spawn('unshare', [...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
+  const child = spawn('prlimit', [...limit, ...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
     // A signal to the owner's process group, such as Ctrl-C, must not reach the init process.
     detached: true,
@@ -123,7 +124,7 @@ export async function openClusterNamespaces({
     await exited;
     throw new OperatingError(
       'NAMESPACES_FAILED',
-      (await errorOutput).trim() || 'the program "unshare" cannot be started',
+      (await errorOutput).trim() || 'the program "prlimit" cannot be started',
     );
   }
   const identity = identifyChild(child.pid);
@@ -134,7 +135,7 @@ export async function openClusterNamespaces({
   return {
     ...namespaces,
     ...(hasMachineNetwork && { hasMachineNetwork, access: ownNetwork }),
-    cgroup: cgroup?.path,
+    cgroup: cgroup?.cgroup ?? [],
     lifelines: [child.stdin, ...(cgroup ? [cgroup.lifeline] : [])],
     async close() {
       await namespaces.close();

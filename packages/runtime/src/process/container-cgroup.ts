@@ -1,15 +1,28 @@
-/** A container's cgroup (v2), which enforces its resource limits. It exists from the container's start to its exit. */
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+/**
+ * A container's cgroup, which enforces its resource limits. It exists from the container's start to its exit, below
+ * the cgroup of its pod.
+ */
 import type { LinuxContainerResources } from '@flotilla/cri';
+import {
+  type Cgroup,
+  cgroupJoinFiles,
+  childCgroup,
+  childCgroupNames,
+  createCgroup,
+  createParentCgroup,
+  controllersOf,
+  processesInCgroup,
+  readCgroupFile,
+  removeCgroup,
+  sendSignal,
+  writeCgroupFile,
+} from '@flotilla/linux';
+import { limitPodPids, maxCpuShares, maxCpuWeight, sumCpuWeights } from '../pod-cgroup.ts';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
-  /** The controllers that apply to it, such as `memory`. */
+  /** The controllers that the container has a cgroup for, e.g. `memory`, `cpu` and `pids`. */
   readonly controllers: readonly string[];
-  /** False if the cgroup lacks the memory controller, so that memory usage must be polled. */
-  readonly limitsMemory: boolean;
   /** Creates the cgroup if needed, and sets its limits. */
   limit(resources: LinuxContainerResources): void;
   /** Wraps a program so that it joins the cgroup before it does anything else. */
@@ -20,49 +33,82 @@ export interface ContainerCgroup {
   remove(): boolean;
 }
 
-/** The kernel's minimum CFS quota, in microseconds. */
-const minQuota = 1000;
-const maxShares = 262_144;
-
-/** The controllers that are enabled for a cgroup's children. */
-export function controllersBelow(parent: string): readonly string[] {
-  return readIfThere(join(parent, 'cgroup.subtree_control')).trim().split(' ');
+export interface ContainerCgroupOptions {
+  readonly cluster: Cgroup;
+  readonly podId: string;
+  readonly id: string;
+  readonly podMaxPids: number;
 }
 
-export function containerCgroup({ parent, id }: { readonly parent: string; readonly id: string }): ContainerCgroup {
-  const path = join(parent, id);
-  // Which files a cgroup has depends on its controllers and on the kernel.
-  const set = (file: string, value: string): void => {
-    if (existsSync(join(path, file))) writeFileSync(join(path, file), value);
-  };
+/** The kernel's minimum CFS quota, in microseconds. */
+const minQuota = 1000;
+
+/** Arguments: the files to write to, `--`, the program. */
+const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done; shift; exec "$@"';
+
+export function containerCgroup({ cluster, podId, id, podMaxPids }: ContainerCgroupOptions): ContainerCgroup {
+  const pod = childCgroup(cluster, podId);
+  const own = childCgroup(pod, id);
   return {
-    controllers: controllersBelow(parent),
-    limitsMemory: controllersBelow(parent).includes('memory'),
+    controllers: controllersOf(own),
     limit(resources) {
-      if (!existsSync(path)) mkdirSync(path);
-      for (const [file, value] of Object.entries(settingsOf(resources))) set(file, value);
+      createParentCgroup(pod);
+      limitPodPids(pod, podMaxPids);
+      createCgroup(own);
+      for (const directory of own) {
+        const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
+        for (const [file, value] of settings) writeCgroupFile([directory], file, value);
+      }
+      sumCpuWeights(pod);
     },
     enter: (program) => ({
       ...program,
       file: 'sh',
-      args: ['-c', 'echo 0 > "$1/cgroup.procs" && shift && exec "$@"', 'sh', path, program.file, ...program.args],
+      args: ['-c', joinScript, 'sh', ...cgroupJoinFiles(own), '--', program.file, ...program.args],
     }),
-    wasOomKilled: () => /^oom_kill [1-9]/m.test(readIfThere(join(path, 'memory.events'))),
+    wasOomKilled: () =>
+      ['memory.events', 'memory.oom_control'].some((file) => /^oom_kill [1-9]/m.test(readCgroupFile(own, file))),
     remove() {
-      try {
-        set('cgroup.kill', '1');
-        rmdirSync(path);
-        return true;
-      } catch (error) {
-        // Retrying helps only while processes are exiting. Otherwise the cgroup is gone, or goes with the cluster's.
-        return codeOf(error) !== 'EBUSY';
-      }
+      // Only v2 has cgroup.kill.
+      writeCgroupFile(own, 'cgroup.kill', 1);
+      for (const pid of processesInCgroup(own.filter(({ version }) => version === 1))) sendSignal(pid, 'SIGKILL');
+      if (!removeCgroup(own)) return false;
+      if (childCgroupNames(pod).length === 0) removeCgroup(pod);
+      return true;
     },
   };
 }
 
+/** Control files and their values, in the order in which they are written. */
+type Settings = readonly (readonly [file: string, value: string | number])[];
+
 /** As in Kubernetes, a container has no swap, and an OOM kills all its processes. */
-function settingsOf(resources: LinuxContainerResources): Readonly<Record<string, string>> {
+function v2Settings(resources: LinuxContainerResources): Settings {
+  const { bytes, quota, period, shares } = limitsOf(resources);
+  return [
+    ['memory.oom.group', 1],
+    ['memory.swap.max', 0],
+    ['memory.max', bytes ?? 'max'],
+    ['cpu.max', `${quota ?? 'max'} ${period}`],
+    ...(shares === undefined ? [] : [['cpu.weight', weightOf(shares)] as const]),
+  ];
+}
+
+/** As in Kubernetes, an OOM kills only one process here. The limit with swap must never be below the one without. */
+function v1Settings(resources: LinuxContainerResources): Settings {
+  const { bytes = -1, quota = -1, period, shares = 1024 } = limitsOf(resources);
+  return [
+    ['memory.memsw.limit_in_bytes', -1],
+    ['memory.limit_in_bytes', bytes],
+    ['memory.memsw.limit_in_bytes', bytes],
+    ['cpu.cfs_period_us', period],
+    ['cpu.cfs_quota_us', quota],
+    ['cpu.shares', shares],
+  ];
+}
+
+/** Undefined: not set. */
+function limitsOf(resources: LinuxContainerResources) {
   const {
     memory_limit_in_bytes: bytes = 0,
     cpu_quota: quota = 0,
@@ -70,25 +116,14 @@ function settingsOf(resources: LinuxContainerResources): Readonly<Record<string,
     cpu_shares: shares = 0,
   } = resources;
   return {
-    'memory.oom.group': '1',
-    'memory.swap.max': '0',
-    'memory.max': bytes > 0 ? String(bytes) : 'max',
-    'cpu.max': `${quota > 0 ? Math.max(minQuota, quota) : 'max'} ${period || 100_000}`,
-    ...(shares >= 2 && { 'cpu.weight': String(weightOf(shares)) }),
+    bytes: bytes > 0 ? bytes : undefined,
+    quota: quota > 0 ? Math.max(minQuota, quota) : undefined,
+    period: period || 100_000,
+    shares: shares >= 2 ? Math.min(shares, maxCpuShares) : undefined,
   };
 }
 
 /** Maps shares (2 to 262144) to weights (1 to 10000). */
 function weightOf(shares: number): number {
-  return 1 + Math.floor(((Math.min(shares, maxShares) - 2) * 9999) / (maxShares - 2));
-}
-
-/** Empty for a cgroup that was removed, before the read or during it. */
-function readIfThere(file: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENODEV') return '';
-    throw error;
-  }
+  return 1 + Math.floor(((shares - 2) * (maxCpuWeight - 1)) / (maxCpuShares - 2));
 }

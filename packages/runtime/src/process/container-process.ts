@@ -34,7 +34,6 @@ import type { ContainerCgroup } from './container-cgroup.ts';
 import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import { markerVariable } from './environment.ts';
 import type { Command, ContainerContext, Isolation } from './isolation.ts';
-import { watchMemory } from './memory-limit.ts';
 import { recordedExitCode, spawnWaiter } from './waiter.ts';
 
 export interface ContainerDependencies {
@@ -77,7 +76,6 @@ export class ContainerProcess {
   #settleEnded: () => void = () => undefined;
   #spawning: Promise<void> | undefined;
   #poll: Timer | undefined;
-  #memory: Timer | undefined;
   /** Why the runtime itself killed the container. */
   #ending: ContainerExit | undefined;
   #kill: { readonly atMs: number; readonly timer: Timer } | undefined;
@@ -105,6 +103,10 @@ export class ContainerProcess {
     return this.#record;
   }
 
+  get pod(): SandboxRecord {
+    return this.#dependencies.pod;
+  }
+
   get logPath(): string {
     return resolve(this.#dependencies.pod.config.log_directory, this.#record.config.log_path);
   }
@@ -129,7 +131,7 @@ export class ContainerProcess {
   get leader(): ProcessIdentity {
     const { id, phase } = this.#record;
     if (phase.state === 'running') return phase.process;
-    throw new OperatingError('CONTAINER_NOT_RUNNING', `the container ${id} is not running`);
+    throw notRunning(id);
   }
 
   /** Resolves when all its processes have exited and its log is complete. */
@@ -163,7 +165,6 @@ export class ContainerProcess {
     }
     this.stdio.adopt(leader.pid);
     this.#enter({ state: 'running', startedAtMs: phase.startedAtMs, process: leader });
-    this.#limitMemory(leader);
     this.#poll = this.#dependencies.clock.every(
       adoptedPollMs,
       () => {
@@ -191,8 +192,8 @@ export class ContainerProcess {
 
   /** Changes the container's limits. @throws OperatingError `CONTAINER_NOT_RUNNING` */
   limit(resources: LinuxContainerResources): void {
-    const { leader } = this;
-    const { config, phase } = this.#record;
+    const { id, config, phase } = this.#record;
+    if (phase.state !== 'running') throw notRunning(id);
     this.#dependencies.cgroup?.limit(resources);
     const score = config.linux?.resources?.oom_score_adj;
     const linux = {
@@ -202,15 +203,25 @@ export class ContainerProcess {
     this.#record = { ...this.#record, config: { ...config, linux } };
     this.#enter(phase);
     this.#dependencies.isolation.resized?.(this.#context);
-    this.#memory?.cancel();
-    this.#limitMemory(leader);
+  }
+
+  /** The resources that the kernel limits for this container. */
+  get cgroupControllers(): readonly string[] {
+    return this.#dependencies.cgroup?.controllers ?? [];
+  }
+
+  /** Kills a running container for exceeding a limit, and reports `exit` as the reason. */
+  kill(exit: ContainerExit): void {
+    const { phase } = this.#record;
+    if (phase.state !== 'running' || this.#closed.signal.aborted) return;
+    this.#ending = exit;
+    this.#dependencies.isolation.signal(phase.process, 'SIGKILL');
   }
 
   /** Stops watching the process, which keeps running. The caller closes `stdio`. */
   detach(): void {
     this.#closed.abort();
     this.#poll?.cancel();
-    this.#memory?.cancel();
     this.#kill?.timer.cancel();
   }
 
@@ -278,29 +289,11 @@ export class ContainerProcess {
     // The report is read from now on, because Node discards unread output when a child exits.
     await allEnded([started, pid !== undefined && programStarted(child.stdio[3])]);
     void exited.then((exit) => this.#leaderEnded(exit));
-    const { phase } = this.#record;
-    if (phase.state === 'running') this.#limitMemory(phase.process);
     this.#dependencies.changed(this, 'started');
-  }
-
-  #limitMemory(leader: ProcessIdentity): void {
-    const limitBytes = this.#record.config.linux?.resources?.memory_limit_in_bytes ?? 0;
-    if (limitBytes === 0 || this.#dependencies.cgroup?.limitsMemory === true) return;
-    this.#memory = watchMemory({
-      leader: leader.pid,
-      limitBytes,
-      clock: this.#dependencies.clock,
-      exceeded: (usedBytes) => {
-        const message = `The container used ${mebibytes(usedBytes)} MiB of memory; its limit is ${mebibytes(limitBytes)} MiB`;
-        this.#ending = { ...outOfMemoryExit, message };
-        this.#dependencies.isolation.signal(leader, 'SIGKILL');
-      },
-    });
   }
 
   async #leaderEnded(exit: ContainerExit): Promise<void> {
     this.#poll?.cancel();
-    this.#memory?.cancel();
     const { cgroup, marker } = this.#dependencies;
     if (exit.exitCode !== 0 && cgroup?.wasOomKilled() === true) this.#ending = outOfMemoryExit;
     await this.#repeatUntil(
@@ -351,8 +344,8 @@ export class ContainerProcess {
   }
 }
 
-function mebibytes(bytes: number): number {
-  return Math.round(bytes / 2 ** 20);
+function notRunning(id: string): OperatingError {
+  return new OperatingError('CONTAINER_NOT_RUNNING', `the container ${id} is not running`);
 }
 
 function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerExit {

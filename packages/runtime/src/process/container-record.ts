@@ -3,11 +3,11 @@
  * started. `starting` is written before the spawn and `running` in the same turn as the spawn. In between, the marker
  * in the process's environment identifies it.
  */
-import { mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
-import { type ProcessIdentity, readJson, writeJson } from '@flotilla/linux';
+import { type ProcessIdentity, openMemoryDirectory, readJson, writeJson } from '@flotilla/linux';
 
 export interface ContainerExit {
   readonly exitCode: number;
@@ -82,8 +82,60 @@ export function openRecordStore<T extends { readonly id: string }>(
   };
 }
 
+/** The parts of a container's config that may hold a Secret's value: its variables, and the arguments that expand them. */
+type Confidential = Pick<ContainerConfig, 'envs' | 'command' | 'args'>;
+
+export interface ContainerStore extends RecordStore<ContainerRecord> {
+  /** Drops the confidential part of a container that will not run any more. */
+  release(id: string): void;
+}
+
+/**
+ * The confidential part of a record is kept in memory instead, where the next kubelet finds it for its execs, and only
+ * until the container exits. Without a memory directory (macOS) it stays in the record for that long.
+ */
+export function openContainerStore(directory: string): ContainerStore {
+  const disk = openRecordStore(directory, isContainerRecord);
+  const memory = openMemoryDirectory(directory);
+  const files = new Map(memory?.entries());
+  const release = (id: string): void => {
+    const file = files.get(id);
+    if (file === undefined) return;
+    rmSync(file, { force: true });
+    files.delete(id);
+    if (files.size === 0) memory?.removeIfEmpty();
+  };
+  const complete = (record: ContainerRecord): ContainerRecord => {
+    const file = files.get(record.id);
+    const confidential = file === undefined ? {} : readJson(file, (value): value is Confidential => isRecord(value));
+    return { ...record, config: { ...record.config, ...confidential } };
+  };
+  return {
+    directoryOf: disk.directoryOf,
+    release,
+    write(record) {
+      const { id, config, phase } = record;
+      const { envs, command, args } = config;
+      if (phase.state === 'exited') release(id);
+      else if (envs.length === 0 || !memory) return disk.write(record);
+      else if (!files.has(id)) {
+        const file = join(memory.path(), id);
+        writeJson(file, { envs, command, args } satisfies Confidential);
+        files.set(id, file);
+      }
+      disk.write({ ...record, config: { ...config, envs: [], command: [], args: [] } });
+    },
+    readAll() {
+      const { records, damaged } = disk.readAll();
+      const live = new Set(records.filter(({ phase }) => phase.state !== 'exited').map(({ id }) => id));
+      for (const id of files.keys()) if (!live.has(id)) release(id);
+      return { records: records.map(complete), damaged };
+    },
+  };
+}
+
 /** Checks only the shape, because we wrote the file. */
-export function isContainerRecord(value: unknown): value is ContainerRecord {
+function isContainerRecord(value: unknown): value is ContainerRecord {
   return (
     isRecord(value) && typeof value['sandboxId'] === 'string' && isRecord(value['config']) && isRecord(value['phase'])
   );

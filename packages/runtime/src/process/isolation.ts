@@ -3,9 +3,9 @@
  * the container lifecycle are the same for both, and live in this folder.
  */
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
-import type { ProcessIdentity } from '@flotilla/linux';
+import { type ProcessIdentity, descendantsOf, mountNamespacePeers } from '@flotilla/linux';
 import type { ContainerCgroup } from './container-cgroup.ts';
-import type { SandboxRecord } from './container-record.ts';
+import type { ContainerRecord, SandboxRecord } from './container-record.ts';
 
 export interface Isolation {
   /** CRI's `runtime_name`. */
@@ -45,9 +45,24 @@ export interface Isolation {
   /** Called when a running container's resources have changed. */
   resized?(context: ContainerContext): void;
   /** Absent or undefined: containers have no cgroups. */
-  cgroupOf?(containerId: string): ContainerCgroup | undefined;
+  cgroupOf?(container: ContainerRecord): ContainerCgroup | undefined;
+  /** The container's first process inside its namespaces. Absent: containers have no namespaces. */
+  initOf?(leader: ProcessIdentity): number | undefined;
   /** Sends a stop or kill signal to the container. */
   signal(leader: ProcessIdentity, signal: NodeJS.Signals | number): void;
+}
+
+/**
+ * Returns a function that lists a container's processes, from one reading of the process table. In a sandbox these are
+ * all in its mount namespace, which includes execs and daemons, whatever their parent or environment is.
+ */
+export function processFinder(isolation: Isolation): (leader: ProcessIdentity) => readonly number[] {
+  let peersOf: ReturnType<typeof mountNamespacePeers> | undefined;
+  return (leader) => {
+    if (!isolation.initOf) return [leader.pid, ...descendantsOf(leader.pid)];
+    const init = isolation.initOf(leader);
+    return init === undefined ? [] : (peersOf ??= mountNamespacePeers())(init);
+  };
 }
 
 export interface PodAddress {

@@ -49,21 +49,25 @@ import { LogClient } from '../stdio/log-client.ts';
 import { PipePool } from '../stdio/pipes.ts';
 import { ContainerProcess } from './container-process.ts';
 import {
-  isContainerRecord,
   isSandboxRecord,
+  openContainerStore,
   openRecordStore,
   type ContainerRecord,
+  type ContainerStore,
   type RecordStore,
   type SandboxRecord,
 } from './container-record.ts';
 import { describeContainer, describeSandbox, matchesLabels, sandboxStatusOf, statusOfContainer } from './cri-view.ts';
 import { markerVariable } from './environment.ts';
 import { execSync } from './exec-sync.ts';
-import type { Isolation } from './isolation.ts';
+import { type Isolation, processFinder } from './isolation.ts';
+import { type PolledLimits, pollLimits } from './polled-limits.ts';
 
 export interface ProcessContainersOptions {
   readonly directory: string;
   readonly isolation: Isolation;
+  /** Maximum number of processes and threads of a pod. */
+  readonly podMaxPids: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -89,7 +93,8 @@ export class ProcessContainers implements RuntimeService {
   readonly #runtimeId: string;
   readonly #stdio: NodeStdio;
   readonly #sandboxStore: RecordStore<SandboxRecord>;
-  readonly #containerStore: RecordStore<ContainerRecord>;
+  readonly #containerStore: ContainerStore;
+  readonly #limits: PolledLimits;
   readonly #sandboxes = new Map<string, Sandbox>();
   readonly #containers = new Map<string, ContainerProcess>();
   readonly #readers = new Set<AsyncQueue<ContainerEventResponse>>();
@@ -99,7 +104,8 @@ export class ProcessContainers implements RuntimeService {
     this.#runtimeId = readOrDrawId(join(options.directory, 'runtime.json'));
     this.#stdio = { pipes: new PipePool(), logs: new LogClient(options), limits: defaultLogLimits };
     this.#sandboxStore = openRecordStore(join(options.directory, 'sandboxes'), isSandboxRecord);
-    this.#containerStore = openRecordStore(join(options.directory, 'containers'), isContainerRecord);
+    this.#containerStore = openContainerStore(join(options.directory, 'containers'));
+    this.#limits = pollLimits(options);
     this.#restoreSandboxes();
     this.#restoreContainers();
   }
@@ -153,6 +159,7 @@ export class ProcessContainers implements RuntimeService {
       this.#sandboxStore.write(sandbox.record);
     }
     await Promise.all([...sandbox.containers].map((container) => container.stop({ timeoutMs: 0 })));
+    for (const { record } of sandbox.containers) this.#containerStore.release(record.id);
     // Nothing uses the IP any more. A concurrent call may have released it first.
     if (sandbox.record.state === 'released') return;
     sandbox.record = { ...sandbox.record, state: 'released' };
@@ -203,6 +210,7 @@ export class ProcessContainers implements RuntimeService {
       this.#announce(this.#addContainer(record, sandbox), 'CONTAINER_CREATED_EVENT');
       return { container_id: id };
     } catch (error) {
+      this.#containerStore.release(id);
       await removeTree(directory);
       throw error;
     }
@@ -215,6 +223,7 @@ export class ProcessContainers implements RuntimeService {
       throw new OperatingError('CONTAINER_START_FAILED', `the container ${id} was started before: it is ${state}`);
     }
     await container.start();
+    this.#limits.watch(container);
   }
 
   async stopContainer(request: { readonly container_id: string; readonly timeout: number }, options?: CallOptions) {
@@ -233,6 +242,7 @@ export class ProcessContainers implements RuntimeService {
     await container.stop({ timeoutMs: 0 });
     if (!this.#containers.delete(id)) return;
     container.detach();
+    this.#containerStore.release(id);
     this.#sandboxes.get(container.record.sandboxId)?.containers.delete(container);
     await removeTree(this.#containerStore.directoryOf(id));
     this.#announce(container, 'CONTAINER_DELETED_EVENT');
@@ -289,6 +299,12 @@ export class ProcessContainers implements RuntimeService {
     return this.#containerStore.directoryOf(id);
   }
 
+  /** Empty for a container that is not running. */
+  processesOf(id: string): readonly number[] {
+    const phase = this.#containers.get(id)?.record.phase;
+    return phase?.state === 'running' ? processFinder(this.#options.isolation)(phase.process) : [];
+  }
+
   /** Value of the marker variable → the container whose processes carry it. */
   running(): ReadonlyMap<string, RunningContainer> {
     const running = new Map<string, RunningContainer>();
@@ -308,6 +324,7 @@ export class ProcessContainers implements RuntimeService {
 
   /** Detaches from all processes. They keep running. */
   async detach(): Promise<void> {
+    this.#limits.close();
     for (const container of this.#containers.values()) container.detach();
     for (const reader of this.#readers) reader.end();
     this.#readers.clear();
@@ -358,6 +375,7 @@ export class ProcessContainers implements RuntimeService {
       const leader = leaderOf(record, marked.get(marker) ?? []);
       if (leader) marked.delete(marker);
       container.adopt(leader);
+      if (leader) this.#limits.watch(container);
       this.#options.logger.info(leader ? 'adopted a container' : 'a container exited while no kubelet was watching', {
         container: record.config.metadata.name,
         pod: sandbox.record.config.metadata.name,
@@ -394,7 +412,7 @@ export class ProcessContainers implements RuntimeService {
       directory: this.#containerStore.directoryOf(record.id),
       marker: this.#markerOf(record.id),
       isolation,
-      cgroup: isolation.cgroupOf?.(record.id),
+      cgroup: isolation.cgroupOf?.(record),
       pod: sandbox.record,
       leaderOf: (id) => this.#container(id).leader,
       save: (changed) => this.#containerStore.write(changed),

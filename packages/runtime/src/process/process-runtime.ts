@@ -9,6 +9,7 @@ import type { NodeRuntime } from '@flotilla/cri';
 import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
+import { defaultPodMaxPids } from '../pod-cgroup.ts';
 import { openAddressPool, parseCidr } from './address-pool.ts';
 import { startGuard } from './guard.ts';
 import { openMachine } from './machine.ts';
@@ -34,6 +35,8 @@ export interface ProcessRuntimeOptions {
    * adopts them.
    */
   readonly endsWhenKilled?: boolean;
+  /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
+  readonly podMaxPids?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -48,14 +51,14 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
       'pods need process groups, `ps` and symbolic links, which Windows does not provide: run Flotilla in WSL';
     throw new OperatingError('NOT_SUPPORTED', text);
   }
-  const { directory, owner, podCidr, hostAddress, clock } = options;
+  const { directory, owner, podCidr, hostAddress, podMaxPids = defaultPodMaxPids, clock } = options;
   const range = podCidr === undefined || process.platform !== 'linux' ? undefined : parseCidr(podCidr);
   claimDirectory(directory, owner);
   const lock = lockDirectory(directory);
   let containers: ProcessContainers;
   try {
     const addresses = range && openAddressPool({ range, path: join(directory, 'addresses.json') });
-    containers = new ProcessContainers({ ...options, isolation: openMachine({ addresses, hostAddress }) });
+    containers = new ProcessContainers({ ...options, podMaxPids, isolation: openMachine({ addresses, hostAddress }) });
   } catch (error) {
     lock.release();
     throw error;

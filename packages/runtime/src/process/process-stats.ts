@@ -27,6 +27,7 @@ export function processStats(containers: ProcessContainers, options: ProcessStat
   return {
     listContainerStats: ({ filter = {} }) => Promise.resolve({ stats: containerStats(containers, filter, options) }),
     writableLayer: ({ container_id: id }) => directoryUsageOf(containers.directoryOf(id)),
+    processesOf: ({ container_id: id }) => containers.processesOf(id),
   };
 }
 

@@ -34,6 +34,7 @@ export interface IsolationOptions {
   readonly nodeAddresses: readonly [string, ...string[]];
   readonly users: UserNamespace;
   readonly images: Images;
+  readonly podMaxPids: number;
   /** Host paths that no container may see. */
   readonly privatePaths: readonly string[];
   /** Reports a notice, which becomes an event on the pod. */
@@ -121,8 +122,11 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
     },
     resized: writeCgroupFiles,
-    cgroupOf: (id) =>
-      namespaces.cgroup === undefined ? undefined : containerCgroup({ parent: namespaces.cgroup, id }),
+    cgroupOf: ({ id, sandboxId: podId }) =>
+      namespaces.cgroup.length === 0
+        ? undefined
+        : containerCgroup({ cluster: namespaces.cgroup, podId, id, podMaxPids: options.podMaxPids }),
+    initOf: initOfNamespace,
     signal(leader, signal) {
       // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other
       // processes. Only then do the wrappers exit that wait for its exit code.

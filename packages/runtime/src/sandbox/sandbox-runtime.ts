@@ -9,6 +9,7 @@ import type { NodeRuntime, RuntimeService, StreamingService } from '@flotilla/cr
 import {
   type DirectoryOwner,
   claimDirectory,
+  controllersOf,
   createSocketFactory,
   lockDirectory,
   userNamespaceOf,
@@ -19,8 +20,8 @@ import { fileOwners } from '../file-owners.ts';
 import { groupFields, ignoredFieldsOf, rejectedFieldsOf, seccompFields } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
+import { defaultPodMaxPids } from '../pod-cgroup.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
-import { controllersBelow } from '../process/container-cgroup.ts';
 import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
 import { processStats } from '../process/process-stats.ts';
@@ -54,6 +55,8 @@ export interface SandboxRuntimeOptions {
    * Paths to mask in containers, even below /usr or /opt. The home, `directory` and the image store are always masked.
    */
   readonly privatePaths?: readonly string[];
+  /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
+  readonly podMaxPids?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -64,7 +67,7 @@ export interface SandboxRuntimeOptions {
  * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NAMESPACE_COMMAND_FAILED`
  */
 export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promise<NodeRuntime> {
-  const { namespaces, directory, owner, podCidr, clock } = options;
+  const { namespaces, directory, owner, podCidr, podMaxPids = defaultPodMaxPids, clock } = options;
   const { imageDirectory = imageDirectoryFor(directory), registries, registryProxy, privatePaths = [] } = options;
   const firstAddress = ipv4Text(parseCidr(podCidr).first);
   const { nodeAddress = firstAddress } = options;
@@ -79,7 +82,9 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     const links = await openLinks(options, namespaces.hasMachineNetwork ? nodeAddress : firstAddress);
     containers = new ProcessContainers({
       ...options,
+      podMaxPids,
       isolation: sandboxIsolation({
+        podMaxPids,
         namespaces,
         links,
         nodeAddresses: options.ipv6 ? [nodeAddress, options.ipv6.nodeAddress] : [nodeAddress],
@@ -93,7 +98,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     lock.release();
     throw error;
   }
-  const limitsCpu = namespaces.cgroup !== undefined && controllersBelow(namespaces.cgroup).includes('cpu');
+  const limitsCpu = controllersOf(namespaces.cgroup).includes('cpu');
   return {
     containers,
     images: images.service,

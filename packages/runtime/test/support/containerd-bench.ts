@@ -4,12 +4,12 @@
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { removeTree } from '@flotilla/linux';
+import { cgroupOf, childCgroup, removeCgroup, removeTree } from '@flotilla/linux';
 import { openContainerdRuntime } from '@flotilla/runtime';
 import { type LayerEntry, buildImage, busyboxEntries, copyImage } from '@flotilla/oci/test/support/image-bench';
 
@@ -163,11 +163,6 @@ state = "${directory}/state"
 
 /** containerd leaves the cgroup that held those of its pods. Only empty ones can be removed. */
 function removeGroups(): void {
-  const top = '/sys/fs/cgroup';
-  for (const place of [top, ...readdirSync(top).map((name) => join(top, name))]) {
-    const parent = join(place, 'k8s.io');
-    if (!existsSync(parent)) continue;
-    const below = readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-    for (const group of [...below.map(({ name }) => join(parent, name)), parent]) spawnSync('rmdir', [group]);
-  }
+  const top = cgroupOf('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
+  removeCgroup(childCgroup(top, 'k8s.io'));
 }

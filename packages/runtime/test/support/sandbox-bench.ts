@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { removeTree } from '@flotilla/linux';
+import { type Cgroup, removeTree } from '@flotilla/linux';
 import { openClusterNamespaces, openSandboxRuntime, type OwnedNamespaces, trySandbox } from '@flotilla/runtime';
 
 const trial = await trySandbox();
@@ -24,7 +24,7 @@ export interface SandboxBench {
 
 interface BenchOptions {
   readonly directory?: string | undefined;
-  readonly cgroupParent?: string | undefined;
+  readonly cgroupParent?: Cgroup | undefined;
 }
 
 /** The directory's name has a space and a comma, as a user's may. */

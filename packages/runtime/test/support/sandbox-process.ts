@@ -1,8 +1,13 @@
 /** Owns cluster namespaces in a process of its own, for a test that kills it. Starts a pod and reports that. */
+import type { Cgroup } from '@flotilla/linux';
 import { openSandboxBench } from './sandbox-bench.ts';
 import { containerConfig, createContainer, sandboxConfig } from './runtime-bench.ts';
 
-const bench = await openSandboxBench({ directory: process.argv[2], cgroupParent: process.argv[3] });
+const [directory, parent] = process.argv.slice(2);
+const bench = await openSandboxBench({
+  directory,
+  cgroupParent: parent === undefined ? undefined : (JSON.parse(parent) as Cgroup),
+});
 const { containers, dial } = bench.node;
 const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
 const program = `setsid sleep 3600 & exec sleep 3600`;

@@ -27,6 +27,8 @@ export interface RuntimeChoice {
   /** Present in a dual-stack cluster. */
   readonly ipv6: NodeIpv6 | undefined;
   readonly network: NetworkChoice;
+  /** `Infinity` for no limit. */
+  readonly podMaxPids: number;
   /**
    * Only the process runtime uses this option. Sandbox pods end with their namespaces, and containerd manages its own pods.
    */
@@ -49,7 +51,13 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   const { name, rootDirectory, clusterId, nodeName, nodeAddress, logger } = choice;
   const { podCidr = defaultSandboxCidr, namespacesPid, ipv6, imageDirectory, registries, registryProxy } = choice;
   const directory = join(rootDirectory, 'runtime');
-  const common = { directory, owner: { clusterId, nodeName }, clock: systemClock, logger };
+  const common = {
+    directory,
+    owner: { clusterId, nodeName },
+    podMaxPids: choice.podMaxPids,
+    clock: systemClock,
+    logger,
+  };
   if (name === 'process' && ipv6) {
     throw new OperatingError('INVALID_OPTIONS', '--pod-cidr: pods of the process runtime have only IPv4 addresses');
   }

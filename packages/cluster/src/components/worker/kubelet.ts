@@ -67,6 +67,7 @@ export const kubelet: Daemon<typeof table> = {
         podCidr,
         ipv6,
         network,
+        podMaxPids: flags['pod-max-pids'] > 0 ? flags['pod-max-pids'] : Infinity,
         endsWhenKilled: flags['end-pods-when-killed'],
         namespacesPid: flags['sandbox-namespaces'],
         privatePaths: privatePathsOf(flags),

@@ -1,0 +1,176 @@
+/**
+ * Enforces limits without a cgroup: once a second, a container that uses too much memory is killed, and so is the
+ * largest container of a pod with too many processes. That stops a leak or a fork bomb, but only after the fact.
+ *
+ * Memory is the proportional set size, plus shared memory that no process needs to have mapped: memfds, files in
+ * /dev/shm and in memory-backed volumes, and System V segments. Measuring those is expensive, so it is done only when
+ * the machine's shared memory has grown by more than the container has left.
+ */
+import { type Clock, type Logger, type Timer, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import {
+  type ProcessIdentity,
+  directoryUsageOf,
+  isBelow,
+  isInMemoryDirectory,
+  machineSharedMemoryBytes,
+  machineTaskCount,
+  processUsage,
+  proportionalMemory,
+  toolEnvironment,
+  unlinkedFilesOf,
+} from '@flotilla/linux';
+import type { ContainerProcess } from './container-process.ts';
+import { type Isolation, processFinder } from './isolation.ts';
+
+export interface PolledLimits {
+  /** Watches a container that has started, until it exits. */
+  watch(container: ContainerProcess): void;
+  close(): void;
+}
+
+export interface PolledLimitsOptions {
+  readonly isolation: Isolation;
+  readonly podMaxPids: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Watched {
+  readonly container: ContainerProcess;
+  readonly leader: ProcessIdentity;
+  /** As last measured. */
+  unmappedBytes: number;
+  /** The least shared memory that the machine has had since then. */
+  machineBytes: number;
+}
+
+type FindProcesses = (leader: ProcessIdentity) => readonly number[];
+
+const pollMs = 1000;
+
+export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimitsOptions): PolledLimits {
+  let watched: readonly Watched[] = [];
+  let timer: Timer | undefined;
+  const podOf = ({ container: { pod } }: Watched): readonly Watched[] =>
+    watched.filter(({ container }) => container.pod.id === pod.id);
+
+  const poll = async (): Promise<void> => {
+    watched = watched.filter(({ container }) => container.record.phase.state === 'running');
+    const processesOf = processFinder(isolation);
+    if (machineTaskCount() > podMaxPids) {
+      const unlimited = watched.filter((one) => !isEnforced(one, 'pids'));
+      const pods = new Map(unlimited.map((one) => [one.container.pod.id, one]));
+      for (const one of pods.values()) limitPids(podOf(one), processesOf, podMaxPids);
+    }
+    const limited = watched.filter((one) => memoryLimitOf(one) < Infinity && !isEnforced(one, 'memory'));
+    const machineBytes = limited.length > 0 ? machineSharedMemoryBytes() : 0;
+    for (const one of limited) {
+      const pids = processesOf(one.leader);
+      const measure = () => unmappedBytesOf(one, { pids, init: isolation.initOf?.(one.leader), pod: podOf(one) });
+      await limitMemory(one, { pids, machineBytes, measure });
+    }
+  };
+
+  const pollSoon = (): void => {
+    timer = watched.length === 0 ? undefined : clock.after(pollMs, pollAndRepeat, { unref: true });
+  };
+  const pollAndRepeat = (): void => {
+    void poll()
+      .catch((error: unknown) => logger.warn('failed to check resource limits', { reason: messageOf(error) }))
+      .then(pollSoon);
+  };
+
+  return {
+    watch(container) {
+      const { phase } = container.record;
+      if (process.platform !== 'linux' || phase.state !== 'running') return;
+      const one = { container, leader: phase.process, unmappedBytes: 0, machineBytes: 0 };
+      if (isEnforced(one, 'memory') && isEnforced(one, 'pids')) return;
+      watched = [...watched, one];
+      if (!timer) pollSoon();
+    },
+    close() {
+      watched = [];
+      timer?.cancel();
+    },
+  };
+}
+
+function isEnforced({ container }: Watched, controller: string): boolean {
+  return container.cgroupControllers.includes(controller);
+}
+
+function memoryLimitOf({ container }: Watched): number {
+  return container.record.config.linux?.resources?.memory_limit_in_bytes || Infinity;
+}
+
+function limitPids(pod: readonly Watched[], processesOf: FindProcesses, maxPids: number): void {
+  const counts = pod.map(({ leader }) => sum(processesOf(leader), (pid) => processUsage(pid)?.threads ?? 1));
+  const total = sum(counts, (count) => count);
+  if (total <= maxPids) return;
+  const message = `The pod had ${total} processes and threads; its limit is ${maxPids} (--pod-max-pids)`;
+  pod[counts.indexOf(Math.max(...counts))]?.container.kill({ exitCode: 137, reason: 'Error', message });
+}
+
+interface MemoryReading {
+  readonly pids: readonly number[];
+  readonly machineBytes: number;
+  measure(): Promise<number>;
+}
+
+async function limitMemory(one: Watched, { pids, machineBytes, measure }: MemoryReading): Promise<void> {
+  const limitBytes = memoryLimitOf(one);
+  one.machineBytes = Math.min(one.machineBytes, machineBytes);
+  const grownBytes = machineBytes - one.machineBytes;
+  // An upper bound that is cheap to get: shared pages count several times in it.
+  if (sum(pids, (pid) => processUsage(pid)?.residentBytes ?? 0) + one.unmappedBytes + grownBytes <= limitBytes) return;
+  const mapped = pids.map(proportionalMemory);
+  const [totalBytes, sharedBytes] = [sum(mapped, (of) => of.totalBytes), sum(mapped, (of) => of.sharedBytes)];
+  const usedBytes = (): number => totalBytes + Math.max(0, one.unmappedBytes - sharedBytes);
+  if (usedBytes() + grownBytes <= limitBytes) return;
+  one.unmappedBytes = await measure();
+  one.machineBytes = machineBytes;
+  if (usedBytes() <= limitBytes) return;
+  const message = `The container used ${mebibytes(usedBytes())} MiB of memory; its limit is ${mebibytes(limitBytes)} MiB`;
+  one.container.kill({ exitCode: 137, reason: 'OOMKilled', message });
+}
+
+interface Surroundings {
+  readonly pids: readonly number[];
+  /** Undefined for a container without namespaces. */
+  readonly init: number | undefined;
+  readonly pod: readonly Watched[];
+}
+
+/** Nobody knows which container wrote the memory that a pod shares, so it counts as far as the others' limits do not cover it. */
+async function unmappedBytesOf(one: Watched, { pids, init, pod }: Surroundings): Promise<number> {
+  const { mounts } = one.container.record.config;
+  const volumes = mounts.filter(({ host_path: path, readonly }) => !readonly && isInMemoryDirectory(path));
+  const directories = new Set(volumes.map(({ host_path: path }) => path));
+  const hasOwnIpc =
+    init !== undefined && one.container.pod.config.linux?.security_context?.namespace_options?.ipc !== 'NODE';
+  if (hasOwnIpc && !mounts.some(({ container_path: path }) => isBelow('/dev/shm', path))) {
+    directories.add(`/proc/${init}/root/dev/shm`);
+  }
+  const usages = await Promise.all([...directories].map(directoryUsageOf));
+  const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
+  const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
+  const unlinked = (await unlinkedFilesOf(pids)).filter(({ isInMemory }) => isInMemory);
+  return sum(unlinked, ({ bytes }) => bytes) + Math.max(0, ofPod - ofOthers);
+}
+
+/** The resident bytes of the System V segments in a process's IPC namespace: the second last column. */
+async function segmentBytesOf(pid: number): Promise<number> {
+  const argv = ['nsenter', `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
+  const { stdout } = await runProgram(argv, { env: toolEnvironment() });
+  return sum([...stdout.matchAll(/(\d+) +\d+$/gm)], ([, bytes]) => Number(bytes));
+}
+
+function mebibytes(bytes: number): number {
+  return Math.round(bytes / 2 ** 20);
+}
+
+function sum<T>(items: readonly T[], of: (item: T) => number): number {
+  return items.reduce((total, item) => total + of(item), 0);
+}
