@@ -45,8 +45,8 @@ export {
   brainSettings,
   parseBrainSettings,
 } from './config/options.ts';
-export { restoreMember } from './restore.ts';
-export { type SnapshotFileStatus, snapshotStatus } from './snapshot-file.ts';
+export { restoreMember, saveSurvivor } from './restore.ts';
+export { type SnapshotFileStatus, snapshotStatus } from './member/snapshot-file.ts';
 export { publish } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';
 export { clusterHandlers } from './services/cluster.ts';

@@ -1,16 +1,27 @@
 /**
- * Makes the data directory of a new cluster's member from a snapshot file, as `etcdctl snapshot save` or the Snapshot call
+ * Disaster recovery, on members that are not running.
+ *
+ * `restoreMember` makes the data directory of a new cluster's member from a snapshot file, as `etcdctl snapshot save` or the Snapshot call
  * wrote it. Every member of the new cluster is made from the same file, with the flags that it will be started with.
  */
-import { type Logger, OperatingError, systemClock } from '@flotilla/base';
+import { createWriteStream } from 'node:fs';
+import { pipeline } from 'node:stream/promises';
+import { type Logger, OperatingError, atTurnEnd, endAfter, endAll, systemClock, systemRandomness } from '@flotilla/base';
 import { type RestoredState, openState, restoreState } from '@flotilla/store';
+import { settleAlone } from './bootstrap/force-new-cluster.ts';
 import { initialMembershipOf } from './cluster/membership.ts';
 import { openDataDirectory } from './log/data-directory.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import type { BrainSettings } from './config/options.ts';
-import { checkSnapshotFile, snapshotContent } from './snapshot-file.ts';
+import { openData, recover } from './member/data.ts';
+import { checkSnapshotFile, snapshotBlobs, snapshotContent } from './member/snapshot-file.ts';
+import { createBrainMetrics } from './metrics/metrics.ts';
 
 const systemFiles = createSystemFiles();
+
+function fail(error: unknown): never {
+  throw error;
+}
 
 export interface RestoreMemberOptions {
   /** The snapshot. */
@@ -29,9 +40,6 @@ export async function restoreMember(
   const contentBytes = await checkSnapshotFile(file);
   await rejectPopulated(directory);
   const identity = { clusterId: membership.clusterId, memberId: membership.self.id };
-  const fail = (error: unknown): never => {
-    throw error;
-  };
   let restored: RestoredState | undefined;
   const { log, state } = await openDataDirectory({
     files: systemFiles,
@@ -55,6 +63,39 @@ export async function restoreMember(
   await state.state.close();
   await log.close();
   return restored;
+}
+
+/**
+ * Writes a snapshot of all that a member of a lost cluster has, including entries that it does not know to be
+ * committed. It changes the data directory as `--force-new-cluster` does, so give it a copy.
+ * @throws OperatingError `FORCE_REFUSED` if the member has no data or was removed; the errors of a damaged directory
+ */
+export async function saveSurvivor(
+  given: BrainSettings,
+  { file, logger }: Pick<RestoreMemberOptions, 'file' | 'logger'>,
+): Promise<void> {
+  const settings = { ...(await settleAlone(given, systemFiles)), forceNewCluster: true };
+  const environment = {
+    files: systemFiles,
+    clock: systemClock,
+    randomness: systemRandomness,
+    endOfTurn: atTurnEnd,
+    metrics: createBrainMetrics(),
+    logger,
+  };
+  const { data, opened } = await openData(settings, environment, fail);
+  const closeLog = () => data.log.close();
+  const { machine } = await recover(settings, environment, { data, opened, fail }).catch((error: unknown) =>
+    endAfter(error, [() => opened.state.close(), closeLog]),
+  );
+  async function* content(): AsyncGenerator<Uint8Array> {
+    for await (const { blob } of snapshotBlobs(machine)) yield Buffer.from(blob);
+  }
+  try {
+    await pipeline(content, createWriteStream(file, { mode: 0o600 }));
+  } finally {
+    await endAll([() => machine.close(), closeLog]);
+  }
 }
 
 async function rejectPopulated(directory: string): Promise<void> {

@@ -2,7 +2,7 @@ import fs from 'node:fs/promises';
 import path from 'node:path';
 import t from 'tap';
 import { silentLogger } from '@flotilla/base';
-import { brainSettings, restoreMember, snapshotStatus } from '@flotilla/brain';
+import { brainSettings, restoreMember, saveSurvivor, snapshotStatus } from '@flotilla/brain';
 import { type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
 import { type TestClient, connect, planCluster, startAll } from './support/cluster.ts';
 import { openWatch } from './support/watch-client.ts';
@@ -153,4 +153,22 @@ t.test('a raised revision: all keys, everything before it compacted, and no revi
   });
   await t.rejects(beyond, { code: 'REVISION_TOO_LARGE' });
   for (const one of [old, plan, other]) await one.clean();
+});
+
+t.test('the survivor of a lost cluster yields a snapshot with every acknowledged write that it holds', async (t) => {
+  const lost = await planCluster(2);
+  const brains = await startAll(lost);
+  const client = connect(lost.endpoints[0] ?? '');
+  for (let i = 0; i < 20; i++) await client.kv.Put({ key: bytes(`k${i}`), value: bytes('v') });
+  client.close();
+  await Promise.all(brains.map((brain) => brain.close()));
+
+  for (const { options } of lost.members) {
+    const file = path.join(lost.directory, 'snapshot.db');
+    await saveSurvivor(brainSettings(options), { file, logger: silentLogger });
+    t.equal((await snapshotStatus(file)).revision, 21);
+  }
+  const empty = brainSettings({ 'data-dir': path.join(lost.directory, 'nothing') });
+  await t.rejects(saveSurvivor(empty, { file: 'unused', logger: silentLogger }), { code: 'FORCE_REFUSED' });
+  await lost.clean();
 });

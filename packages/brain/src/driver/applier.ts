@@ -34,7 +34,7 @@ export interface ApplierOptions {
   /** Called after each conf change. */
   readonly onReconfigured: () => void;
   /** Called after each run of entries. */
-  readonly onApplied: (index: number) => void;
+  readonly onApplied: (index: number, entries: readonly Entry[]) => void;
 }
 
 export class Applier {
@@ -93,7 +93,7 @@ export class Applier {
     const { appliedIndex } = machine.store;
     raft.applied(appliedIndex);
     reads.applied(appliedIndex);
-    onApplied(appliedIndex);
+    onApplied(appliedIndex, entries);
   }
 
   #applyNormal(entries: readonly Entry[]): void {

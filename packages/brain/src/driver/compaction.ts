@@ -1,7 +1,14 @@
-/** Drops the old log, in memory and on disk, up to the durable state. Some entries are kept for members that lag. */
-import type { Raft } from '@flotilla/raft';
+/**
+ * Drops the old log, in memory and on disk, up to the durable state. Some entries are kept for members that lag. The
+ * log is bounded by count, as etcd's is, and by size: 15,000 large values would fill the memory and the disk.
+ */
+import type { Entry, Raft } from '@flotilla/raft';
 import type { DurableLog } from '../log/durable-log.ts';
 import type { StateMachine } from './state-machine.ts';
+
+const mebibyte = 1024 ** 2;
+/** At most this much is kept for members that lag. The log is trimmed when it has twice this size. */
+const catchUpMebibytes = 64;
 
 export interface CompactionOptions {
   readonly raft: Raft;
@@ -9,7 +16,7 @@ export interface CompactionOptions {
   readonly machine: StateMachine;
   /** Entries between two compactions. */
   readonly snapshotCount: number;
-  /** Entries kept for members that lag. */
+  /** Entries kept for members that lag, unless they are large. */
   readonly catchUpEntries: number;
   /** While a member gets a snapshot, the entries that follow it are kept. */
   readonly keepsLog: () => boolean;
@@ -20,28 +27,46 @@ export class Compaction {
   readonly #options: CompactionOptions;
   #compacted: number;
   #flushing = false;
+  /** For each mebibyte of applied entries in the log, the index at which it was complete. Ascending. */
+  #marks: number[] = [];
+  #unmarkedBytes = 0;
 
   constructor(options: CompactionOptions) {
     this.#options = options;
     this.#compacted = options.raft.status().compactedIndex;
   }
 
-  /** To be called as entries are applied. */
-  applied(index: number): void {
+  /** The index up to which the log may be dropped once `applied` is reached. Later entries are kept for members that lag. */
+  limit(applied: number): number {
+    return Math.max(applied - this.#options.catchUpEntries, this.#marks.at(-1 - catchUpMebibytes) ?? -Infinity);
+  }
+
+  /** Call it after each run of entries, with the new applied index. */
+  applied(index: number, entries: readonly Entry[]): void {
     const { raft, log, machine, snapshotCount, catchUpEntries, keepsLog, onFailure } = this.#options;
-    if (index - this.#compacted < snapshotCount + catchUpEntries || keepsLog()) return;
-    const wanted = index - catchUpEntries;
+    this.#measure(entries);
+    const isDue = index - this.#compacted >= snapshotCount + catchUpEntries || this.#marks.length >= 2 * catchUpMebibytes;
+    if (!isDue || keepsLog()) return;
+    const wanted = this.limit(index);
     const target = Math.min(wanted, machine.state.durable.index);
     if (target < wanted) this.#flush();
     if (target <= this.#compacted) return;
-    this.#compacted = target;
+    this.restarted(target);
     raft.compact(target);
     log.truncateFront(target).catch(onFailure);
   }
 
-  /** The log begins anew behind a snapshot. */
+  /** The log now begins after `index`. */
   restarted(index: number): void {
     this.#compacted = Math.max(this.#compacted, index);
+    this.#marks = this.#marks.filter((mark) => mark > index);
+  }
+
+  #measure(entries: readonly Entry[]): void {
+    for (const { index, data } of entries) {
+      this.#unmarkedBytes += data.length;
+      for (; this.#unmarkedBytes >= mebibyte; this.#unmarkedBytes -= mebibyte) this.#marks.push(index);
+    }
   }
 
   #flush(): void {

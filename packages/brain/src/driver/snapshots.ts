@@ -7,6 +7,7 @@ import { type Logger, OperatingError, assert, messageOf } from '@flotilla/base';
 import type { Message, NodeId, Raft, SnapshotMessage, SnapshotMeta } from '@flotilla/raft';
 import type { ExportedSnapshot, IncomingSnapshot } from '@flotilla/store';
 import type { PeerTransport, SnapshotTransfer } from '../transport/transport.ts';
+import type { Compaction } from './compaction.ts';
 import type { StateMachine } from './state-machine.ts';
 
 export interface SnapshotSenderOptions {
@@ -15,8 +16,7 @@ export interface SnapshotSenderOptions {
   readonly transport: PeerTransport;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  /** A member that lags by no more than this is served from the log in any case. */
-  readonly catchUpEntries: number;
+  readonly compaction: Pick<Compaction, 'limit'>;
   /** Schedules a turn of the driver. */
   readonly schedule: () => void;
 }
@@ -48,12 +48,12 @@ export class SnapshotSender {
 
   /** Whether the member is still receiving the entries after its snapshot, and can catch up. */
   #follows(id: NodeId, lagMax: number): boolean {
-    const { raft, transport, catchUpEntries } = this.#options;
+    const { raft, transport, compaction } = this.#options;
     const { progress, applied } = raft.status();
     const peer = progress.get(id);
     if (!peer || peer.state === 'snapshot' || !transport.connected(id)) return false;
     const lag = applied - peer.next + 1;
-    return lag > catchUpEntries && lag <= lagMax;
+    return peer.next <= compaction.limit(applied) && lag <= lagMax;
   }
 
   /** Sends a snapshot in the background, and reports the result to raft. */
@@ -63,10 +63,11 @@ export class SnapshotSender {
     this.#sending.add(to);
     void this.#send(message).then((ok) => {
       this.#sending.delete(to);
-      const { raft, catchUpEntries } = this.#options;
+      const { raft, compaction } = this.#options;
       raft.reportSnapshot(to, ok);
-      const cameMeanwhile = raft.status().applied - message.snapshot.index;
-      if (ok) this.#following.set(to, catchUpEntries + lagGrowthMax * cameMeanwhile);
+      const { applied } = raft.status();
+      const cameMeanwhile = applied - message.snapshot.index;
+      if (ok) this.#following.set(to, applied - compaction.limit(applied) + lagGrowthMax * cameMeanwhile);
       this.#options.schedule();
     });
   }

@@ -28,12 +28,15 @@ export interface OpenedData {
   readonly heldState: HeldState;
 }
 
+/** The part of the environment that a member needs before it runs. */
+type DataEnvironment = Omit<MemberEnvironment, 'startTransport' | 'soon' | 'onFailure'>;
+
 const enoughSpace = { isLow: () => false };
 
 /** Opens the data directory, or makes it. */
 export async function openData(
   settings: BrainSettings,
-  environment: MemberEnvironment,
+  environment: DataEnvironment,
   fail: (error: unknown) => void,
 ): Promise<OpenedData> {
   const { files, clock, logger, openStateDirectory, segmentBytes, lag, metrics, diskSpace = enoughSpace } = environment;
@@ -98,7 +101,7 @@ function clearly(directory: string, error: unknown): unknown {
 /** Fits log and state together, and starts state machine and raft from them. */
 export async function recover(
   settings: BrainSettings,
-  environment: MemberEnvironment,
+  environment: DataEnvironment,
   { data, opened, fail }: Omit<OpenedData, 'heldState'> & { readonly fail: (error: unknown) => void },
 ): Promise<{ readonly machine: StateMachine; readonly raft: Raft }> {
   const { log } = data;

@@ -91,7 +91,7 @@ function run(core: MemberCore, jwtKeys: JwtKeys | undefined): Running {
   parts.driver.start({ ...parts, raft, ticking });
   const autoCompaction = compactAutomatically(core, parts);
   parts.campaigning.consider();
-  parts.compaction.applied(machine.store.appliedIndex);
+  parts.compaction.applied(machine.store.appliedIndex, []);
 
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {

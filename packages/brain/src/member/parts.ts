@@ -106,8 +106,8 @@ export function createParts(core: MemberCore): MemberParts {
   const checkpoints = new LeaseCheckpoints(shared);
   const leases = new Leases({ ...shared, checkpoints, metrics: environment.metrics.leases });
   const corruption = new CorruptionChecks({ ...shared, others: () => peerList.others });
-  const snapshotSender = new SnapshotSender({ ...shared, catchUpEntries: settings.catchUpEntries });
-  const compaction = createCompaction(core, snapshotSender);
+  const compaction = createCompaction(core, () => snapshotSender.needsLog());
+  const snapshotSender: SnapshotSender = new SnapshotSender({ ...shared, compaction });
   const applier = createApplier(core, { proposals, reconfiguration, reads, peerList, leases, compaction });
   const writer = createWriter(core, { driver, applier, compaction, peerList, snapshotReceiver });
   const handover = new Handover({ ...shared, writer, checkpoints, connected });
@@ -197,7 +197,7 @@ function createRequests(
 
 function createCompaction(
   { settings, raft, log, machine, failure }: MemberCore,
-  snapshotSender: SnapshotSender,
+  keepsLog: () => boolean,
 ): Compaction {
   const { snapshotCount, catchUpEntries } = settings;
   return new Compaction({
@@ -206,7 +206,7 @@ function createCompaction(
     machine,
     snapshotCount,
     catchUpEntries,
-    keepsLog: () => snapshotSender.needsLog(),
+    keepsLog,
     onFailure: failure.fail,
   });
 }
@@ -228,8 +228,8 @@ function createApplier(
     onReconfigured() {
       peerList.reconfigured();
     },
-    onApplied(index) {
-      compaction.applied(index);
+    onApplied(index, entries) {
+      compaction.applied(index, entries);
       leases.consider(raft.term);
     },
   });

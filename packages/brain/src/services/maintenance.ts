@@ -1,5 +1,4 @@
 /** `etcdserverpb.Maintenance`: what operators ask of one member, and the alarms of all. */
-import { createHash } from 'node:crypto';
 import type { Histogram } from '@flotilla/base/metrics';
 import { type Alarm, toRpcError } from '@flotilla/store';
 import {
@@ -14,6 +13,7 @@ import {
 } from '@flotilla/wire';
 import { clusterLevel, serverVersion, storageVersion } from '../cluster/version.ts';
 import type { Member } from '../member/member.ts';
+import { snapshotBlobs } from '../member/snapshot-file.ts';
 import { isLearner } from './learner-rules.ts';
 import { requireLeader } from './require-leader.ts';
 import { answered, headerOf } from './response-header.ts';
@@ -160,37 +160,8 @@ function isVersion(text: string): boolean {
   return /^\d+\.\d+(\.\d+(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?)?$/.test(text);
 }
 
-type SnapshotResponse = etcdserverpb.SnapshotResponse.$Properties;
-
-const blobBytes = 32 * 1024;
-const sectorBytes = 512;
-
-/**
- * Streams everything that this member had applied when the request arrived: blobs padded with zeros to whole sectors, then
- * their SHA-256. The framing is etcd's, so that `etcdctl snapshot save` accepts it; the content is our own format.
- */
-async function* streamSnapshot({ machine }: Member): AsyncGenerator<SnapshotResponse, void> {
-  const { state, store } = machine;
-  await state.reached(store.revision);
-  const exported = state.exportSnapshot();
-  const paddingBytes = (sectorBytes - (exported.sizeBytes % sectorBytes)) % sectorBytes;
-  let remaining = exported.sizeBytes + paddingBytes;
-  const hash = createHash('sha256');
-  try {
-    for await (const blob of blobsOf(exported.chunks, paddingBytes)) {
-      hash.update(blob);
-      remaining -= blob.length;
-      yield { remaining_bytes: remaining, blob, version: storageVersion };
-    }
-  } finally {
-    await exported.close();
+async function* streamSnapshot({ machine }: Member): AsyncGenerator<etcdserverpb.SnapshotResponse.$Properties, void> {
+  for await (const { blob, remainingBytes } of snapshotBlobs(machine)) {
+    yield { remaining_bytes: remainingBytes, blob, version: storageVersion };
   }
-  yield { remaining_bytes: 0, blob: hash.digest(), version: storageVersion };
-}
-
-async function* blobsOf(chunks: AsyncIterable<Uint8Array>, paddingBytes: number): AsyncGenerator<Uint8Array, void> {
-  for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; at += blobBytes) yield chunk.subarray(at, at + blobBytes);
-  }
-  if (paddingBytes > 0) yield new Uint8Array(paddingBytes);
 }

@@ -7,9 +7,43 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { type SnapshotSummary, summarizeSnapshot } from '@flotilla/store';
+import type { StateMachine } from '../driver/state-machine.ts';
 
 const hashBytes = 32;
 const sectorBytes = 512;
+const blobBytes = 32 * 1024;
+
+/**
+ * Streams the file for everything that a member has applied. The last blob is the hash. The framing is etcd's, so that
+ * `etcdctl snapshot save` accepts it; the content is our own format.
+ */
+export async function* snapshotBlobs({
+  state,
+  store,
+}: StateMachine): AsyncGenerator<{ readonly blob: Uint8Array; readonly remainingBytes: number }, void> {
+  await state.reached(store.revision);
+  const exported = state.exportSnapshot();
+  const paddingBytes = (sectorBytes - (exported.sizeBytes % sectorBytes)) % sectorBytes;
+  let remainingBytes = exported.sizeBytes + paddingBytes;
+  const hash = createHash('sha256');
+  try {
+    for await (const blob of blobsOf(exported.chunks, paddingBytes)) {
+      hash.update(blob);
+      remainingBytes -= blob.length;
+      yield { blob, remainingBytes };
+    }
+  } finally {
+    await exported.close();
+  }
+  yield { blob: hash.digest(), remainingBytes: 0 };
+}
+
+async function* blobsOf(chunks: AsyncIterable<Uint8Array>, paddingBytes: number): AsyncGenerator<Uint8Array, void> {
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += blobBytes) yield chunk.subarray(at, at + blobBytes);
+  }
+  if (paddingBytes > 0) yield new Uint8Array(paddingBytes);
+}
 
 export interface SnapshotFileStatus extends SnapshotSummary {
   /** Excluding the trailing hash. */
