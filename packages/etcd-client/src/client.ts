@@ -74,7 +74,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
   return {
     kv: createKv(caller, isHeavyWriter ? heavyWriter(caller, { endpoints, clock, prefersFirst }) : caller),
     lease: createLease({ caller, endpoints, clock }),
-    maintenance: createMaintenance(caller),
+    maintenance: createMaintenance(caller, endpoints),
     cluster: createCluster(caller),
     watch: (watchOptions) => openWatch(watchOptions, { endpoints, clock, randomness, logger }),
     endpoints: [...options.endpoints],

@@ -25,8 +25,10 @@ export interface Member {
 }
 
 export interface Maintenance {
-  /** Queries only the given endpoint. @param endpoint one of the client's endpoints. */
-  status(endpoint: string, limits?: CallLimits): Promise<MemberStatus>;
+  /** @param endpoint one of the client's endpoints, which alone is queried; undefined for the one in use. */
+  status(endpoint: string | undefined, limits?: CallLimits): Promise<MemberStatus>;
+  /** Streams one member's snapshot file, as `etcdctl snapshot save` writes it. It has no timeout. */
+  snapshot(endpoint: string, options?: Pick<CallLimits, 'signal'>): AsyncIterable<Uint8Array>;
 }
 
 export interface Cluster {

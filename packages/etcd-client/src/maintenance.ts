@@ -1,14 +1,16 @@
 /** The Maintenance and Cluster services, as far as clients of a running cluster need them. */
 import { fromUnsignedId, toId, toSafeInteger } from '@flotilla/wire';
 import type { Caller, UnaryCall } from './caller.ts';
+import type { Endpoints } from './endpoints.ts';
+import { operatingErrorOf } from './errors.ts';
 import { headerOf } from './header.ts';
 import type { CallLimits } from './kv-shapes.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
 
-export function createMaintenance(caller: Caller): Maintenance {
+export function createMaintenance(caller: Caller, endpoints: Endpoints): Maintenance {
   return {
     async status(endpoint, limits) {
-      const status = await caller.callOn(endpoint, {
+      const status = await caller.callOn(endpoint ?? endpoints.current().name, {
         repeatable: true,
         needsLeader: false,
         limits,
@@ -26,6 +28,15 @@ export function createMaintenance(caller: Caller): Maintenance {
         errors: status.errors ?? [],
         isLearner: status.isLearner ?? false,
       };
+    },
+    async *snapshot(endpoint, { signal } = {}) {
+      try {
+        for await (const { blob } of endpoints.named(endpoint).maintenance.Snapshot({}, signal && { signal })) {
+          if (blob) yield blob;
+        }
+      } catch (error) {
+        throw operatingErrorOf(error);
+      }
     },
   };
 }
