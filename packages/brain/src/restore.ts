@@ -6,7 +6,15 @@
  */
 import { createWriteStream } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
-import { type Logger, OperatingError, atTurnEnd, endAfter, endAll, systemClock, systemRandomness } from '@flotilla/base';
+import {
+  type Logger,
+  OperatingError,
+  atTurnEnd,
+  endAfter,
+  endAll,
+  systemClock,
+  systemRandomness,
+} from '@flotilla/base';
 import { type RestoredState, openState, restoreState } from '@flotilla/store';
 import { settleAlone } from './bootstrap/force-new-cluster.ts';
 import { initialMembershipOf } from './cluster/membership.ts';

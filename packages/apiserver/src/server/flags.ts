@@ -26,7 +26,7 @@ export const apiServerOptionTable = {
     kind: 'integer',
     default: 300,
     min: 0,
-    help: 'Seconds between compactions of the store; 0 disables compaction',
+    help: 'Seconds between compactions of the store, unless it grows by 128 MiB sooner; 0 disables compaction',
   },
   'audit-policy-file': {
     kind: 'string',

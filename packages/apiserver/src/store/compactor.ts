@@ -2,11 +2,17 @@
  * Compacts the store every five minutes, down to the revision of five minutes ago, as kube-apiserver does. Of several
  * API servers one does it: they race for `compact_rev_key`, whose version decides the race and whose value is the
  * revision.
+ *
+ * Unlike kube-apiserver, it also compacts when the store has grown fast: one large object that is updated in a loop
+ * would otherwise fill the quota within the five minutes, and stop all writes.
  */
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
 const compactKey = 'compact_rev_key';
+const sizeCheckMs = 5_000;
+/** Growth since the last compaction that triggers an early one. */
+const growthMaxBytes = 128 * 1024 ** 2;
 
 interface Round {
   /** Version of the key that the next round must find to win. */
@@ -15,21 +21,48 @@ interface Round {
   readonly revision: number;
 }
 
+interface CompactorOptions {
+  readonly client: EtcdClient;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly intervalMs: number;
+}
+
 /** Runs until the signal is aborted. A failed round is logged, and tried again at the next. */
-export async function runCompactor(
-  { client, clock, logger, intervalMs }: { client: EtcdClient; clock: Clock; logger: Logger; intervalMs: number },
-  signal: AbortSignal,
-): Promise<void> {
+export async function runCompactor(options: CompactorOptions, signal: AbortSignal): Promise<void> {
+  const { client, clock, logger, intervalMs } = options;
+  const checkGrowth = growthCheck(client, signal);
   let last: Round = { version: 0, revision: 0 };
+  let dueMs = clock.monotonicMs() + intervalMs;
   while (!signal.aborted) {
-    await sleep(clock, intervalMs, signal);
+    await sleep(clock, Math.min(sizeCheckMs, dueMs - clock.monotonicMs()), signal);
     if (signal.aborted) return;
+    const isDue = clock.monotonicMs() >= dueMs;
     try {
-      last = await compactRound(client, last, signal);
+      const revision = isDue ? last.revision : await checkGrowth();
+      if (revision === undefined) continue;
+      dueMs = clock.monotonicMs() + intervalMs;
+      last = await compactRound(client, { ...last, revision }, signal);
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to compact the store', { error: messageOf(error) });
+      const level = isDue ? 'warn' : 'debug';
+      if (!signal.aborted) logger[level]('failed to compact the store', { error: messageOf(error) });
     }
   }
+}
+
+/** Returns a check that yields the revision of its previous call if the store has grown too much, else undefined. */
+function growthCheck(client: EtcdClient, signal: AbortSignal): () => Promise<number | undefined> {
+  let smallestBytes = Infinity;
+  let previousRevision = 0;
+  return async () => {
+    const { header, dbSizeInUseBytes } = await client.maintenance.status(undefined, { signal });
+    const revision = previousRevision;
+    previousRevision = header.revision;
+    smallestBytes = Math.min(smallestBytes, dbSizeInUseBytes);
+    if (dbSizeInUseBytes - smallestBytes < growthMaxBytes) return undefined;
+    smallestBytes = dbSizeInUseBytes;
+    return revision;
+  };
 }
 
 /** One round. The server that finds the key at the expected version compacts; the others learn the key's new state. */

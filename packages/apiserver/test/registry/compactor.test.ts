@@ -1,5 +1,7 @@
+import { type Clock, createManualClock, silentLogger } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
+import { runCompactor } from '../../dist/store/compactor.js';
 import { startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';
 
@@ -18,4 +20,33 @@ t.test('servers race to compact the store, and reads of the past end', async (t)
   const { kvs } = await store.kv.range({ key: 'compact_rev_key' });
   store.close();
   t.ok(Number(Buffer.from(kvs[0]?.value ?? '').toString()) > 0, 'under the key that kube-apiserver uses');
+});
+
+t.test('a store that grows fast is compacted before the interval is over', async (t) => {
+  const own = await startCluster();
+  const client = createEtcdClient({ endpoints: [own.etcd.endpoint] });
+  const manual = createManualClock();
+  let onSleep = (): void => {};
+  const clock: Clock = { ...manual, after: (...timer) => (onSleep(), manual.after(...timer)) };
+  const nextCheck = (): Promise<unknown> =>
+    Promise.all([new Promise<void>((resolve) => (onSleep = resolve)), manual.advance(5_000)]);
+  const ending = new AbortController();
+  const running = runCompactor({ client, clock, logger: silentLogger, intervalMs: 300_000 }, ending.signal);
+  t.teardown(async () => {
+    ending.abort();
+    await running;
+    client.close();
+    await own.stop();
+  });
+  const grow = async (mebibytes: number): Promise<void> => {
+    for (let i = 0; i < mebibytes; i++) await client.kv.put({ key: 'large', value: Buffer.alloc(1024 ** 2, i) });
+  };
+
+  await nextCheck();
+  await grow(70);
+  await nextCheck();
+  await t.resolves(client.kv.range({ key: 'large', revision: 2 }), 'not yet');
+  await grow(90);
+  await nextCheck();
+  await t.rejects(client.kv.range({ key: 'large', revision: 2 }), { message: /compacted/ });
 });

@@ -45,7 +45,8 @@ export class Compaction {
   applied(index: number, entries: readonly Entry[]): void {
     const { raft, log, machine, snapshotCount, catchUpEntries, keepsLog, onFailure } = this.#options;
     this.#measure(entries);
-    const isDue = index - this.#compacted >= snapshotCount + catchUpEntries || this.#marks.length >= 2 * catchUpMebibytes;
+    const isDue =
+      index - this.#compacted >= snapshotCount + catchUpEntries || this.#marks.length >= 2 * catchUpMebibytes;
     if (!isDue || keepsLog()) return;
     const wanted = this.limit(index);
     const target = Math.min(wanted, machine.state.durable.index);

@@ -195,10 +195,7 @@ function createRequests(
   };
 }
 
-function createCompaction(
-  { settings, raft, log, machine, failure }: MemberCore,
-  keepsLog: () => boolean,
-): Compaction {
+function createCompaction({ settings, raft, log, machine, failure }: MemberCore, keepsLog: () => boolean): Compaction {
   const { snapshotCount, catchUpEntries } = settings;
   return new Compaction({
     raft,
