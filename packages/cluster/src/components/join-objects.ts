@@ -1,4 +1,5 @@
 /** Keeps the objects that let machines join. It runs on every server; all of them write the same. */
+import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
@@ -22,6 +23,8 @@ export const joinObjects: Component<JoinObjectsOptions> = {
   start(options, context) {
     const [api, logger] = [adminApi(context), context.logger()];
     const group = createTaskGroup();
+    // All objects are read at once.
+    setMaxListeners(0, group.signal);
     group.run('join objects', async (signal) => {
       for (let failures = 0; !signal.aborted;) {
         try {

@@ -10,6 +10,7 @@ import {
   timestamp,
 } from '@flotilla/api';
 import { makeCertificate } from '@flotilla/base/certificate';
+import { type SigningRequest, makeSigningRequest } from '@flotilla/base/certificate-signing-request';
 import { requests } from '../certificate-requests.ts';
 import { all, at, create, deleteOne, differences, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
@@ -199,4 +200,38 @@ const certificates: Subject = {
   },
 };
 
-export const credentialSubjects: readonly Subject[] = [accountTokens, legacyCleaning, bootstrapTokens, certificates];
+/** Two machines, each with a key of its own, that want the name n1. */
+const rivals = new Map<string, Promise<SigningRequest>>();
+
+async function askForName(environment: Environment, machine: string): Promise<void> {
+  const made =
+    rivals.get(machine) ?? makeSigningRequest({ commonName: 'system:node:n1', organization: 'system:nodes' }, []);
+  rivals.set(machine, made);
+  await askForCertificate(environment, machine, base64((await made).request));
+}
+
+const nodeIdentities: Subject = {
+  name: 'of the machines that ask for one node name, exactly one gets it',
+  controllers: ['node-identity-controller'],
+  nodes: 0,
+  worksOutside: true,
+  restMs: 60_000,
+  arrange: () => Promise.resolve(),
+  edits: {
+    'a machine asks': (environment) => askForName(environment, 'first'),
+    'another machine asks': (environment) => askForName(environment, 'second'),
+  },
+  async problems(environment) {
+    const present = await all(environment, certificateSigningRequests);
+    const verdicts = present.map(({ status }) => status?.conditions?.[0]?.type ?? 'Pending').sort();
+    return differences({ verdicts }, { verdicts: ['Approved', 'Denied'].slice(0, present.length) });
+  },
+};
+
+export const credentialSubjects: readonly Subject[] = [
+  accountTokens,
+  legacyCleaning,
+  bootstrapTokens,
+  certificates,
+  nodeIdentities,
+];
