@@ -126,6 +126,7 @@ export {
   nodeIdentityPlace,
   nodeKeyExtra,
   nodeOfIdentity,
+  nodeUidKey,
 } from './kinds/core/node-identity.ts';
 export { certificateSigningRequests } from './kinds/certificates/certificate-signing-request.ts';
 export { nodeMetrics, podMetrics } from './kinds/metrics/usage.ts';

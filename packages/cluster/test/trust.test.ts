@@ -14,14 +14,18 @@ import {
   configMaps,
   leases,
   nodeIdentityPlace,
+  nodeKeyExtra,
+  nodeUidKey,
   nodes,
   pods,
   secrets,
   serverTokens,
   serviceAccounts,
   services,
+  subjectAccessReviews,
 } from '@flotilla/api';
 import { type ApiClient, type ResourceType, unlessNotFound } from '@flotilla/api-client';
+import { publicKeyHash } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import { makeSigningRequest } from '@flotilla/base/certificate-signing-request';
 import { clientCertificate, requestCertificate, servingCertificate } from '@flotilla/kubelet';
@@ -76,7 +80,7 @@ async function joinWorker(name: string, address = `127.0.9.${addresses++}`) {
   const credential = await enroll(name, state);
   const client = cluster.client(credential);
   await create(client, nodes, { metadata: { name }, status: { addresses: [{ type: 'InternalIP', address }] } });
-  await until(async () => (await api.resource(configMaps).get(nodeIdentityPlace(name))).metadata.ownerReferences);
+  await until(async () => (await api.resource(configMaps).get(nodeIdentityPlace(name))).data?.[nodeUidKey]);
   return { name, address, state, credential, client };
 }
 
@@ -305,6 +309,13 @@ t.test("a removed node's key is refused, also in open watches and after its name
   for (const transport of ['rest', 'grpc'] as const) {
     await t.rejects(cluster.client(credential, transport).resource(nodes).get({ name }), unauthorized, transport);
   }
+  const review = async ({ cert }: typeof again): Promise<boolean | undefined> => {
+    const extra = { [nodeKeyExtra]: [publicKeyHash(new X509Certificate(cert).publicKey)] };
+    const resourceAttributes = { verb: 'get', resource: 'nodes', name };
+    const spec = { user: `system:node:${name}`, groups: ['system:nodes'], extra, resourceAttributes };
+    return (await create(api, subjectAccessReviews, { metadata: {}, spec })).status?.allowed;
+  };
+  t.same([await review(credential), await review(again)], [false, true], 'a kubelet that asks is told so too');
 });
 
 t.test('deleting a Node revokes its key, and a node can leave by itself', async (t) => {

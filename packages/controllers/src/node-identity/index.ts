@@ -10,7 +10,6 @@ import { createPublicKey } from 'node:crypto';
 import {
   type CertificateSigningRequest,
   type ConfigMap,
-  type Node,
   type NodeKeyUse,
   boundKeys,
   certificateSigningRequests,
@@ -20,6 +19,7 @@ import {
   nodeIdentityPlace,
   nodeKeyExtra,
   nodeOfIdentity,
+  nodeUidKey,
   nodes,
   requestedCertificate,
 } from '@flotilla/api';
@@ -121,24 +121,20 @@ async function bindKeys(
   else if (!deepEqual(data, identity.data)) await resource.update({ ...identity, data }, { signal });
 }
 
-/** Makes a node that has registered the owner of its identity. */
+/** Ties an identity to its Node, once that is registered. */
 async function followNode(name: string, context: ControllerContext, signal: AbortSignal): Promise<Requeue | undefined> {
   const { client, clock } = context;
   const { node, identity } = await stateOf(name, context, signal);
-  if (!identity || (identity.metadata.ownerReferences ?? []).length > 0) return undefined;
+  if (!identity || identity.data?.[nodeUidKey] !== undefined) return undefined;
   if (node) {
-    await client.resource(configMaps).update(ownedBy(node, identity), { signal });
+    const data = { ...identity.data, [nodeUidKey]: node.metadata.uid ?? '' };
+    await client.resource(configMaps).update({ ...identity, data }, { signal });
     return undefined;
   }
   const leftMs = Date.parse(identity.metadata.creationTimestamp ?? '') + registrationTimeoutMs - clock.wallMs();
   if (leftMs > 0) return { requeueAfterMs: leftMs };
   await deleteIdentity(identity, client, signal);
   return undefined;
-}
-
-function ownedBy({ metadata: { name, uid = '' } }: Node, identity: ConfigMap): ConfigMap {
-  const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid }];
-  return { ...identity, metadata: { ...identity.metadata, ownerReferences } };
 }
 
 async function deleteIdentity(

@@ -2,12 +2,12 @@
  * Decides who may call a kubelet. A certificate or a token identifies the client. The API server verifies the token and
  * decides on each right. Its answers are cached for a while, as in Kubernetes.
  */
-import { createHash } from 'node:crypto';
+import { X509Certificate, createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
-import { subjectAccessReviews, tokenReviews, type UserInfo } from '@flotilla/api';
+import { nodeKeyExtra, subjectAccessReviews, tokenReviews, type UserInfo } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { createTtlCache, messageOf, type Clock, type Logger } from '@flotilla/base';
+import { createTtlCache, messageOf, publicKeyHash, type Clock, type Logger } from '@flotilla/base';
 import { shownCertificate } from '@flotilla/wire';
 import { HttpProblem } from './http-problem.ts';
 import { rightsFor } from './request-rights.ts';
@@ -72,8 +72,11 @@ export function createAccess(options: AccessOptions): Access {
     const certificate = socket.authorized ? shownCertificate(socket) : undefined;
     // A connection may outlive its certificate.
     if (certificate && certificate.commonName !== '' && clock.wallMs() <= certificate.validUntilMs) {
-      const { commonName, organizations } = certificate;
-      return { username: commonName, groups: [...organizations, 'system:authenticated'] };
+      const { commonName, organizations, der } = certificate;
+      const user = { username: commonName, groups: [...organizations, 'system:authenticated'] };
+      if (!der || !organizations.includes('system:nodes')) return user;
+      // Only the API server knows whether this key is still the node's.
+      return { ...user, extra: { [nodeKeyExtra]: [publicKeyHash(new X509Certificate(der).publicKey)] } };
     }
     const [, token] = /^Bearer +(\S+)$/i.exec(request.headers.authorization ?? '') ?? [];
     if (token !== undefined) return users.get(digestOf(token), () => userOfToken(token));
@@ -99,7 +102,9 @@ export function createAccess(options: AccessOptions): Access {
       const { verb, subresources } = rightsFor({ method: request.method ?? '', path });
       for (const subresource of subresources) {
         const key = digestOf(JSON.stringify([user, verb, subresource]));
-        const answer = async () => rights.get(key, () => mayDo(user, verb, subresource));
+        const ask = (): Promise<boolean> => mayDo(user, verb, subresource);
+        // A node's removal takes effect at once.
+        const answer = async () => (user.extra?.[nodeKeyExtra] ? ask() : rights.get(key, ask));
         if (await asked('Authorization', answer())) return;
       }
       const who = `user=${user.username ?? ''}, verb=${verb}, resource=nodes`;

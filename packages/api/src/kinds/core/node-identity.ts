@@ -1,7 +1,8 @@
 /**
  * A node's identity binds its name to its keys. It is the ConfigMap `node-identity.NAME` in kube-system, which the
  * node identity controller writes and the API server enforces (docs/decisions/node-identity.md). Once the node has
- * registered, its Node owns the ConfigMap, and the identity ends with that Node.
+ * registered, the identity has the uid of its Node, and ends with that Node. An owner reference would not do: a node
+ * could shed it by deleting its Node with the orphan policy.
  */
 import { shortIpv6 } from '@flotilla/base';
 import type { ConfigMap, Node } from '../../object.ts';
@@ -26,10 +27,13 @@ export function nodeOfIdentity({
   return namespace === 'kube-system' && name.startsWith(prefix) ? name.slice(prefix.length) : undefined;
 }
 
-/** True if the Node that owned the identity was deleted. @param node the present Node of that name */
-export function isRevokedIdentity({ metadata }: ConfigMap, node: Node | undefined): boolean {
-  const [owner] = metadata.ownerReferences ?? [];
-  return owner !== undefined && owner.uid !== node?.metadata.uid;
+/** The key in an identity's data for the uid of its Node. */
+export const nodeUidKey = 'node-uid';
+
+/** True if the identity's Node was deleted. @param node the present Node of that name */
+export function isRevokedIdentity({ data }: ConfigMap, node: Node | undefined): boolean {
+  const uid = data?.[nodeUidKey];
+  return uid !== undefined && uid !== node?.metadata.uid;
 }
 
 /** The `publicKeyHash` of each key that is bound to a node, newest first. */
