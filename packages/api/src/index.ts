@@ -236,6 +236,7 @@ export { tolerates } from './scheduling/toleration.ts';
 export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
 export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
+export { internalAddressOf, probeAddressIn } from './service/node-addresses.ts';
 export { namedPort, portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';
 export {
@@ -295,7 +296,7 @@ export type { Manager, Writer } from './apply/managers.ts';
 export { parseRange as parseAddressRange, rangeText as addressRangeText } from './validation/addresses.ts';
 export type { Range as AddressRange } from './validation/addresses.ts';
 export { defaultClassAmong, storageClassMarks } from './default-class.ts';
-export { localProvisioner, provisionedByAnnotation } from './volume/local-provisioner.ts';
+export { isReclaimable, localProvisioner, nodeVolumesPath, provisionedByAnnotation, removedVolumesAnnotation, volumeNodeLabel } from './volume/local-provisioner.ts';
 export {
   bindCompletedAnnotation,
   boundByControllerAnnotation,

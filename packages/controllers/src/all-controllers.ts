@@ -31,6 +31,7 @@ import { nodeLifecycleController } from './node-lifecycle/index.ts';
 import { nodeRouteController } from './node-route/index.ts';
 import { nodeTtlController } from './node-ttl/index.ts';
 import { podGarbageCollector } from './pod-gc/index.ts';
+import { rebalanceController } from './rebalance/index.ts';
 import { replicaSetController } from './replica-set/index.ts';
 import { replicationController } from './replication-controller/index.ts';
 import { resourceClaimController } from './resource-claim/index.ts';
@@ -80,6 +81,7 @@ export const allControllers: readonly ControllerDefinition[] = [
   nodeIpamController,
   nodeTtlController,
   taintEvictionController,
+  rebalanceController,
   podGarbageCollector,
   cloudNodeController,
   cloudNodeLifecycleController,

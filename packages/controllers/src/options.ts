@@ -73,6 +73,17 @@ export const controllersOptions = {
     check: (value: string) =>
       parseIpv4Range(value) ? undefined : `"${value}" is not an IPv4 CIDR such as 127.12.0.0/16`,
   },
+  'node-load-balancers': {
+    kind: 'boolean',
+    default: false,
+    help: "Serve LoadBalancer Services at the nodes' own addresses; the proxies need --node-load-balancers too",
+  },
+  'reserved-node-ports': {
+    kind: 'list',
+    default: [],
+    help: 'Ports that --node-load-balancers gives to no Service, such as 6443/TCP',
+    placeholder: 'PORT/PROTOCOL,…',
+  },
   'cluster-cidr': {
     kind: 'list',
     help: 'Pod CIDRs, one per IP family, from which each node is allocated a subnet; if unset, node CIDRs are not allocated',
@@ -95,6 +106,11 @@ export const controllersOptions = {
     kind: 'string',
     help: 'Directory in which local volumes are provisioned, if all nodes are on this machine; if unset, none are provisioned',
     placeholder: 'DIR',
+  },
+  'node-volumes': {
+    kind: 'boolean',
+    default: false,
+    help: "Provision local volumes on the node of their pod, in the kubelet's --volume-directory",
   },
   'root-ca-file': {
     kind: 'string',

@@ -1,4 +1,22 @@
-/** The built-in provisioner, whose volumes are directories on the local machine. */
+import type { PersistentVolume } from '../object.ts';
+
+/** The built-in provisioner, whose volumes are directories of a machine. */
 export const localProvisioner = 'flotilla.dev/local-path';
 /** Names the provisioner that created a PersistentVolume, and so must delete it. */
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
+
+/** Where each machine has a link to its own volume directory. So no PersistentVolume names a state directory. */
+export const nodeVolumesPath = '/run/flotilla/volumes';
+/** The label of a PersistentVolume that is a directory of one node. Its value is the node's `kubernetes.io/hostname`. */
+export const volumeNodeLabel = 'flotilla.dev/volume-node';
+/**
+ * A node that keeps volumes has this annotation. It lists, separated by commas, the PersistentVolumes whose directories the node has
+ * removed: a node may not write PersistentVolumes.
+ */
+export const removedVolumesAnnotation = 'flotilla.dev/removed-volumes';
+
+/** Whether the built-in provisioner is done with a volume: its claim is gone, or it is being deleted without one. */
+export function isReclaimable({ metadata, status }: PersistentVolume): boolean {
+  if (metadata.annotations?.[provisionedByAnnotation] !== localProvisioner || status?.phase === 'Bound') return false;
+  return metadata.deletionTimestamp !== undefined || status?.phase === 'Released';
+}

@@ -1,12 +1,13 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { OperatingError, durationMs, messageOf } from '@flotilla/base';
+import { OperatingError, type OptionValues, durationMs, messageOf } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import {
   type ControllersOptions,
   clusterCidrsOf,
   controllersOptions,
   localCloud,
+  nodePortsCloud,
   serveControllersHealth,
   startControllers,
 } from '@flotilla/controllers';
@@ -29,7 +30,6 @@ export const controllers: Daemon<typeof table> = {
     const certificateAuthority = await readAuthority(flags, 'cluster-signing');
     const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
     const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
-    const loadBalancerRange = flags['load-balancer-range'];
     const log = logger(logLevelOf(flags['log-level']));
     return startWithClient(clientOptions, async (client) => {
       const manager = await startControllers({
@@ -40,12 +40,12 @@ export const controllers: Daemon<typeof table> = {
         nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
         podEvictionSeconds: flags['pod-eviction-seconds'],
         terminatedPodThreshold: flags['terminated-pod-gc-threshold'],
-        cloud: loadBalancerRange === undefined ? undefined : localCloud(loadBalancerRange),
+        cloud: cloudOf(flags),
         clusterCidrs: clusterCidrsOf(flags['cluster-cidr'], {
           ipv4: flags['node-cidr-mask-size-ipv4'],
           ipv6: flags['node-cidr-mask-size-ipv6'],
         }),
-        localVolumes: localVolumesIn(flags['local-volume-directory']),
+        localVolumes: flags['node-volumes'] ? 'nodes' : localVolumesIn(flags['local-volume-directory']),
         rootCa,
         serviceAccountKey,
         certificateAuthority,
@@ -59,6 +59,12 @@ export const controllers: Daemon<typeof table> = {
     });
   },
 };
+
+function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud'] {
+  if (flags['node-load-balancers']) return nodePortsCloud(flags['reserved-node-ports']);
+  const range = flags['load-balancer-range'];
+  return range === undefined ? undefined : localCloud(range);
+}
 
 function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;

@@ -19,7 +19,7 @@ const instances: Instances = {
 export function localCloud(loadBalancerRange: string): CloudProvider {
   const range = parseIpv4Range(loadBalancerRange);
   if (!range) throw new OperatingError('INVALID_OPTIONS', `"${loadBalancerRange}" is not an IPv4 CIDR`);
-  return { instances, loadBalancers: (services) => localLoadBalancers(range, services) };
+  return { instances, loadBalancers: ({ services }) => localLoadBalancers(range, services) };
 }
 
 /**

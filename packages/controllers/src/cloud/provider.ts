@@ -5,13 +5,19 @@
  * A call that fails is repeated, and a new leader repeats calls that have succeeded. So every call must be idempotent. The leader's fence
  * does not cover these calls.
  */
-import type { Node, Service, coreV1 } from '@flotilla/api';
+import type { EndpointSlice, Node, Service, coreV1 } from '@flotilla/api';
 
 export interface CloudProvider {
   readonly instances?: Instances;
   readonly routes?: Routes;
-  /** Called at the start of each term. @param services returns all Services, including every write of earlier leaders. */
-  loadBalancers?(services: () => readonly Service[]): LoadBalancers;
+  /** Called at the start of each term. */
+  loadBalancers?(cluster: ClusterView): LoadBalancers;
+}
+
+/** The controllers' caches, which show every write of earlier leaders. */
+export interface ClusterView {
+  readonly services: () => readonly Service[];
+  readonly slicesOf: (service: Service) => readonly EndpointSlice[];
 }
 
 /** The machine behind a node. */

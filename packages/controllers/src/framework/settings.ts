@@ -28,8 +28,8 @@ export interface ControllerSettings {
   readonly cloud: CloudProvider | undefined;
   /** At most one for each IP family. Empty if another component allocates pod CIDRs. */
   readonly clusterCidrs: readonly ClusterCidr[];
-  /** Undefined if another provisioner provides volumes. */
-  readonly localVolumes: LocalVolumes | undefined;
+  /** `nodes`: each volume is a directory that the node of its pod keeps. Undefined if another provisioner provides volumes. */
+  readonly localVolumes: LocalVolumes | 'nodes' | undefined;
   /** The CA with which pods verify the API server, as PEM. Undefined: `kube-root-ca.crt` is not published. */
   readonly rootCa: string | undefined;
   /** The key that signs the tokens in ServiceAccount token Secrets, as PEM. Undefined: no such tokens are issued. */

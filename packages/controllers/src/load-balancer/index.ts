@@ -2,11 +2,12 @@
  * Gives each service of type LoadBalancer a load balancer of the cloud provider, and writes its addresses into the service's status.
  * Services get no finalizer. Instead the provider's list shows the load balancers whose services were deleted while no controller ran.
  */
-import { type Node, type Service, deepEqual, isTerminating, nodes, services } from '@flotilla/api';
+import { type EndpointSlice, type Node, type Service, deepEqual, endpointSlices, internalAddressOf, isTerminating, nodes, services } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
+import { readyOf } from '../node-lifecycle/conditions.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 /** The time until a service that got no load balancer is tried again. */
@@ -15,21 +16,31 @@ const retryMs = 10_000;
 const everyBalancer = '*';
 const excludedLabel = 'node.kubernetes.io/exclude-from-external-load-balancers';
 const byType: Index<Service> = { name: 'type', valuesOf: ({ spec }) => [spec.type ?? ''] };
+const byService: Index<EndpointSlice> = {
+  name: 'load balancer',
+  valuesOf: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.['kubernetes.io/service-name']}`],
+};
 
 export const loadBalancerController: ControllerDefinition = {
   name: 'service-lb-controller',
   // The provider's interface guarantees one call at a time.
   workers: 1,
-  reads: [services, nodes],
+  reads: [services, nodes, endpointSlices],
   register(context) {
     const { caches, settings, queue, enqueueOn, atEnd } = context;
-    const balancers = settings.cloud?.loadBalancers?.(() => caches.of(services).list());
+    const balancers = settings.cloud?.loadBalancers?.({
+      services: () => caches.of(services).list(),
+      slicesOf: (service) => caches.of(endpointSlices).find(byService, keyOf(service)),
+    });
     if (!balancers) return nothingToDo;
     const lookAtAll = (): void => queue.add(everyBalancer);
     const updated = (old: Node, node: Node): void => {
-      if (isBackend(old) !== isBackend(node) || old.spec.providerID !== node.spec.providerID) lookAtAll();
+      if (!deepEqual(backendOf(old), backendOf(node))) lookAtAll();
     };
     enqueueOn(services, (service) => (needsBalancer(service) ? [keyOf(service)] : []));
+    enqueueOn(endpointSlices, (slice) =>
+      byService.valuesOf(slice).filter((key) => caches.of(services).get(key)?.spec.externalTrafficPolicy === 'Local'),
+    );
     atEnd(caches.of(nodes).onChange({ added: lookAtAll, updated, deleted: lookAtAll }));
     lookAtAll();
 
@@ -74,4 +85,9 @@ function needsBalancer({ spec }: Service): boolean {
 
 function isBackend(node: Node): boolean {
   return !isTerminating(node) && node.metadata.labels?.[excludedLabel] === undefined;
+}
+
+/** All of a node that may matter to a load balancer. */
+function backendOf(node: Node): readonly unknown[] {
+  return [isBackend(node), node.spec.providerID, readyOf(node)?.status, internalAddressOf(node)];
 }

@@ -1,38 +1,52 @@
 /**
- * Volumes of a cluster on one machine: a claim gets a directory there, which all nodes reach, so its pods may move. The directory goes with
- * the claim, unless the class says `Retain`. Nothing keeps a pod from writing more than the claim asks for.
+ * The built-in provisioner: a claim gets a directory (see `places.ts`). The directory goes with the claim, unless the class says
+ * `Retain`. Nothing keeps a pod from writing more than the claim asks for.
  */
-import { chmod, mkdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
   isBound,
+  isReclaimable,
   localProvisioner,
+  nodes,
   persistentVolumeClaims,
   persistentVolumes,
   provisionedByAnnotation,
   selectedNodeAnnotation,
   storageClassOf,
   storageClasses,
+  volumeNodeLabel,
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
-import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
+import type { Index } from '../caches/caches.ts';
+import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
-import type { LocalVolumes } from '../framework/settings.ts';
+import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
 
 /** Keeps a volume until its directory is removed, no matter who deletes the volume. */
 const finalizer = 'external-provisioner.volume.kubernetes.io/finalizer';
+const reclaimableByNode: Index<PersistentVolume> = {
+  name: 'node of a reclaimable volume',
+  valuesOf: (volume) => (isReclaimable(volume) ? [volume.metadata.labels?.[volumeNodeLabel] ?? ''] : []),
+};
 
 export const localVolumeProvisioner: ControllerDefinition = {
   name: 'local-volume-provisioner',
   workers: 2,
-  reads: [persistentVolumeClaims, persistentVolumes, storageClasses],
+  reads: [persistentVolumeClaims, persistentVolumes, storageClasses, nodes],
   register(context) {
     const { caches, enqueueOn, settings } = context;
     const { localVolumes } = settings;
+    if (!localVolumes) return nothingToDo;
+    const place = localVolumes === 'nodes' ? selectedNode(caches) : sharedMachine(localVolumes);
+    enqueueOn(nodes, (node) =>
+      caches
+        .of(persistentVolumes)
+        .find(reclaimableByNode, hostnameOf(node))
+        .map((volume) => `volume ${keyOf(volume)}`),
+    );
     enqueueOn(persistentVolumeClaims, (claim) => [`claim ${keyOf(claim)}`]);
     enqueueOn(persistentVolumes, (volume) => [`volume ${keyOf(volume)}`]);
     enqueueOn(storageClasses, ({ metadata }, change) =>
@@ -45,17 +59,16 @@ export const localVolumeProvisioner: ControllerDefinition = {
         : [],
     );
     return async (key, signal) => {
-      if (!localVolumes) return;
       const [sort, name = ''] = key.split(' ');
       if (sort === 'claim') {
         const claim = caches.of(persistentVolumeClaims).get(name);
         const storageClass = claim && caches.of(storageClasses).get(storageClassOf(claim));
         if (storageClass && isWanted(claim, storageClass)) {
-          await provision(context, { localVolumes, claim, storageClass }, signal);
+          await provision(context, { place, claim, storageClass }, signal);
         }
       } else {
         const volume = caches.of(persistentVolumes).get(name);
-        if (volume) await reclaim(context, { localVolumes, volume }, signal);
+        if (volume) await reclaim(context, { place, volume }, signal);
       }
     };
   },
@@ -78,25 +91,23 @@ function problemOf({ volumeMode, selector, dataSource, dataSourceRef }: Persiste
 }
 
 interface Provisioning {
-  readonly localVolumes: LocalVolumes;
+  readonly place: VolumePlace;
   readonly claim: PersistentVolumeClaim;
   readonly storageClass: StorageClass;
 }
 
 async function provision(
   { client, recorder }: ControllerContext,
-  { localVolumes, claim, storageClass }: Provisioning,
+  { place, claim, storageClass }: Provisioning,
   signal: AbortSignal,
 ): Promise<void> {
   const name = `pvc-${claim.metadata.uid}`;
-  const path = join(localVolumes.directory, `${name}_${claim.metadata.namespace}_${claim.metadata.name}`);
   try {
     const problem = problemOf(claim.spec);
     if (problem !== undefined) throw new Error(problem);
-    await mkdir(path, { recursive: true });
-    // Containers run as users of their own.
-    await chmod(path, 0o777);
-    await client.resource(persistentVolumes).create(volumeFor({ claim, storageClass, name, path }), { signal });
+    // A file name has at most 255 bytes.
+    const location = await place.create(claim, `${name}_${claim.metadata.namespace}_${claim.metadata.name}`.slice(0, 255));
+    await client.resource(persistentVolumes).create(volumeFor({ claim, storageClass, name, ...location }), { signal });
   } catch (error) {
     // The binder has not yet seen the volume.
     if (isAlreadyExists(error)) return;
@@ -109,24 +120,23 @@ async function provision(
   recorder.record(claim, { type: 'Normal', reason: 'ProvisioningSucceeded', message });
 }
 
-interface Place extends Pick<Provisioning, 'claim' | 'storageClass'> {
+interface NewVolume extends Pick<Provisioning, 'claim' | 'storageClass'>, VolumeLocation {
   readonly name: string;
-  readonly path: string;
 }
 
-function volumeFor({ claim, storageClass, name, path }: Place): PersistentVolume {
+function volumeFor({ claim, storageClass, name, labels, source }: NewVolume): PersistentVolume {
   const { accessModes, resources } = claim.spec;
   const { namespace, uid, resourceVersion } = claim.metadata;
   const { apiVersion, kind } = persistentVolumeClaims;
   return {
     apiVersion: persistentVolumes.apiVersion,
     kind: persistentVolumes.kind,
-    metadata: { name, annotations: { [provisionedByAnnotation]: localProvisioner }, finalizers: [finalizer] },
+    metadata: { name, labels, annotations: { [provisionedByAnnotation]: localProvisioner }, finalizers: [finalizer] },
     spec: {
       accessModes,
       capacity: { storage: resources?.requests?.['storage'] ?? '0' },
       claimRef: { apiVersion, kind, namespace, name: claim.metadata.name, uid, resourceVersion },
-      hostPath: { path, type: 'DirectoryOrCreate' },
+      ...source,
       mountOptions: storageClass.mountOptions,
       persistentVolumeReclaimPolicy: storageClass.reclaimPolicy,
       storageClassName: storageClass.metadata.name,
@@ -135,24 +145,21 @@ function volumeFor({ claim, storageClass, name, path }: Place): PersistentVolume
 }
 
 interface Reclaiming {
-  readonly localVolumes: LocalVolumes;
+  readonly place: VolumePlace;
   readonly volume: PersistentVolume;
 }
 
 /** Removes the directory of a volume whose claim is gone, and then the volume. */
 async function reclaim(
   context: ControllerContext,
-  { localVolumes, volume }: Reclaiming,
+  { place, volume }: Reclaiming,
   signal: AbortSignal,
 ): Promise<void> {
-  const { metadata, spec, status } = volume;
-  const isOurs = metadata.annotations?.[provisionedByAnnotation] === localProvisioner;
+  if (!isReclaimable(volume)) return;
+  const { metadata, spec } = volume;
   const isDying = metadata.deletionTimestamp !== undefined;
-  if (!isOurs || status?.phase === 'Bound' || (!isDying && status?.phase !== 'Released')) return;
   if (spec.persistentVolumeReclaimPolicy === 'Delete') {
-    const path = spec.hostPath?.path ?? '';
-    // A user who can write a volume must not be able to choose the directory that is removed.
-    if (dirname(path) === localVolumes.directory) await remove(context, { localVolumes, volume, path });
+    if (!(await remove(context, { place, volume }))) return;
     if (!isDying) await deleteVolume(context, volume, signal);
   }
   if (isDying && metadata.finalizers?.includes(finalizer) === true) {
@@ -162,10 +169,10 @@ async function reclaim(
 
 async function remove(
   { recorder }: ControllerContext,
-  { localVolumes, volume, path }: Reclaiming & { readonly path: string },
-): Promise<void> {
+  { place, volume }: Reclaiming,
+): Promise<boolean> {
   try {
-    await localVolumes.remove(path);
+    return await place.remove(volume);
   } catch (error) {
     recorder.record(volume, { type: 'Warning', reason: 'VolumeFailedDelete', message: messageOf(error) });
     throw error;

@@ -1,7 +1,7 @@
 /**
  * Node lifecycle: a node that misses its heartbeats becomes Unknown, and its pods not ready; taints tell the scheduler
  * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
- * fast nodes are emptied.
+ * fast nodes are emptied. A node's grace period is at least the duration of its own Lease.
  */
 import { type Lease, type Node, type Pod, type StringMap, leases, nodes, pods, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
@@ -11,7 +11,7 @@ import { markPod } from '../pod/removal.ts';
 import { isReady } from '../pod/state.ts';
 import { readyOf, unknownConditions } from './conditions.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
-import { hasEvictingTaint, healthTaintOf, wantedTaints } from './taints.ts';
+import { hasEvictingTaint, wantedTaints } from './taints.ts';
 import { type Zones, createZones } from './zones.ts';
 
 export const nodeLifecycleController: ControllerDefinition = {
@@ -19,17 +19,33 @@ export const nodeLifecycleController: ControllerDefinition = {
   workers: 8,
   reads: [nodes, leases, pods],
   register(context) {
-    const { caches, clock, settings, enqueueOn } = context;
+    const { caches, clock, settings, enqueueOn, atEnd } = context;
     const heartbeats = createHeartbeats(clock);
-    const zones = createZones(() => caches.of(nodes).list(), clock);
-    const graceMs = settings.nodeMonitorGraceSeconds * 1000;
+    const graceMsOf = ({ metadata }: Node): number =>
+      Math.max(settings.nodeMonitorGraceSeconds, cachedLease(context, metadata.name)?.spec?.leaseDurationSeconds ?? 0) * 1000;
+    const silenceMsOf = (node: Node): number => heartbeats.silenceMs(node, cachedLease(context, node.metadata.name));
+    const zones = createZones({
+      nodes: () => caches.of(nodes).list(),
+      isLate: (node) => silenceMsOf(node) >= graceMsOf(node) / 2,
+      recoveryMs: settings.nodeMonitorGraceSeconds * 1000,
+      clock,
+    });
+    /** A Lease may also get shorter. */
+    const recheckMs = settings.nodeMonitorGraceSeconds * 1000;
     let wereAllDown = false;
     enqueueOn(nodes, (node) => [keyOf(node)]);
+    /** Silence counts from the moment at which a heartbeat arrives, not from the next reconcile. */
+    const hear = ({ metadata }: Lease): void => {
+      const node = metadata.namespace === nodeLeaseNamespace && caches.of(nodes).get(metadata.name);
+      if (node) silenceMsOf(node);
+    };
+    atEnd(caches.of(leases).onChange({ added: hear, updated: (_, lease) => hear(lease) }));
 
     /** A cache may lag behind: the node is silent only if the server has no newer Lease either. */
     const isSilent = async (node: Node, signal: AbortSignal): Promise<boolean> => {
       const { name } = node.metadata;
-      if (heartbeats.silenceMs(node, cachedLease(context, name)) < graceMs) return false;
+      const graceMs = graceMsOf(node);
+      if (silenceMsOf(node) < graceMs) return false;
       const [fresh, lease] = await Promise.all([freshNode(context, name, signal), freshLease(context, name, signal)]);
       return fresh !== undefined && heartbeats.silenceMs(fresh, lease) >= graceMs;
     };
@@ -46,10 +62,13 @@ export const nodeLifecycleController: ControllerDefinition = {
       wereAllDown = areAllDown;
       const silent = await isSilent(cached, signal);
       const node = silent ? await asUnknown(context, cached, signal) : cached;
-      const waitMs = await writeTaints(context, { node, zones }, signal);
+      // A node that is Unknown but not silent has just come back, or has a new grace period.
+      const hasFailed = silent || readyOf(node)?.status === 'False';
+      const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
       if (readyOf(node) && readyOf(node)?.status !== 'True') await markPodsNotReady(context, node, signal);
-      const silenceInMs = graceMs - heartbeats.silenceMs(cached, cachedLease(context, name));
-      return { requeueAfterMs: Math.max(50, Math.min(waitMs, silenceInMs > 0 ? silenceInMs : graceMs)) };
+      const graceMs = graceMsOf(cached);
+      const silenceInMs = graceMs - silenceMsOf(cached);
+      return { requeueAfterMs: Math.max(50, Math.min(waitMs, silenceInMs > 0 ? silenceInMs : graceMs, recheckMs)) };
     };
   },
 };
@@ -90,11 +109,11 @@ async function asUnknown(
 /** @returns when the taints must be looked at again, milliseconds from now. */
 async function writeTaints(
   { client, clock }: ControllerContext,
-  { node, zones }: { readonly node: Node; readonly zones: Zones },
+  { node, hasFailed, zones }: { readonly node: Node; readonly hasFailed: boolean; readonly zones: Zones },
   signal: AbortSignal,
 ): Promise<number> {
   const holdsEverything = zones.allAreDown();
-  const asks = healthTaintOf(node) !== undefined && !holdsEverything && !hasEvictingTaint(node);
+  const asks = hasFailed && !holdsEverything && !hasEvictingTaint(node);
   const waitMs = asks ? zones.take(node) : undefined;
   const now = timestamp(clock.wallMs());
   const taints = wantedTaints(node, { mayEvict: asks && waitMs === undefined, holdsEverything, now });

@@ -8,6 +8,8 @@
  * | 55 % or more (and more than 2) are not ready  | one in 100 s; none in a zone of 50 nodes or fewer           |
  * | no node is ready                              | as normal: other zones can take the pods                   |
  * | no node is ready in any zone                  | none: the fault is on this side, and there is nowhere to go |
+ *
+ * Nodes that fail together reach the end of their grace periods one by one. So a node that is late counts as not ready here.
  */
 import type { Node } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -49,23 +51,42 @@ export function evictionRate({ ready, notReady }: Health): number {
 const countedForMs = 500;
 const retryMs = 5000;
 
-export function createZones(nodes: () => readonly Node[], clock: Clock): Zones {
-  const lastTaken = new Map<string, number>();
-  let counted: { readonly atMs: number; readonly zones: ReadonlyMap<string, Health> } | undefined;
+export interface ZonesOptions {
+  nodes(): readonly Node[];
+  /** Whether a node has missed heartbeats, although its grace period has not ended. */
+  isLate(node: Node): boolean;
+  /** How long evictions stay suspended after a mass failure: nodes come back one by one. */
+  readonly recoveryMs: number;
+  readonly clock: Clock;
+}
 
-  const healths = (): ReadonlyMap<string, Health> => {
-    const nowMs = clock.monotonicMs();
-    if (!counted || nowMs - counted.atMs >= countedForMs) counted = { atMs: nowMs, zones: countZones(nodes()) };
-    return counted.zones;
+type Healths = ReadonlyMap<string, Health>;
+
+export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions): Zones {
+  const lastTaken = new Map<string, number>();
+  const lastSuspended = new Map<string, number>();
+  const counter = (isHealthy: (node: Node) => boolean): (() => Healths) => {
+    let counted: { readonly atMs: number; readonly zones: Healths } | undefined;
+    return () => {
+      const nowMs = clock.monotonicMs();
+      if (!counted || nowMs - counted.atMs >= countedForMs) counted = { atMs: nowMs, zones: countZones(nodes(), isHealthy) };
+      return counted.zones;
+    };
   };
+  const isReady = (node: Node): boolean => readyOf(node)?.status === 'True';
+  const [reported, expected] = [counter(isReady), counter((node) => isReady(node) && !isLate(node))];
   return {
-    allAreDown: () => healths().size > 0 && [...healths().values()].every(({ ready }) => ready === 0),
+    allAreDown: () => hasNoReadyNode(reported()),
     take(node) {
       const zone = zoneOf(node);
-      const rate = evictionRate(healths().get(zone) ?? { ready: 0, notReady: 1 });
-      if (rate === 0) return retryMs;
       const nowMs = clock.monotonicMs();
-      const waitMs = (lastTaken.get(zone) ?? -Infinity) + 1000 / rate - nowMs;
+      const rate = hasNoReadyNode(expected()) ? 0 : evictionRate(expected().get(zone) ?? { ready: 0, notReady: 1 });
+      if (rate === 0) {
+        lastSuspended.set(zone, nowMs);
+        return retryMs;
+      }
+      const recoveredAtMs = (lastSuspended.get(zone) ?? -Infinity) + retryMs + recoveryMs;
+      const waitMs = Math.max(recoveredAtMs, (lastTaken.get(zone) ?? -Infinity) + 1000 / rate) - nowMs;
       if (waitMs > 0) return waitMs;
       lastTaken.set(zone, nowMs);
       return undefined;
@@ -73,12 +94,15 @@ export function createZones(nodes: () => readonly Node[], clock: Clock): Zones {
   };
 }
 
-function countZones(nodes: readonly Node[]): ReadonlyMap<string, Health> {
+function hasNoReadyNode(zones: Healths): boolean {
+  return zones.size > 0 && [...zones.values()].every(({ ready }) => ready === 0);
+}
+
+function countZones(nodes: readonly Node[], isHealthy: (node: Node) => boolean): Healths {
   const zones = new Map<string, Health>();
   for (const node of nodes) {
     const { ready, notReady } = zones.get(zoneOf(node)) ?? { ready: 0, notReady: 0 };
-    const isReady = readyOf(node)?.status === 'True';
-    zones.set(zoneOf(node), { ready: ready + (isReady ? 1 : 0), notReady: notReady + (isReady ? 0 : 1) });
+    zones.set(zoneOf(node), isHealthy(node) ? { ready: ready + 1, notReady } : { ready, notReady: notReady + 1 });
   }
   return zones;
 }

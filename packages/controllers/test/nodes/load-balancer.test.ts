@@ -1,5 +1,5 @@
-import { type Service, services } from '@flotilla/api';
-import { localCloud } from '@flotilla/controllers';
+import { type Service, endpointSlices, events, nodes, services } from '@flotilla/api';
+import { localCloud, nodePortsCloud } from '@flotilla/controllers';
 import t from 'tap';
 import { type Cluster, startCluster } from '../support/cluster.ts';
 
@@ -65,4 +65,44 @@ t.test('without a range load balancers are left to others', async (t) => {
   await cluster.run(1000);
   t.same(await addresses(cluster), { web: undefined });
   await cluster.close();
+});
+
+t.test("without a cloud, a load balancer is its ports on the nodes' addresses, and a clash is told", async (t) => {
+  const cluster = await startCluster({ nodes: 2 });
+  t.teardown(() => cluster.close());
+  const { client } = cluster;
+  for (const number of [1, 2]) {
+    const node = await client.resource(nodes).get({ name: `n${number}` });
+    const status = { ...node.status, addresses: [{ type: 'InternalIP', address: `192.0.2.${number}` }] };
+    await client.resource(nodes).updateStatus({ ...node, status });
+  }
+  await cluster.startControllers({ controllers: ['service-lb-controller'], cloud: nodePortsCloud(['6443/TCP']) });
+  const ingressOf = async (name: string) =>
+    (await client.resource(services).get({ namespace: 'default', name })).status?.loadBalancer?.ingress ?? [];
+  await create(cluster, 'web');
+  await cluster.run(500);
+  await create(cluster, 'second');
+  await create(cluster, 'api', { ports: [{ port: 6443 }] });
+  await create(cluster, 'local', { ports: [{ port: 81 }], externalTrafficPolicy: 'Local' });
+  await client.resource(endpointSlices).create({
+    apiVersion: 'discovery.k8s.io/v1',
+    kind: 'EndpointSlice',
+    metadata: { namespace: 'default', name: 'local', labels: { 'kubernetes.io/service-name': 'local' } },
+    addressType: 'IPv4',
+    ports: [],
+    endpoints: [{ addresses: ['10.244.1.2'], nodeName: 'n2' }],
+  });
+  await cluster.run(1000);
+  const ports = [{ port: 80, protocol: 'TCP' }];
+  t.same(await ingressOf('web'), ['192.0.2.1', '192.0.2.2'].map((ip) => ({ ip, ipMode: 'Proxy', ports })));
+  t.same((await ingressOf('local')).map(({ ip }) => ip), ['192.0.2.2']);
+  t.same([await ingressOf('second'), await ingressOf('api')], [[], []]);
+  const warnings = (await client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
+  t.same(warnings.map(({ message }) => message).sort(), [
+    'port 6443/TCP of the nodes is used by Flotilla itself; choose another port',
+    'port 80/TCP of the nodes is used by Service default/web; choose another port',
+  ]);
+  await client.resource(services).delete({ namespace: 'default', name: 'web' });
+  await cluster.run(11_000, 1000);
+  t.equal((await ingressOf('second')).length, 2, 'a port that is given up goes to the next Service');
 });

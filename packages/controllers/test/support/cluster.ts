@@ -27,7 +27,7 @@ export interface Cluster {
   run(ms: number, stepMs?: number): Promise<void>;
   startControllers(options?: Partial<ControllersOptions>): Promise<RunningControllers>;
   /** The behavior of the kubelets; a test may replace it. */
-  kubelet: { ready(pod: Pod): boolean; heartbeats(node: string): boolean };
+  kubelet: { ready(pod: Pod): boolean; heartbeats(node: string): boolean; leaseSeconds(node: string): number };
   deployment(name?: string): Promise<Deployment>;
   replicaSets(): Promise<readonly ReplicaSet[]>;
   pods(): Promise<readonly Pod[]>;
@@ -49,7 +49,7 @@ export async function startCluster(
     clock,
     server,
     client,
-    kubelet: { ready: () => true, heartbeats: () => true },
+    kubelet: { ready: () => true, heartbeats: () => true, leaseSeconds: () => 4 },
     async run(ms, stepMs = 100) {
       for (let passed = 0; passed < ms; passed += stepMs) {
         await beat(cluster, nodeNames);
@@ -92,7 +92,7 @@ function readyNode(name: string, clock: ManualClock): Node {
 async function beat({ client, clock, kubelet }: Cluster, names: readonly string[]): Promise<void> {
   for (const name of names.filter((one) => kubelet.heartbeats(one))) {
     const at = { namespace: 'kube-node-lease', name };
-    const spec = { holderIdentity: name, leaseDurationSeconds: 40, renewTime: microTimestamp(clock.wallMs()) };
+    const spec = { holderIdentity: name, leaseDurationSeconds: kubelet.leaseSeconds(name), renewTime: microTimestamp(clock.wallMs()) };
     const present = await client
       .resource(leases)
       .get(at)

@@ -208,6 +208,7 @@ flotilla:kube-scheduler
 flotilla:kube-controller-manager
   get,lease /flotilla/elections
   campaign /flotilla/elections/kube-controller-manager
+  create core pods/eviction
 flotilla:kube-dns
   list,watch core namespaces,services
   list,watch discovery.k8s.io endpointslices

@@ -179,17 +179,17 @@ const namespace: Subject = {
 
 const nodeLifecycle: Subject = {
   name: 'a node that is silent is tainted, and one that is heard of is not',
-  controllers: ['node-lifecycle-controller', 'taint-eviction-controller', 'replicaset-controller'],
+  controllers: ['node-lifecycle-controller', 'taint-eviction-controller', 'rebalance-controller', 'replicaset-controller'],
   nodes: 3,
-  // A heartbeat comes every 40 s, and a node is silent after 50.
+  // A heartbeat comes every 40 s, and a node is silent after 160.
   leaseDurationSeconds: 160,
   settings: () => ({ nodeMonitorGraceSeconds: 50, podEvictionSeconds: 20 }),
-  restMs: 240_000,
+  restMs: 300_000,
   arrange: createReplicaSet,
   edits: {
     silence: (environment, dice) => Promise.resolve(environment.nodes?.pause(`node-${dice % 2}`)),
     recover: (environment, dice) => Promise.resolve(environment.nodes?.resume(`node-${dice % 2}`)),
-    'time passes': ({ clock }, dice) => clock.advance((dice % 90) * 1000),
+    'time passes': ({ clock }, dice) => clock.advance((dice % 290) * 1000),
     scale,
   },
   async problems(environment) {

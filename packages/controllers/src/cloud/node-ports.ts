@@ -1,0 +1,78 @@
+/**
+ * Load balancers without a cloud: every node serves a Service's ports at its own address, as in Swarm's routing mesh. A port belongs to
+ * the first Service that asks for it. The status is the only durable record of that, and the proxies serve only the ports that it lists.
+ */
+import { type EndpointSlice, type Node, type Service, internalAddressOf } from '@flotilla/api';
+import { keyOf } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
+import { readyOf } from '../node-lifecycle/conditions.ts';
+import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
+
+/** @param reservedPorts ports that no Service gets, such as `6443/TCP` */
+export function nodePortsCloud(reservedPorts: readonly string[]): CloudProvider {
+  return { loadBalancers: (cluster) => nodeLoadBalancers(reservedPorts, cluster) };
+}
+
+function nodeLoadBalancers(reservedPorts: readonly string[], { services, slicesOf }: ClusterView): LoadBalancers {
+  /** Service → the ports that it got in this term; its status may not show them yet. */
+  const given = new Map<string, readonly string[]>();
+  const heldBy = (service: Service): readonly string[] => {
+    const listed = given.get(keyOf(service)) ?? service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName) ?? [];
+    const isOurs = service.spec.type === 'LoadBalancer' && service.spec.loadBalancerClass === undefined;
+    return isOurs ? portsOf(service).map(portName).filter((port) => listed.includes(port)) : [];
+  };
+
+  return {
+    list: () => Promise.resolve([...given.keys()]),
+    async ensure(service, nodes) {
+      const ports = portsOf(service);
+      for (const port of ports.map(portName)) {
+        if (reservedPorts.includes(port)) throw portTaken(port, 'Flotilla itself');
+        const holder = services().find((other) => keyOf(other) !== keyOf(service) && heldBy(other).includes(port));
+        if (holder) throw portTaken(port, `Service ${keyOf(holder)}`);
+      }
+      const addresses = addressesFor(service, servingNodes(service, nodes, slicesOf(service)));
+      given.set(keyOf(service), ports.map(portName));
+      // In mode VIP, every proxy would also catch its own machine's traffic to these ports of the other nodes.
+      return addresses.map((ip) => ({ ip, ipMode: 'Proxy', ports }));
+    },
+    async remove(key) {
+      given.delete(key);
+    },
+  };
+}
+
+/** The nodes that answer now. If none does, all are listed, because an empty status would give up the ports. */
+function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonly EndpointSlice[]): readonly Node[] {
+  const ready = nodes.filter((node) => readyOf(node)?.status === 'True');
+  const endpoints = slices.flatMap((slice) => slice.endpoints).filter(({ conditions }) => conditions?.ready !== false);
+  const hasEndpoint = ({ metadata }: Node): boolean => endpoints.some(({ nodeName }) => nodeName === metadata.name);
+  const serving = spec.externalTrafficPolicy === 'Local' ? ready.filter(hasEndpoint) : ready;
+  return [serving, ready].find((some) => some.length > 0) ?? nodes;
+}
+
+/** @throws OperatingError `NO_FREE_ADDRESS` */
+function addressesFor({ spec: { loadBalancerIP = '' } }: Service, nodes: readonly Node[]): readonly string[] {
+  const addresses = nodes.flatMap((node) => internalAddressOf(node) ?? []).sort();
+  if (loadBalancerIP === '') return addresses;
+  if (addresses.includes(loadBalancerIP)) return [loadBalancerIP];
+  const message = `loadBalancerIP ${loadBalancerIP} is not the address of a node that serves this Service; remove the field`;
+  throw new OperatingError('NO_FREE_ADDRESS', message);
+}
+
+interface Port {
+  readonly port: number;
+  readonly protocol: string;
+}
+
+function portsOf({ spec }: Service): readonly Port[] {
+  return (spec.ports ?? []).map(({ port, protocol = 'TCP' }) => ({ port, protocol }));
+}
+
+function portName({ port, protocol }: Port): string {
+  return `${port}/${protocol}`;
+}
+
+function portTaken(port: string, holder: string): OperatingError {
+  return new OperatingError('PORT_IN_USE', `port ${port} of the nodes is used by ${holder}; choose another port`);
+}

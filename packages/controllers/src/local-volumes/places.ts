@@ -1,0 +1,82 @@
+/** The two places of a volume's directory: the machine that all nodes share, or the node of the claim's first pod. */
+import { chmod, mkdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  nodeVolumesPath,
+  nodes,
+  removedVolumesAnnotation,
+  selectedNodeAnnotation,
+  volumeNodeLabel,
+} from '@flotilla/api';
+import type { Caches } from '../caches/caches.ts';
+import type { LocalVolumes } from '../framework/settings.ts';
+
+/** The parts of a PersistentVolume that say where it is. */
+export interface VolumeLocation {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly source: Pick<PersistentVolume['spec'], 'hostPath' | 'local' | 'nodeAffinity'>;
+}
+
+export interface VolumePlace {
+  /** @throws Error whose message tells the claim's owner why it gets no volume */
+  create(claim: PersistentVolumeClaim, directoryName: string): Promise<VolumeLocation>;
+  /** @returns whether the directory is gone */
+  remove(volume: PersistentVolume): Promise<boolean>;
+}
+
+/** All nodes reach the directory, so the claim's pods may move. */
+export function sharedMachine({ directory, remove }: LocalVolumes): VolumePlace {
+  return {
+    async create(_, directoryName) {
+      const path = join(directory, directoryName);
+      await mkdir(path, { recursive: true });
+      // Containers run as users of their own.
+      await chmod(path, 0o777);
+      return { source: { hostPath: { path, type: 'DirectoryOrCreate' } } };
+    },
+    async remove({ spec }) {
+      const path = spec.hostPath?.path ?? '';
+      // A user who can write a volume must not be able to choose the directory that is removed.
+      if (dirname(path) === directory) await remove(path);
+      return true;
+    },
+  };
+}
+
+const hostnameLabel = 'kubernetes.io/hostname';
+
+export function hostnameOf({ metadata }: Node): string {
+  return metadata.labels?.[hostnameLabel] ?? metadata.name;
+}
+
+/** The node's kubelet creates and removes the directory. The volume of a node that is down waits for it, or for the Node's deletion. */
+export function selectedNode(caches: Caches): VolumePlace {
+  return {
+    async create({ metadata }, directoryName) {
+      const name = metadata.annotations?.[selectedNodeAnnotation];
+      if (name === undefined) throw new Error('volumes are on one node: set volumeBindingMode to WaitForFirstConsumer');
+      const node = caches.of(nodes).get(name);
+      if (node?.metadata.annotations?.[removedVolumesAnnotation] === undefined) {
+        throw new Error(`the kubelet of node ${name} keeps no volumes`);
+      }
+      const matchExpressions = [{ key: hostnameLabel, operator: 'In', values: [hostnameOf(node)] }];
+      return {
+        labels: { [volumeNodeLabel]: hostnameOf(node) },
+        source: {
+          local: { path: `${nodeVolumesPath}/${directoryName}` },
+          nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } },
+        },
+      };
+    },
+    async remove({ metadata }) {
+      const node = caches
+        .of(nodes)
+        .list()
+        .find((one) => hostnameOf(one) === metadata.labels?.[volumeNodeLabel]);
+      return !node || (node.metadata.annotations?.[removedVolumesAnnotation] ?? '').split(',').includes(metadata.name);
+    },
+  };
+}

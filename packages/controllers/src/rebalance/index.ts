@@ -1,0 +1,161 @@
+/**
+ * Moves work back to a node that has returned. Kubernetes has no such controller: there, a replacement stays where it is.
+ *
+ * A node that is being emptied gets an annotation with the time of its failure. Once it has been Ready for a while, each ReplicaSet
+ * that has at least two pods more on another node loses one there, by eviction, and the scheduler places the new pod. Only pods that
+ * were created since the failure are evicted, one of a ReplicaSet at a time, and only while all its pods are available. A ReplicaSet
+ * is left alone as soon as an eviction has not improved its spread.
+ */
+import {
+  type Node,
+  type Pod,
+  type ReplicaSet,
+  controllerOf,
+  nodes,
+  pods,
+  replicaSets,
+  requiredNodeMatcher,
+  timestamp,
+  tolerates,
+} from '@flotilla/api';
+import { evictPod, isNotFound, isTooManyRequests, keyOf } from '@flotilla/api-client';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
+import { readyOf } from '../node-lifecycle/conditions.ts';
+import { hasEvictingTaint } from '../node-lifecycle/taints.ts';
+import { availableInMs, isActive } from '../pod/state.ts';
+
+const failedAtAnnotation = 'flotilla.dev/failed-at';
+/** The cluster autoscaler's annotation, with which a pod asks not to be moved. */
+const safeToEvictAnnotation = 'cluster-autoscaler.kubernetes.io/safe-to-evict';
+
+/** A node must be Ready for this long before it gets work back. */
+const settleMs = 15_000;
+/** After this long, ReplicaSets that are still unavailable or protected by a PodDisruptionBudget stay as they are. */
+const giveUpMs = 600_000;
+const stepMs = 2_000;
+/** The clocks of the servers, which write a pod's creation time, may differ by this much. */
+const clockSkewMs = 5_000;
+
+/** The progress for one node. A new leader begins anew. */
+interface Return {
+  readonly readySinceMs: number;
+  /** ReplicaSet uid → its last evicted pod, and its imbalance before that. */
+  readonly moves: Map<string, { readonly pod: Pod; readonly imbalance: number }>;
+}
+
+export const rebalanceController: ControllerDefinition = {
+  name: 'rebalance-controller',
+  isOffByDefault: true,
+  workers: 1,
+  reads: [nodes, pods, replicaSets],
+  register(context) {
+    const { caches, clock, enqueueOn } = context;
+    const returns = new Map<string, Return>();
+    enqueueOn(nodes, (node) => (hasEvictingTaint(node) || failedAtOf(node) !== undefined ? [keyOf(node)] : []));
+
+    return async (name, signal) => {
+      const node = caches.of(nodes).get(name);
+      const failedAt = node && failedAtOf(node);
+      if (!node || failedAt === undefined || readyOf(node)?.status !== 'True') {
+        returns.delete(name);
+        if (node && failedAt === undefined && hasEvictingTaint(node)) {
+          const sinceMs = Date.parse(readyOf(node)?.lastTransitionTime ?? '') || clock.wallMs();
+          await annotate(context, node, timestamp(sinceMs), signal);
+        }
+        return undefined;
+      }
+      const progress = returns.get(name) ?? { readySinceMs: clock.monotonicMs(), moves: new Map() };
+      returns.set(name, progress);
+      const readyForMs = clock.monotonicMs() - progress.readySinceMs;
+      if (readyForMs < settleMs) return { requeueAfterMs: settleMs - readyForMs };
+      const target = { ...progress, node, failedAtMs: Date.parse(failedAt) - clockSkewMs };
+      if (readyForMs < giveUpMs && (await moveSome(context, target, signal))) return { requeueAfterMs: stepMs };
+      await annotate(context, node, null, signal);
+      return undefined;
+    };
+  },
+};
+
+interface Target extends Return {
+  readonly node: Node;
+  readonly failedAtMs: number;
+}
+
+/** Evicts at most one pod of each ReplicaSet. @returns whether there may be more to do */
+async function moveSome(context: ControllerContext, target: Target, signal: AbortSignal): Promise<boolean> {
+  const { caches, clock } = context;
+  let isBusy = false;
+  for (const set of caches.of(replicaSets).list()) {
+    const { uid = '', namespace } = set.metadata;
+    if ((set.spec.replicas ?? 0) < 2 || !admits(target.node, set)) continue;
+    const own = caches
+      .of(pods)
+      .inNamespace(namespace)
+      .filter((pod) => controllerOf(pod)?.uid === uid && isActive(pod));
+    const last = target.moves.get(uid);
+    const isAvailable = (pod: Pod): boolean =>
+      pod.metadata.uid !== last?.pod.metadata.uid &&
+      availableInMs(pod, set.spec.minReadySeconds ?? 0, clock.wallMs()) === 0;
+    const isSettled = own.length === set.spec.replicas && own.every(isAvailable);
+    const move = nextMove(own, target);
+    if (!isSettled) isBusy ||= move !== undefined || last !== undefined;
+    else if (move && move.imbalance < (last?.imbalance ?? Infinity)) {
+      isBusy = true;
+      if (await evict(context, move.pod, target.node, signal)) target.moves.set(uid, move);
+    }
+  }
+  return isBusy;
+}
+
+/** The imbalance is the sum of the squares of the pods per node: it falls with each move to a node that has at least two fewer. */
+function nextMove(own: readonly Pod[], { node, failedAtMs }: Target): { pod: Pod; imbalance: number } | undefined {
+  const counts = new Map<string | undefined, number>();
+  for (const { spec } of own) counts.set(spec.nodeName, (counts.get(spec.nodeName) ?? 0) + 1);
+  const crowding = ({ spec }: Pod): number => counts.get(spec.nodeName) ?? 0;
+  const [pod] = own
+    .filter((one) => isMovable(one, failedAtMs) && crowding(one) >= (counts.get(node.metadata.name) ?? 0) + 2)
+    .sort((a, b) => crowding(b) - crowding(a));
+  return pod && { pod, imbalance: [...counts.values()].reduce((sum, count) => sum + count * count, 0) };
+}
+
+function isMovable({ metadata, spec }: Pod, failedAtMs: number): boolean {
+  return (
+    Date.parse(metadata.creationTimestamp ?? '') >= failedAtMs &&
+    metadata.annotations?.[safeToEvictAnnotation] !== 'false' &&
+    !(spec.volumes ?? []).some(({ persistentVolumeClaim }) => persistentVolumeClaim)
+  );
+}
+
+function admits(node: Node, set: ReplicaSet): boolean {
+  const { spec } = set.spec.template;
+  const repelling = (node.spec.taints ?? []).filter(({ effect }) => effect !== 'PreferNoSchedule');
+  return (
+    (spec.nodeName ?? '') === '' &&
+    requiredNodeMatcher(spec)?.(node) !== false &&
+    repelling.every((taint) => tolerates(spec.tolerations ?? [], taint))
+  );
+}
+
+/** @returns false if the pod is gone, or a PodDisruptionBudget forbids it now */
+async function evict({ client, recorder }: ControllerContext, pod: Pod, node: Node, signal: AbortSignal): Promise<boolean> {
+  const { namespace, name, uid = '' } = pod.metadata;
+  try {
+    await evictPod(client, { namespace, name }, { deleteOptions: { preconditions: { uid } }, signal });
+  } catch (error) {
+    if (isNotFound(error) || isTooManyRequests(error)) return false;
+    throw error;
+  }
+  const message = `Evicted to spread its ReplicaSet again: node ${node.metadata.name} is back`;
+  recorder.record(pod, { type: 'Normal', reason: 'Rebalanced', message });
+  return true;
+}
+
+function failedAtOf({ metadata }: Node): string | undefined {
+  return metadata.annotations?.[failedAtAnnotation];
+}
+
+/** @param value null removes the annotation */
+async function annotate({ client }: ControllerContext, node: Node, value: string | null, signal: AbortSignal): Promise<void> {
+  const body = { metadata: { annotations: { [failedAtAnnotation]: value } } };
+  await client.resource(nodes).patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal });
+}
