@@ -33,7 +33,7 @@ export {
   type Dial,
   type DialOptions,
   type DialTarget,
-  type NetworkAccess,
+  type NetworkAccess, type Suspects,
   dialTcp,
   ownNetwork,
   underHttps,

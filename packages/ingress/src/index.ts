@@ -3,3 +3,4 @@ export { ingressOptions } from './options.ts';
 export { controllerName } from './routes/classes.ts';
 export { type Backend, type Destination, type RouteTable, routeTable } from './routes/table.ts';
 export { type IngressController, type IngressOptions, startIngress } from './start.ts';
+export { ownIngresses } from './routes/classes.ts';

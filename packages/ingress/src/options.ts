@@ -13,4 +13,14 @@ export const ingressOptions = {
   },
   'http-port': { ...port, default: 80, help: "HTTP port; 8000 is added if this user can't bind it" },
   'https-port': { ...port, default: 443, help: "HTTPS port; 8000 is added if this user can't bind it" },
+  'publish-service': {
+    kind: 'string',
+    placeholder: 'NAMESPACE/NAME',
+    help: 'Publish the load balancer of this Service in the status of Ingresses, instead of --address',
+  },
+  'probe-nodes': {
+    kind: 'boolean',
+    default: false,
+    help: 'Probe the nodes each second, and try the pods of those that stop answering last',
+  },
 } as const satisfies OptionTable;

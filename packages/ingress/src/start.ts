@@ -6,6 +6,8 @@
  */
 import {
   type Ingress,
+  type Service,
+  deepEqual,
   endpointSlices,
   ingressClasses,
   ingresses,
@@ -19,6 +21,7 @@ import {
   createInformer,
   isConflict,
   isNotFound,
+  keyOf,
   nameKey,
 } from '@flotilla/api-client';
 import {
@@ -26,6 +29,7 @@ import {
   type Logger,
   type NetworkAccess,
   type Running,
+  type Suspects,
   createTaskGroup,
   isLoopbackAddress,
   messageOf,
@@ -48,6 +52,10 @@ export interface IngressOptions {
   readonly httpsPort: number;
   /** The network in which pods are reached. Default: that of this process. */
   readonly network?: NetworkAccess;
+  /** `namespace/name` of the LoadBalancer Service in front of the controller, whose addresses Ingresses show. Default: they show `address`. */
+  readonly publishService?: string | undefined;
+  /** Nodes whose pods are tried last. Default: none. */
+  readonly suspects?: Suspects | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
@@ -62,7 +70,7 @@ const byService = 'service';
 const retryMs = 10_000;
 
 export function startIngress(options: IngressOptions): Promise<IngressController> {
-  const { client, address, network = ownNetwork, logger, clock = systemClock } = options;
+  const { client, address, publishService, network = ownNetwork, logger, clock = systemClock } = options;
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'ingress-controller', host: address, clock, logger });
   const common = { clock, logger };
@@ -82,6 +90,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   const lookup = {
     service: (namespace: string, name: string) => backends.services.get(nameKey({ namespace, name })),
     slicesOf: (namespace: string, name: string) => backends.slices.byIndex(byService, `${namespace}/${name}`),
+    suspects: () => options.suspects?.current(),
   };
   /** The API servers keep their range of services in the object `kubernetes`. */
   const isOnLoopback = (): boolean => {
@@ -123,6 +132,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
       certificateFor: (name) => certificateFor(certificates, name),
     });
     backends.secrets.onChange({ added: schedule, updated: schedule, deleted: schedule });
+    const scheduleIfPublished = (service: Service): void => (keyOf(service) === publishService ? schedule() : undefined);
+    backends.services.onChange({ added: scheduleIfPublished, updated: scheduleIfPublished, deleted: scheduleIfPublished });
     logger.info('serving', { address, http: listening.http, https: listening.https });
     return listening;
   };
@@ -138,14 +149,21 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     for (const ingress of own) await show(ingress, served);
   };
 
-  /** Writes the address and ports of the Ingress to its status. */
-  const show = async (ingress: Ingress, { http, https }: Listening): Promise<void> => {
-    if (ingress.status?.loadBalancer?.ingress?.some(({ ip }) => ip === address) === true) return;
-    const ports = [http, https].map((port) => ({ port, protocol: 'TCP' }));
-    const status = { loadBalancer: { ingress: [{ ip: address, ports }] } };
+  const entryPoints = ({ http, https }: Listening) => {
+    if (publishService === undefined) return [{ ip: address, ports: [http, https].map((port) => ({ port, protocol: 'TCP' })) }];
+    const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
+    return published.map(({ ip, ports }) => ({ ip, ports }));
+  };
+
+  /** Writes the addresses and ports of the Ingress to its status. */
+  const show = async (ingress: Ingress, served: Listening): Promise<void> => {
+    const wanted = entryPoints(served);
+    const shown = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
+    if (publishService === undefined ? shown.includes(address) : deepEqual(shown, wanted.map(({ ip }) => ip))) return;
     try {
-      await client.resource(ingresses).updateStatus({ ...ingress, status });
-      const message = `Scheduled for sync: http://${address}:${http}/, https://${address}:${https}/`;
+      await client.resource(ingresses).updateStatus({ ...ingress, status: { loadBalancer: { ingress: wanted } } });
+      const urls = `: http://${address}:${served.http}/, https://${address}:${served.https}/`;
+      const message = `Scheduled for sync${publishService === undefined ? urls : ''}`;
       events.record(ingress, { type: 'Normal', reason: 'Sync', message });
     } catch (error) {
       // The Ingress has changed, so its next event repeats this write.

@@ -13,6 +13,21 @@ export const proxyOptions = {
     default: [],
     help: 'Pod CIDRs; traffic from them counts as cluster-internal',
   },
+  'node-load-balancers': {
+    kind: 'boolean',
+    default: false,
+    help: 'Serve LoadBalancer Services at --nodeport-addresses; the controller manager needs this flag too',
+  },
+  'probe-nodes': {
+    kind: 'boolean',
+    default: false,
+    help: 'Probe the other nodes each second, and avoid the endpoints of those that stop answering',
+  },
+  'local-dns': {
+    kind: 'string',
+    placeholder: 'IP',
+    help: "Send kube-dns traffic to this machine's own DNS server for as long as the proxy runs",
+  },
   'proxy-mode': {
     kind: 'string',
     default: 'auto',

@@ -18,13 +18,16 @@ import {
   type NetworkAccess,
   type Logger,
   type Running,
+  type Suspects,
 } from '@flotilla/base';
 import type { Dataplane, RouteNotices } from './table/dataplane.ts';
 import { createHealthServers, healthChecks } from './health-checks.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
 import type { ProxyMode } from './options.ts';
 import { keepPolicies } from './policy/policies.ts';
-import { placeText } from './table/route.ts';
+import { createPortClashes } from './port-clashes.ts';
+import { withLocalDns } from './table/local-dns.ts';
+import { type Route, type RouteTable, placeText } from './table/route.ts';
 import { serviceTable } from './table/service-table.ts';
 import { userspaceDataplane } from './userspace/dataplane.ts';
 
@@ -43,6 +46,12 @@ export interface ProxyOptions {
    * balancers, node ports and host ports.
    */
   readonly clusterNetwork?: NetworkAccess;
+  /** Whether `nodePortAddresses` serve the built-in load balancers. Default: false. */
+  readonly nodeLoadBalancers?: boolean;
+  /** Nodes whose endpoints are avoided. Default: none. */
+  readonly suspects?: Suspects | undefined;
+  /** The address of this machine's DNS server. It ends with the proxy, so `close` sends `kube-dns` back to its listed endpoints. */
+  readonly localDns?: string | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
@@ -61,7 +70,7 @@ const zoneLabel = 'topology.kubernetes.io/zone';
 /** @throws OperatingError `NFTABLES_UNAVAILABLE` if the mode needs nftables and it is unavailable */
 export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const { client, nodeName, mode = 'userspace', nodePortAddresses = ['127.0.0.1'], clusterNetwork, logger } = options;
-  const { clock = systemClock, clusterRanges = [] } = options;
+  const { clock = systemClock, clusterRanges = [], nodeLoadBalancers = false, suspects, localDns } = options;
   const problem = mode === 'userspace' ? 'its proxy runs in userspace' : await nftablesProblem();
   if (mode === 'nftables' && problem !== undefined) {
     throw new OperatingError('NFTABLES_UNAVAILABLE', `--proxy-mode=nftables: ${problem}; install the nftables package`);
@@ -100,25 +109,46 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const all = Object.values(informers);
   let scheduled = false;
 
-  const converge = async (): Promise<void> => {
-    scheduled = false;
-    if (group.signal.aborted) return;
+  const clashes = nodeLoadBalancers ? createPortClashes({ notices, changed: () => schedule(), clock }) : undefined;
+  const toldOfClash = new WeakSet<Route>();
+  const onClash = (loser: Route, { owner }: Route): void => {
+    if (toldOfClash.has(loser)) return;
+    toldOfClash.add(loser);
+    const message = `${subjectOf(owner).kind} ${owner.metadata.namespace}/${owner.metadata.name} uses the port; choose another one`;
+    notices.denied(loser, { reason: 'PortInUse', message });
+  };
+
+  const currentTable = (): RouteTable => {
     const [node] = informers.nodes.list();
-    const input = { services: informers.services.list(), slices: informers.slices.list() };
-    const table = serviceTable({
-      ...input,
+    const slices = informers.slices.list();
+    return serviceTable({
+      services: informers.services.list(),
+      slices: localDns === undefined || group.signal.aborted ? slices : withLocalDns(slices, localDns),
       pods: informers.pods.list(),
       nodePortAddresses,
       node: isOutside ? undefined : { name: nodeName, zone: node?.metadata.labels?.[zoneLabel] },
       clusterAddresses: !isOutside,
+      nodeLoadBalancers,
+      suspects: suspects?.current(),
+      onClash,
     });
-    health.update(isOutside ? [] : healthChecks({ ...input, nodeName }));
+  };
+  const apply = async (): Promise<void> => {
+    let table = currentTable();
+    while (clashes && (await clashes.learn(table))) table = currentTable();
     try {
-      await dataplane.apply(table);
+      await dataplane.apply(clashes?.without(table) ?? table);
     } catch (error) {
       logger.warn('failed to sync Services', { reason: messageOf(error) });
       clock.after(retryMs, schedule, { unref: true });
     }
+  };
+  const converge = async (): Promise<void> => {
+    scheduled = false;
+    if (group.signal.aborted) return;
+    const input = { services: informers.services.list(), slices: informers.slices.list(), nodeName };
+    health.update(isOutside ? [] : healthChecks(input));
+    await apply();
   };
   /** A burst of changes causes only one rebuild of the table. */
   const schedule = (): void => {
@@ -130,6 +160,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     informer.onChange({ added: schedule, updated: schedule, deleted: schedule });
     informer.start(group);
   }
+  suspects?.onChange(schedule);
   if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, problem });
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(converge);
   // If the proxy closes early, a caller that does not await `synced` must not get an unhandled rejection.
@@ -138,6 +169,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {
     await group.close();
+    if (localDns !== undefined && all.every((informer) => informer.hasSynced())) await apply();
     events.close();
     await Promise.all([dataplane.close(), health.close()]);
   };

@@ -67,3 +67,10 @@ export const ownNetwork: NetworkAccess = {
       });
     }),
 };
+
+/** The nodes that do not answer this machine now. */
+export interface Suspects {
+  /** Their names and their addresses. A change makes a new set. */
+  current(): ReadonlySet<string>;
+  onChange(listener: () => void): void;
+}

@@ -6,6 +6,8 @@ import type { Backend } from './table.ts';
 export interface ServiceLookup {
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
+  /** Names of the nodes that do not answer. Their pods are tried last. */
+  suspects?(): ReadonlySet<string> | undefined;
 }
 
 /** All endpoints in the order to try them; empty when the service does not exist or no endpoint is ready. */
@@ -28,9 +30,15 @@ export function destinationsOf(
   const all = portEndpoints({ slices: lookup.slicesOf(namespace, name), port, family });
   const ready = all.filter(({ isReady }) => isReady);
   const usable = ready.length > 0 ? ready : all.filter(({ isServing }) => isServing);
-  const start = usable.length === 0 ? 0 : turn % usable.length;
-  return [...usable.slice(start), ...usable.slice(0, start)].map(({ address, port: number }) => ({
+  const suspected = usable.filter(({ nodeName = '' }) => lookup.suspects?.()?.has(nodeName));
+  const trusted = usable.filter((endpoint) => !suspected.includes(endpoint));
+  return [...rotated(trusted, turn), ...rotated(suspected, turn)].map(({ address, port: number }) => ({
     host: address,
     port: number,
   }));
+}
+
+function rotated<T>(items: readonly T[], turn: number): readonly T[] {
+  const start = items.length === 0 ? 0 : turn % items.length;
+  return [...items.slice(start), ...items.slice(0, start)];
 }

@@ -9,7 +9,8 @@
  *
  * The kernel remembers a connection that its server has reset, by default for 10 s. A new connection from the same port
  * would follow the old one to its endpoint, which may be gone. So the kernel is told to forget such a connection after
- * a second.
+ * a second. The same holds for a connection that got no answer, so a SYN that is repeated after a machine's death finds
+ * another endpoint.
  */
 import type { IpFamily } from '@flotilla/base';
 import { type NftTable, createNftTable } from './nft-table.ts';
@@ -27,7 +28,7 @@ export function createDeadEndpointTable(family: IpFamily): NftTable {
   return createNftTable({
     table: `${ip} flotilla-dead-endpoints`,
     skeleton: `
-ct timeout brief { protocol tcp; l3proto ${ip}; policy = { close: 1 }; }
+ct timeout brief { protocol tcp; l3proto ${ip}; policy = { close: 1, syn_sent: 1 }; }
 set refused-once { typeof tcp ackseq; flags dynamic,timeout; timeout 10s; }
 chain refusal { tcp ackseq != @refused-once add @refused-once { tcp ackseq } drop; }
 chain arriving {

@@ -2,6 +2,7 @@
  * Network policies in nftables. For each direction, one set holds the isolated pods, and other sets hold their allowed
  * traffic. Traffic from the node to its own pods does not pass these rules, so probes always work.
  */
+import { probeAddressIn } from '@flotilla/api';
 import type { IpFamily } from '@flotilla/base';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import { type FamilySyntax, type Part, familySyntax } from '../nftables/ruleset.ts';
@@ -49,7 +50,7 @@ export function createPolicyTable(family: IpFamily): NftTable {
 
 /**
  * Policies know a pod by its address, and a pod with a raw socket can send from any address. This table drops such packets on the links of
- * the sandbox runtime, whose names begin with `pod`. The table is one of its own, so that policies hold also where the kernel lacks `fib`.
+ * the sandbox runtime, whose names begin with `pod`, and on those of the CNI plugin `ptp`. The table is one of its own, so that policies hold also where the kernel lacks `fib`.
  */
 export function createSourceTable(family: IpFamily): NftTable {
   return createNftTable({
@@ -58,6 +59,7 @@ export function createSourceTable(family: IpFamily): NftTable {
 chain arriving {
   type filter hook prerouting priority -300
   iifname "pod*" fib saddr . iif oif missing drop
+  iifname "veth*" fib saddr . iif oif missing drop
 }`,
   });
 }
@@ -109,5 +111,7 @@ function unknownPods({ policies, pods, family }: PolicyInput, podCidrs: readonly
   const ranges = merged(podCidrs.flatMap((cidr) => addressRanges(cidr, family)));
   const closed = (type: 'Ingress' | 'Egress') => (policies.some((policy) => isolates(policy, type)) ? ranges : []);
   const known = placesOf(pods, family).filter(({ number }) => includes(ranges, number));
-  return { ingress: closed('Ingress'), egress: closed('Egress'), known: known.map(({ address }) => address) };
+  const probe = family === 'IPv4' ? probeAddressIn(podCidrs) : undefined;
+  const addresses = [...known.map(({ address }) => address), ...(probe === undefined ? [] : [probe])];
+  return { ingress: closed('Ingress'), egress: closed('Egress'), known: addresses };
 }

@@ -20,6 +20,8 @@ export interface Route {
   readonly kind: 'cluster' | 'external' | 'host';
   /** Whether the owner specified the address itself, in which case it may belong to something else. */
   readonly isSelfChosen?: boolean;
+  /** Whether it is a load balancer at the node's own address. It yields to all else that has the port. */
+  readonly isOnNode?: boolean;
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];
   /** The endpoints for new connections from in-cluster clients, if those may use more endpoints than external ones. */

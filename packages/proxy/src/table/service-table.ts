@@ -32,6 +32,12 @@ export interface ServiceTableInput {
   readonly node?: NodePlace | undefined;
   /** Whether Services are also served at their cluster IPs; a proxy outside the cluster network omits those. Default: true. */
   readonly clusterAddresses?: boolean;
+  /** Whether the node's addresses serve the ports that the built-in load balancers have in their status. Default: false. */
+  readonly nodeLoadBalancers?: boolean;
+  /** Names and addresses of nodes that do not answer. Their endpoints are used only if a Service has no others. */
+  readonly suspects?: ReadonlySet<string> | undefined;
+  /** Called for each load balancer on the node whose port belongs to another route. */
+  readonly onClash?: (loser: Route, winner: Route) => void;
 }
 
 const serviceNameLabel = 'kubernetes.io/service-name';
@@ -46,17 +52,23 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
     if (others) others.push(slice);
     else slicesOf.set(key, [slice]);
   }
-  const node = `${input.node?.name} ${input.node?.zone} ${input.clusterAddresses ?? true}`;
+  const node = `${input.node?.name} ${input.node?.zone} ${input.clusterAddresses ?? true} ${[...(input.suspects ?? [])].join()}`;
   const routes = new Map<string, Route>();
+  const decide = (key: string, winner: Route, loser: Route | undefined): void => {
+    routes.set(key, winner);
+    if (loser?.isOnNode === true) input.onClash?.(loser, winner);
+  };
   for (const service of services) {
     const own = slicesOf.get(serviceKeyOf(service, service.metadata.name)) ?? [];
     for (const [key, route] of serviceRoutes(input, service, { slices: own, node })) {
       const rival = routes.get(key);
-      if (!rival || claimOf(route) < claimOf(rival)) routes.set(key, route);
+      if (!rival || claimOf(route) < claimOf(rival)) decide(key, route, rival);
+      else decide(key, rival, route);
     }
   }
   for (const route of hostPortRoutes(pods, nodePortAddresses)) {
-    if (!routes.has(routeKey(route))) routes.set(routeKey(route), route);
+    const rival = routes.get(routeKey(route));
+    if (!rival || rival.isOnNode === true) decide(routeKey(route), route, rival);
   }
   return routes;
 }
@@ -115,7 +127,7 @@ interface PortInput {
 }
 
 function routesOf(
-  { nodePortAddresses, node, clusterAddresses = true }: ServiceTableInput,
+  { nodePortAddresses, node, clusterAddresses = true, nodeLoadBalancers = false, suspects }: ServiceTableInput,
   { service, port, slices, family }: PortInput,
 ): Route[] {
   const { spec, status } = service;
@@ -131,12 +143,12 @@ function routesOf(
   const inside = {
     ...common,
     kind: 'cluster' as const,
-    endpoints: endpointsOf(all, { isLocal: spec.internalTrafficPolicy === 'Local', node }),
+    endpoints: endpointsOf(all, { isLocal: spec.internalTrafficPolicy === 'Local', node, suspects }),
   };
   const outside = {
     ...common,
     kind: 'external' as const,
-    ...externalEndpoints(all, { isLocal: spec.externalTrafficPolicy === 'Local', node }),
+    ...externalEndpoints(all, { isLocal: spec.externalTrafficPolicy === 'Local', node, suspects }),
   };
   /** A proxy outside of the cluster's network passes connections on by itself, also to endpoints of the other family. */
   const isServed = (host: string): boolean => {
@@ -167,14 +179,28 @@ function routesOf(
       ...(ranges.length > 0 && { sourceRanges: ranges }),
     });
   }
+  if (nodeLoadBalancers && hasNodeLoadBalancer(service, port)) {
+    for (const host of nodePortAddresses.filter(isServed)) {
+      routes.push({ ...outside, host, port: port.port, isOnNode: true, ...(ranges.length > 0 && { sourceRanges: ranges }) });
+    }
+  }
   return routes;
+}
+
+/** A node serves the port even while the status omits its address: the control plane may be wrong about the node. */
+function hasNodeLoadBalancer({ spec, status }: Service, { port, protocol = 'TCP' }: ServicePort): boolean {
+  const [first] = status?.loadBalancer?.ingress ?? [];
+  if (spec.loadBalancerClass !== undefined || first?.ipMode !== 'Proxy') return false;
+  return (first.ports ?? []).some((given) => given.port === port && given.protocol === protocol);
 }
 
 type Policy = Parameters<typeof usableEndpoints>[1];
 
 function endpointsOf(all: readonly PortEndpoint[], policy: Policy): readonly Endpoint[] {
-  const { node } = policy;
-  return usableEndpoints(all, policy).map(({ address, port, nodeName }) => {
+  const { node, suspects } = policy;
+  const isTrusted = ({ address, nodeName = '' }: PortEndpoint): boolean => !suspects?.has(nodeName) && !suspects?.has(address);
+  const trusted = usableEndpoints(all.filter(isTrusted), policy);
+  return (trusted.length > 0 ? trusted : usableEndpoints(all, policy)).map(({ address, port, nodeName }) => {
     const isElsewhere = node !== undefined && nodeName !== undefined && nodeName !== node.name;
     return isElsewhere ? { address, port, isElsewhere } : { address, port };
   });
@@ -207,8 +233,8 @@ export function familiesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): readon
 }
 
 /** A text that sorts stronger claims first. Anybody may write any address into `externalIPs`, also that of the cluster's DNS. */
-function claimOf({ owner: { metadata }, isSelfChosen }: Route): string {
-  return `${isSelfChosen === true ? 1 : 0} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
+function claimOf({ owner: { metadata }, isSelfChosen, isOnNode }: Route): string {
+  return `${isOnNode === true ? 1 : 0}${isSelfChosen === true ? 1 : 0} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
 }
 
 interface NodePlace {
@@ -221,6 +247,7 @@ interface EndpointPolicy {
   readonly isLocal: boolean;
   /** Undefined outside of the cluster, where no node is near. */
   readonly node: NodePlace | undefined;
+  readonly suspects: ReadonlySet<string> | undefined;
 }
 
 /** Chooses endpoints by traffic policy and topology hints. Terminating endpoints are used only if none is ready. */
