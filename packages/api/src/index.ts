@@ -296,7 +296,14 @@ export type { Manager, Writer } from './apply/managers.ts';
 export { parseRange as parseAddressRange, rangeText as addressRangeText } from './validation/addresses.ts';
 export type { Range as AddressRange } from './validation/addresses.ts';
 export { defaultClassAmong, storageClassMarks } from './default-class.ts';
-export { isReclaimable, localProvisioner, nodeVolumesPath, provisionedByAnnotation, removedVolumesAnnotation, volumeNodeLabel } from './volume/local-provisioner.ts';
+export {
+  isReclaimable,
+  localProvisioner,
+  nodeVolumesPath,
+  provisionedByAnnotation,
+  removedVolumesAnnotation,
+  volumeNodeLabel,
+} from './volume/local-provisioner.ts';
 export {
   bindCompletedAnnotation,
   boundByControllerAnnotation,

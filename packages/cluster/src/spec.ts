@@ -150,6 +150,8 @@ export interface Timings {
   readonly monitorGraceSeconds: number;
   /** How long pods then tolerate that node. */
   readonly podEvictionSeconds: number;
+  /** The same for a node that reports that it is not ready, as while its runtime restarts. Default: `podEvictionSeconds`. */
+  readonly notReadyEvictionSeconds?: number;
   /** Grace period of pods when their kubelet shuts down. */
   readonly shutdownGraceSeconds: number;
 }

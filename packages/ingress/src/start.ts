@@ -132,8 +132,13 @@ export function startIngress(options: IngressOptions): Promise<IngressController
       certificateFor: (name) => certificateFor(certificates, name),
     });
     backends.secrets.onChange({ added: schedule, updated: schedule, deleted: schedule });
-    const scheduleIfPublished = (service: Service): void => (keyOf(service) === publishService ? schedule() : undefined);
-    backends.services.onChange({ added: scheduleIfPublished, updated: scheduleIfPublished, deleted: scheduleIfPublished });
+    const scheduleIfPublished = (service: Service): void =>
+      keyOf(service) === publishService ? schedule() : undefined;
+    backends.services.onChange({
+      added: scheduleIfPublished,
+      updated: scheduleIfPublished,
+      deleted: scheduleIfPublished,
+    });
     logger.info('serving', { address, http: listening.http, https: listening.https });
     return listening;
   };
@@ -150,7 +155,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   };
 
   const entryPoints = ({ http, https }: Listening) => {
-    if (publishService === undefined) return [{ ip: address, ports: [http, https].map((port) => ({ port, protocol: 'TCP' })) }];
+    if (publishService === undefined)
+      return [{ ip: address, ports: [http, https].map((port) => ({ port, protocol: 'TCP' })) }];
     const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
     return published.map(({ ip, ports }) => ({ ip, ports }));
   };
@@ -159,7 +165,15 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   const show = async (ingress: Ingress, served: Listening): Promise<void> => {
     const wanted = entryPoints(served);
     const shown = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
-    if (publishService === undefined ? shown.includes(address) : deepEqual(shown, wanted.map(({ ip }) => ip))) return;
+    if (
+      publishService === undefined
+        ? shown.includes(address)
+        : deepEqual(
+            shown,
+            wanted.map(({ ip }) => ip),
+          )
+    )
+      return;
     try {
       await client.resource(ingresses).updateStatus({ ...ingress, status: { loadBalancer: { ingress: wanted } } });
       const urls = `: http://${address}:${served.http}/, https://${address}:${served.https}/`;

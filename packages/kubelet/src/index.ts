@@ -28,3 +28,4 @@ export { type ContainerHealth, createProber } from './probe/prober.ts';
 export { writeFilesAtOnce } from './volume/atomic-files.ts';
 export type { VolumeFiles } from './volume/projection.ts';
 export { CpuRates, type CpuRate, type CpuReading } from './stats/cpu-rate.ts';
+export { awaitPodCidr } from './node/pod-cidr.ts';

@@ -39,6 +39,7 @@ import { podEventRecorder } from './pod/pod-events.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
+import { keepNodeVolumes } from './volume/node-volumes.ts';
 
 export interface KubeletOptions {
   readonly nodeName: string;
@@ -59,6 +60,8 @@ export interface KubeletOptions {
   readonly ipv6?: NodeIpv6 | undefined;
   /** Routes to the pods of other nodes, for a kubelet on its own machine. Default: the kubelet sets no routes. */
   readonly podRoutes?: PodRouteSettings | undefined;
+  /** Absolute path of the node's volumes of the built-in provisioner. Default: the node keeps none. */
+  readonly volumeDirectory?: string | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
   readonly dns?: NodeDns;
   readonly server: {
@@ -162,6 +165,8 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   markHandled(registered);
   for (const part of [nodeStatus, routes, pods, evictions, imageGc]) part?.start(group);
   startRenewals(options, { group, registered, currentNode, server, clock });
+  const { volumeDirectory: directory } = options;
+  if (directory !== undefined) keepNodeVolumes(group, { client, nodeName, directory, registered, clock, logger });
 
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {

@@ -48,7 +48,9 @@ export const kubeletOptions = {
   },
   'pod-cidr': {
     kind: 'string',
-    help: 'CIDR of pod IPs, such as 127.20.1.0/24; the sandbox runtime also takes one of each IP family',
+    help:
+      'CIDR of pod IPs, such as 127.20.1.0/24; the sandbox runtime also takes one of each IP family. ' +
+      "auto: the Node's, which the controller manager allocates; without CNI plugins the kubelet then sets up VXLAN, for containerd too",
     placeholder: 'CIDR',
   },
   'pod-routes': {
@@ -65,6 +67,17 @@ export const kubeletOptions = {
     kind: 'list',
     default: ['10.244.0.0/16', 'fd00:10:244::/56'],
     help: 'CIDRs of all pods in the cluster, for --pod-routes',
+  },
+  'private-ports': {
+    kind: 'list',
+    default: [],
+    placeholder: 'PORT,…',
+    help: 'Ports of this machine that only nodes and pods may use, with --pod-routes',
+  },
+  'volume-directory': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: "Keep the node's PersistentVolumes of the built-in provisioner here; needs root, and --node-volumes on the controller manager",
   },
   'cni-conf-dir': {
     kind: 'string',

@@ -47,10 +47,13 @@ interface Attachment extends CniPod {
   readonly result?: unknown;
 }
 
-/** The first configuration file in lexical order, if there is any. */
+/** The configuration that the kubelet of a machine writes for containerd. */
+export const ownCniFile = '10-flotilla.conflist';
+
+/** The first configuration file in lexical order, except for the kubelet's own. */
 export function cniConfigFile(directory: string): string | undefined {
   const names = existsSync(directory) ? readdirSync(directory).sort() : [];
-  const name = names.find((one) => /\.(conf|conflist|json)$/.test(one));
+  const name = names.find((one) => one !== ownCniFile && /\.(conf|conflist|json)$/.test(one));
   return name && join(directory, name);
 }
 

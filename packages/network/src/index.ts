@@ -1,5 +1,7 @@
 /** The pod network: CNI plugins, routes and VXLAN between nodes. */
-export { type Cni, type CniSettings, openCni } from './cni.ts';
+export { type Cni, type CniSettings, cniConfigFile, openCni } from './cni.ts';
+export { probeNamespace, removeMachineNetwork, writeCniConfig } from './managed-network.ts';
+export { answersProbe, placeOnly, watchPeers } from './peer-health.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
 export { type NodeIpv6, planRoutes } from './route-plan.ts';

@@ -11,7 +11,8 @@ const protocol = '244';
 const tunnel = 'flotilla-vxlan';
 const table = 'inet flotilla-pods';
 /** The headers of IPv4, UDP, VXLAN and Ethernet. */
-const tunnelOverheadBytes = 50;
+export const tunnelOverheadBytes = 50;
+const [tunnelPort, tunnelId] = [4789, 244];
 
 /** A shell script that removes all three. */
 export const routesRemoval = `ip -4 route flush proto ${protocol}
@@ -54,12 +55,26 @@ export async function readLinks(nodeAddress: string): Promise<MachineLinks> {
   };
 }
 
+export interface RuleInput extends NodeRanges {
+  /** The IPv4 addresses of all nodes. */
+  readonly peers: readonly string[];
+  /** Ports of the node's address that only nodes and pods may use. */
+  readonly privatePorts: readonly number[];
+}
+
 /**
  * Masquerades egress traffic with the host's address. Non-pod traffic into the tunnel gets the tunnel's address, so
- * that replies return through the tunnel.
+ * that replies return through the tunnel. Only nodes may send into the tunnel: anybody else, a pod too, could forge
+ * any pod's packets. TCP segments are clamped to the tunnel's MTU, because many clients never hear of a lower one.
  */
-export async function setMasquerading({ ownRanges, clusterRanges }: NodeRanges): Promise<void> {
-  const rules = ownRanges.flatMap((own) => {
+export async function setRules({
+  nodeAddress,
+  ownRanges,
+  clusterRanges,
+  peers,
+  privatePorts,
+}: RuleInput): Promise<void> {
+  const masquerading = ownRanges.flatMap((own) => {
     const ip = ipFamilyOf(own) === 'IPv4' ? 'ip' : 'ip6';
     const pods = `{ ${clusterRanges.filter((range) => ipFamilyOf(range) === ipFamilyOf(own)).join(', ')} }`;
     return [
@@ -67,14 +82,33 @@ export async function setMasquerading({ ownRanges, clusterRanges }: NodeRanges):
       `oifname "${tunnel}" ${ip} saddr != ${pods} masquerade`,
     ];
   });
+  const tunneled = `udp dport ${tunnelPort} @th,96,24 ${tunnelId}`;
+  const podRanges = clusterRanges.filter((range) => ipFamilyOf(range) === 'IPv4');
+  const strangers = ['ip saddr != @nodes', ...podRanges.map((range) => `ip saddr != ${range}`)].join(' ');
   // All commands of one call form one transaction.
-  const commands = [
-    `add table ${table}`,
-    `add chain ${table} leaving { type nat hook postrouting priority 110; }`,
-    `flush chain ${table} leaving`,
-    ...rules.map((rule) => `add rule ${table} leaving ${rule}`),
-  ];
-  await runTool(['nft', commands.join('; ')]);
+  const input = `add table ${table}
+delete table ${table}
+table ${table} {
+  set nodes { type ipv4_addr; elements = { ${[...new Set([nodeAddress, ...peers])].join(', ')} }; }
+  chain leaving {
+    type nat hook postrouting priority 110
+    ${masquerading.join('\n')}
+  }
+  chain passing {
+    type filter hook forward priority -10
+    ${tunneled} ip daddr @nodes drop
+    oifname "${tunnel}" tcp flags syn tcp option maxseg size set rt mtu
+    iifname "${tunnel}" tcp flags syn tcp option maxseg size set rt mtu
+  }
+  chain ending {
+    type filter hook input priority 0
+    ${tunneled} ip saddr != @nodes drop
+    ${tunneled} meta nfproto ipv6 drop
+    ${privatePorts.map((port) => `meta l4proto { tcp, udp } th dport ${port} ct direction original ${strangers} drop`).join('\n')}
+  }
+}
+`;
+  await runTool(['nft', '-f', '-'], { input });
 }
 
 export async function setRoutes(routes: readonly PodRoute[], node: NodeRanges, links: MachineLinks): Promise<void> {
@@ -83,7 +117,6 @@ export async function setRoutes(routes: readonly PodRoute[], node: NodeRanges, l
     await openTunnel(node, links);
     await setTunnelEnds(ends);
   } else if (links.tunnelMac !== undefined) {
-    // A tunnel accepts packets from any sender, so it exists only while a node needs it.
     await batch('ip', [`link delete ${tunnel}`]);
   }
   const wanted = new Set(routes.map(({ range }) => range));
@@ -106,7 +139,7 @@ function openTunnel({ nodeAddress, ownRanges }: NodeRanges, { mtu, tunnelMac }: 
   const mac = tunnelMacOf(nodeAddress);
   const anew = [
     ...(tunnelMac === undefined ? [] : [`link delete ${tunnel}`]),
-    `link add ${tunnel} address ${mac} type vxlan id 244 local ${nodeAddress} dstport 4789 nolearning`,
+    `link add ${tunnel} address ${mac} type vxlan id ${tunnelId} local ${nodeAddress} dstport ${tunnelPort} nolearning noudpcsum`,
   ];
   return batch('ip', [
     ...(tunnelMac === mac ? [] : anew),

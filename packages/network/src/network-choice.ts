@@ -11,6 +11,7 @@ export interface NetworkFlags {
   readonly 'pod-cidr': string | undefined;
   readonly 'cluster-cidr': readonly string[];
   readonly 'pod-routes': string;
+  readonly 'private-ports': readonly string[];
   readonly 'cni-conf-dir': string;
   readonly 'cni-bin-dir': readonly string[];
   readonly 'sandbox-namespaces': number | undefined;
@@ -27,17 +28,19 @@ export interface NetworkChoice {
 /**
  * Chooses the pod network. Only a kubelet that runs as root, at an address that other machines can reach, changes the
  * host network.
+ * @param allocated the Node's pod CIDR, with `--pod-cidr=auto`. The kubelet then manages the network for containerd too.
  * @throws OperatingError `INVALID_OPTIONS`
  */
-export function chooseNetwork(flags: NetworkFlags): NetworkChoice {
+export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkChoice {
   const { runtime, 'pod-routes': wanted, 'cluster-cidr': clusterRanges, 'cni-conf-dir': configDirectory } = flags;
   const [nodeAddress = ''] = flags['node-ip'].split(',');
   const isReached = ipFamilyOf(nodeAddress) === 'IPv4' && !isWithin(nodeAddress, ['127.0.0.0/8']);
   const ownsMachine = process.getuid?.() === 0 && flags['sandbox-namespaces'] === undefined && isReached;
   const usesMachine = ownsMachine && runtime === 'sandbox';
-  const hasPlugins = usesMachine && cniConfigFile(configDirectory) !== undefined;
-  const cni = hasPlugins ? { configDirectory, pluginDirectories: flags['cni-bin-dir'] } : undefined;
-  const setsRoutes = wanted === 'auto' ? usesMachine && !hasPlugins : wanted !== 'none';
+  const hasPlugins = ownsMachine && cniConfigFile(configDirectory) !== undefined;
+  const isManaged = allocated !== undefined && ownsMachine && !hasPlugins;
+  const cni = usesMachine && hasPlugins ? { configDirectory, pluginDirectories: flags['cni-bin-dir'] } : undefined;
+  const setsRoutes = wanted === 'auto' ? isManaged || (usesMachine && !hasPlugins) : wanted !== 'none';
   if (!setsRoutes) return { usesMachine, cni, routes: undefined };
 
   if (!ownsMachine || runtime === 'process') {
@@ -47,12 +50,26 @@ export function chooseNetwork(flags: NetworkFlags): NetworkChoice {
   }
   const broken = clusterRanges.find((range) => !parseIpRange(range));
   if (broken !== undefined) throw invalid(`--cluster-cidr: "${broken}" is not a CIDR`);
-  const ownRanges = (flags['pod-cidr'] ?? '').split(',');
+  const ownRanges = (allocated ?? flags['pod-cidr'] ?? '').split(',');
   if (!ownRanges.every((range) => parseIpRange(range) && isWithin(range, clusterRanges))) {
     throw invalid(`--pod-cidr must be a subnet of --cluster-cidr (${clusterRanges.join(',')}) that no other node uses`);
   }
-  const mode = wanted === 'vxlan' ? 'vxlan' : 'direct';
-  return { usesMachine, cni, routes: { mode, nodeAddress, ownRanges, clusterRanges, endWithKubelet: usesMachine } };
+  // Most clouds drop packets with a pod's address, even within a subnet.
+  const mode = wanted === 'vxlan' || (wanted === 'auto' && isManaged) ? 'vxlan' : 'direct';
+  const privatePorts = flags['private-ports'].map(Number);
+  return {
+    usesMachine,
+    cni,
+    routes: {
+      mode,
+      nodeAddress,
+      ownRanges,
+      clusterRanges,
+      isManaged,
+      privatePorts,
+      endWithKubelet: usesMachine && !isManaged,
+    },
+  };
 }
 
 function invalid(message: string): OperatingError {

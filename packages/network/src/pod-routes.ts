@@ -1,9 +1,12 @@
 /** Keeps this machine's routes to the other nodes' pod CIDRs in sync with the Node objects. */
-import { type Node, nodes } from '@flotilla/api';
+import { existsSync } from 'node:fs';
+import { type Node, internalAddressOf, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
 import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
-import { type NodeRanges, readLinks, routesRemoval, setMasquerading, setRoutes } from './machine-routes.ts';
+import { type NodeRanges, readLinks, routesRemoval, setRoutes, setRules } from './machine-routes.ts';
+import { ensureManagedNetwork, probeNamespace } from './managed-network.ts';
+import { placeOnly } from './peer-health.ts';
 import { planRoutes } from './route-plan.ts';
 
 export interface PodRouteSettings extends NodeRanges {
@@ -11,6 +14,10 @@ export interface PodRouteSettings extends NodeRanges {
   readonly mode: 'direct' | 'vxlan';
   /** Removes the routes when this process exits. False if the pods outlive it. */
   readonly endWithKubelet: boolean;
+  /** Whether the kubelet also keeps the parts of `managed-network.ts`. */
+  readonly isManaged: boolean;
+  /** Ports of the node's address that only nodes and pods may use. */
+  readonly privatePorts: readonly number[];
 }
 
 interface PodRoutesOptions extends PodRouteSettings {
@@ -38,9 +45,12 @@ const retryMs = 2_000;
 
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const { client, clock, logger } = options;
-  const informer = createInformer(client, nodes, { clock, logger });
-  let problem: string | undefined =
-    'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
+  const informer = createInformer(client, nodes, { transform: placeOnly, clock, logger });
+  // The network of an earlier kubelet still works. A node that became NotReady at each restart would lose its endpoints.
+  const isAdopted = options.isManaged && existsSync(`/run/netns/${probeNamespace}`);
+  let problem = isAdopted
+    ? undefined
+    : 'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
   let cleanup: CleanupHook | undefined;
   let nudge = new AbortController();
 
@@ -53,8 +63,9 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const converge = async (): Promise<void> => {
     const links = await readLinks(options.nodeAddress);
     const directSubnets = options.mode === 'direct' ? links.subnets : [];
-    await setMasquerading(options);
+    await setRules({ ...options, peers: informer.list().flatMap((node) => internalAddressOf(node) ?? []) });
     await setRoutes(planRoutes({ ...options, nodes: informer.list(), directSubnets }), options, links);
+    if (options.isManaged) await ensureManagedNetwork(options);
   };
 
   const keep = async (signal: AbortSignal): Promise<void> => {

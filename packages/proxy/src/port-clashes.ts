@@ -41,12 +41,14 @@ export function createPortClashes({ notices, changed, clock }: PortClashOptions)
   return {
     async learn(table) {
       for (const [key, state] of ports) if (state === 'free' && !table.has(key)) ports.delete(key);
-      for (const [key, route] of table) if (route.isOnNode === true && !ports.has(key)) ports.set(key, attempt(key, route));
+      for (const [key, route] of table)
+        if (route.isOnNode === true && !ports.has(key)) ports.set(key, attempt(key, route));
       const attempts = [...ports.values()].filter((state) => state instanceof Promise);
       await Promise.all(attempts);
       return attempts.length > 0;
     },
-    without: (table) => new Map([...table].filter(([key, { isOnNode }]) => isOnNode !== true || ports.get(key) === 'free')),
+    without: (table) =>
+      new Map([...table].filter(([key, { isOnNode }]) => isOnNode !== true || ports.get(key) === 'free')),
   };
 }
 

@@ -3,11 +3,12 @@ import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
+import { allEnded, createTaskGroup, messageOf, sleep } from '@flotilla/base';
 import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
-import { type JoinSettings, type WantedObject, joinObjects as wantedObjects } from '../trust/objects.ts';
+import { type JoinSettings, joinObjects as wantedObjects } from '../trust/objects.ts';
 import { apiServers } from '../trust/tokens.ts';
 import { type Component, adminApi } from './component.ts';
+import { ensure } from './ensure-object.ts';
 
 export interface JoinObjectsOptions extends JoinSettings {
   /** `host:port` of this machine's API server. */
@@ -53,23 +54,4 @@ async function publishedServer(api: ApiClient, { address }: JoinObjectsOptions, 
   const present = readClusterInfo((await unlessNotFound(api.resource(configMaps).get(clusterInfo, { signal }))) ?? {});
   const servers = ((await apiServers(api)) ?? []).map((one) => `https://${one}`);
   return servers.find((server) => server === present?.server) ?? `https://${address}`;
-}
-
-async function ensure(api: ApiClient, { type, object, isEditable }: WantedObject, signal: AbortSignal): Promise<void> {
-  const resource = api.resource(type);
-  const present = await unlessNotFound(resource.get(object.metadata, { signal }));
-  if (present && (isEditable === true || includes(present, object))) return;
-  const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
-  await resource.patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });
-}
-
-/** Whether `present` has all fields of `wanted`, with their values. */
-function includes(present: unknown, wanted: unknown): boolean {
-  if (Array.isArray(wanted)) {
-    return (
-      Array.isArray(present) && present.length === wanted.length && wanted.every((one, i) => includes(present[i], one))
-    );
-  }
-  if (!isRecord(wanted)) return present === wanted;
-  return isRecord(present) && Object.entries(wanted).every(([key, value]) => includes(present[key], value));
 }

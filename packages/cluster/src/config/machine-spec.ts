@@ -14,11 +14,17 @@ export const machinePorts = {
   kubelet: 10250,
 } as const;
 
-/** The profile of `init`. docs/divergence.md compares it with Kubernetes' defaults. */
+/**
+ * The profile of `init`. docs/divergence.md compares it with Kubernetes' defaults.
+ *
+ * A node that is paused for 5 s is silent for at most 7.4 s, because it renews its Lease four times a grace period. When the machine of
+ * all leaders dies, the store elects in 2 s and the controllers in 4 s more; a full grace period follows, and pods move after 15 s.
+ */
 export const machineTimings: Timings = {
-  electionTtlSeconds: 5,
-  monitorGraceSeconds: 10,
+  electionTtlSeconds: 4,
+  monitorGraceSeconds: 9,
   podEvictionSeconds: 0,
+  notReadyEvictionSeconds: 60,
   shutdownGraceSeconds: 0,
 };
 
@@ -60,7 +66,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     },
     authentication: 'certificates',
     apiServer: { certSans: [...new Set(certSans)] },
-    controllers: ['*'],
+    controllers: ['*', 'rebalance-controller'],
     grpcEngine: 'builtin',
     runtime: { ...record.runtime, keepPods: true },
     network: { podCidr, serviceCidr, dns: { address: ipAddressIn(serviceCidr, dnsService), servers: [] } },

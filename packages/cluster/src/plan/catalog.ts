@@ -10,6 +10,7 @@ import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import type { ClusterSpec } from '../spec.ts';
 import { stateDirectoryAt } from '../state/state-directory.ts';
 import * as bootstrap from './bootstrap.ts';
+import * as dataPlane from './data-plane.ts';
 import * as gateway from './gateway.ts';
 import { type ProcessGroup, groupedPlans } from './groups.ts';
 import * as host from './host.ts';
@@ -122,7 +123,7 @@ export const catalog: readonly CatalogEntry[] = [
     summary: 'run one cluster DNS server',
     load: async () => (await import('../components/worker/dns.ts')).dns,
     identities: () => [gateway.dnsIdentity],
-    plan: gateway.planDns,
+    plan: (input) => [...gateway.planDns(input), ...dataPlane.planHostDns(input)],
   }),
   entry({
     kind: 'kubelet',
@@ -143,8 +144,11 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'ingress',
+    group: 'agent',
     summary: 'run an ingress controller',
     load: async () => (await import('../components/worker/ingress.ts')).ingress,
+    identities: dataPlane.ingressIdentities,
+    plan: dataPlane.planIngress,
   }),
   entry({
     kind: 'nodes',
@@ -165,6 +169,12 @@ export const catalog: readonly CatalogEntry[] = [
     group: 'control-plane',
     load: async () => (await import('../components/join-objects.ts')).joinObjects,
     plan: server.planJoinObjects,
+  }),
+  entry({
+    kind: 'node-objects',
+    group: 'control-plane',
+    load: async () => (await import('../components/host/node-objects.ts')).nodeObjects,
+    plan: dataPlane.planNodeObjects,
   }),
   entry({
     kind: 'default-objects',

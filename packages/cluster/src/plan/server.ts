@@ -9,6 +9,7 @@ import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
 import { type ClusterSpec, type StoreTlsFiles, gateway } from '../spec.ts';
 import { secureApiServerOptions, secureControllersOptions } from '../trust/options.ts';
+import { hostControllersOptions } from './data-plane.ts';
 import {
   type Identity,
   type PlanInput,
@@ -119,7 +120,7 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'secure-port': port,
     ...(spec.authentication === 'tokens' ? tokenOptions(input) : certificateOptions(input)),
     'service-cluster-ip-range': dualStack(spec.network.serviceCidr, spec.network.ipv6?.serviceCidr),
-    'default-not-ready-toleration-seconds': spec.timings.podEvictionSeconds,
+    'default-not-ready-toleration-seconds': spec.timings.notReadyEvictionSeconds ?? spec.timings.podEvictionSeconds,
     'default-unreachable-toleration-seconds': spec.timings.podEvictionSeconds,
     'service-account-issuer': ['https://kubernetes.default.svc.cluster.local'],
     'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
@@ -215,13 +216,14 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     'pod-eviction-seconds': spec.timings.podEvictionSeconds,
     ...(spec.network.podCidr !== undefined && { 'cluster-cidr': [spec.network.podCidr] }),
     'load-balancer-range': spec.network.loadBalancerCidr,
-    'local-volume-directory': spec.runtime && state.volumes,
+    'local-volume-directory': spec.runtime && !machine.host ? state.volumes : undefined,
     'root-ca-file': authority.certificate,
     ...(spec.authentication === 'certificates' && {
       'service-account-private-key-file': state.serviceAccountKeys.privateKey,
       'cluster-signing-cert-file': authority.certificate,
       'cluster-signing-key-file': authority.key,
     }),
+    ...(machine.host && hostControllersOptions(input)),
     ...(machine.host && secureControllersOptions(state, spec.controllers)),
   };
   return [{ ...serverClient(spec), name, options }];

@@ -5,6 +5,7 @@ import type { kubelet } from '../components/worker/kubelet.ts';
 import type { proxy } from '../components/worker/proxy.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import type { ClusterSpec } from '../spec.ts';
+import { hostKubeletOptions, hostProxyOptions } from './data-plane.ts';
 import {
   type Identity,
   type PlanInput,
@@ -57,7 +58,7 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
     port: worker.kubeletPort,
     'node-ip': dualStack(address, worker.ipv6?.nodeAddress),
     'pod-cidr': worker.podCidr && dualStack(worker.podCidr, worker.ipv6?.podCidr),
-    ...(machine.host ? hostOptions(input) : localOptions(input)),
+    ...(machine.host ? hostKubeletOptions(input) : localOptions(input)),
     'image-fallback': spec.images?.fallback === true,
     registries: spec.images?.registries,
     'client-ca-file': certificate(input, 'ca').certificate,
@@ -76,15 +77,6 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
       stopGraceMs: apiClient.stopGraceMs + shutdownGraceSeconds * 1_000,
     },
   ];
-}
-
-function hostOptions({ spec: { runtime, network }, state }: PlanInput): KubeletOptions {
-  return {
-    ...(runtime && { runtime: runtime.type }),
-    ...(runtime?.type === 'containerd' && { 'container-runtime-endpoint': runtime.endpoint }),
-    'cluster-state-dir': state.root,
-    'cluster-dns': network.dns ? [network.dns.address] : [],
-  };
 }
 
 function localOptions(input: PlanInput): KubeletOptions {
@@ -122,8 +114,11 @@ export function planProxy(input: PlanInput): readonly Planned<OptionsOf<typeof p
     'cluster-cidr': [spec.network.podCidr, ...podCidrs].filter((cidr) => cidr !== undefined),
     // The kernel does not NAT loopback addresses.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
+    ...(machine.host && hostProxyOptions(input)),
   };
-  return [{ ...apiClient, name: `${name}-proxy`, options, enter: outputs.namespaces?.enterNode[name] }];
+  // On a host the proxy sends DNS queries to the server beside it.
+  const waitsFor = [...apiClient.waitsFor, ...(machine.host ? ['dns'] : [])];
+  return [{ ...apiClient, waitsFor, name: `${name}-proxy`, options, enter: outputs.namespaces?.enterNode[name] }];
 }
 
 /** One client acts for all simulated nodes, so it can't have a node's identity. */

@@ -31,7 +31,7 @@ export interface WantedObject {
 
 const apiGroup = 'rbac.authorization.k8s.io';
 const group = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'Group', name });
-const user = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'User', name });
+export const user = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'User', name });
 const [workerTokens, allNodes] = [group(workerTokenGroup), group('system:nodes')];
 const certificateRole = 'system:certificates.k8s.io:certificatesigningrequests';
 
@@ -41,7 +41,11 @@ function binding(name: string, role: string, subject: rbacV1.Subject): WantedObj
 }
 
 /** A ClusterRole and its binding. */
-function grant(name: string, subject: rbacV1.Subject, rules: readonly rbacV1.PolicyRule[]): readonly WantedObject[] {
+export function grant(
+  name: string,
+  subject: rbacV1.Subject,
+  rules: readonly rbacV1.PolicyRule[],
+): readonly WantedObject[] {
   return [{ type: clusterRoles, object: { metadata: { name }, rules } }, binding(name, name, subject)];
 }
 
@@ -81,7 +85,11 @@ const rights: readonly WantedObject[] = [
   ]),
   // A node's proxy and DNS server use the node's certificate, so that removing the node revokes all that it has.
   ...grant('flotilla:node-network', allNodes, [
-    { verbs: ['list', 'watch'], apiGroups: [''], resources: ['namespaces', 'nodes', 'pods', 'services'] },
+    {
+      verbs: ['list', 'watch'],
+      apiGroups: [''],
+      resources: ['namespaces', 'nodes', 'persistentvolumes', 'pods', 'services'],
+    },
     { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },
     { verbs: ['list', 'watch'], apiGroups: ['networking.k8s.io'], resources: ['networkpolicies', 'servicecidrs'] },
   ]),

@@ -19,7 +19,11 @@ function nodeLoadBalancers(reservedPorts: readonly string[], { services, slicesO
   const heldBy = (service: Service): readonly string[] => {
     const listed = given.get(keyOf(service)) ?? service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName) ?? [];
     const isOurs = service.spec.type === 'LoadBalancer' && service.spec.loadBalancerClass === undefined;
-    return isOurs ? portsOf(service).map(portName).filter((port) => listed.includes(port)) : [];
+    return isOurs
+      ? portsOf(service)
+          .map(portName)
+          .filter((port) => listed.includes(port))
+      : [];
   };
 
   return {

@@ -106,7 +106,10 @@ async function provision(
     const problem = problemOf(claim.spec);
     if (problem !== undefined) throw new Error(problem);
     // A file name has at most 255 bytes.
-    const location = await place.create(claim, `${name}_${claim.metadata.namespace}_${claim.metadata.name}`.slice(0, 255));
+    const location = await place.create(
+      claim,
+      `${name}_${claim.metadata.namespace}_${claim.metadata.name}`.slice(0, 255),
+    );
     await client.resource(persistentVolumes).create(volumeFor({ claim, storageClass, name, ...location }), { signal });
   } catch (error) {
     // The binder has not yet seen the volume.
@@ -150,11 +153,7 @@ interface Reclaiming {
 }
 
 /** Removes the directory of a volume whose claim is gone, and then the volume. */
-async function reclaim(
-  context: ControllerContext,
-  { place, volume }: Reclaiming,
-  signal: AbortSignal,
-): Promise<void> {
+async function reclaim(context: ControllerContext, { place, volume }: Reclaiming, signal: AbortSignal): Promise<void> {
   if (!isReclaimable(volume)) return;
   const { metadata, spec } = volume;
   const isDying = metadata.deletionTimestamp !== undefined;
@@ -167,10 +166,7 @@ async function reclaim(
   }
 }
 
-async function remove(
-  { recorder }: ControllerContext,
-  { place, volume }: Reclaiming,
-): Promise<boolean> {
+async function remove({ recorder }: ControllerContext, { place, volume }: Reclaiming): Promise<boolean> {
   try {
     return await place.remove(volume);
   } catch (error) {

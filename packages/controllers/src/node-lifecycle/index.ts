@@ -22,7 +22,8 @@ export const nodeLifecycleController: ControllerDefinition = {
     const { caches, clock, settings, enqueueOn, atEnd } = context;
     const heartbeats = createHeartbeats(clock);
     const graceMsOf = ({ metadata }: Node): number =>
-      Math.max(settings.nodeMonitorGraceSeconds, cachedLease(context, metadata.name)?.spec?.leaseDurationSeconds ?? 0) * 1000;
+      Math.max(settings.nodeMonitorGraceSeconds, cachedLease(context, metadata.name)?.spec?.leaseDurationSeconds ?? 0) *
+      1000;
     const silenceMsOf = (node: Node): number => heartbeats.silenceMs(node, cachedLease(context, node.metadata.name));
     const zones = createZones({
       nodes: () => caches.of(nodes).list(),

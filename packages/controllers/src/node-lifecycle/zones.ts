@@ -69,7 +69,8 @@ export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions):
     let counted: { readonly atMs: number; readonly zones: Healths } | undefined;
     return () => {
       const nowMs = clock.monotonicMs();
-      if (!counted || nowMs - counted.atMs >= countedForMs) counted = { atMs: nowMs, zones: countZones(nodes(), isHealthy) };
+      if (!counted || nowMs - counted.atMs >= countedForMs)
+        counted = { atMs: nowMs, zones: countZones(nodes(), isHealthy) };
       return counted.zones;
     };
   };

@@ -137,7 +137,12 @@ function admits(node: Node, set: ReplicaSet): boolean {
 }
 
 /** @returns false if the pod is gone, or a PodDisruptionBudget forbids it now */
-async function evict({ client, recorder }: ControllerContext, pod: Pod, node: Node, signal: AbortSignal): Promise<boolean> {
+async function evict(
+  { client, recorder }: ControllerContext,
+  pod: Pod,
+  node: Node,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { namespace, name, uid = '' } = pod.metadata;
   try {
     await evictPod(client, { namespace, name }, { deleteOptions: { preconditions: { uid } }, signal });
@@ -155,7 +160,14 @@ function failedAtOf({ metadata }: Node): string | undefined {
 }
 
 /** @param value null removes the annotation */
-async function annotate({ client }: ControllerContext, node: Node, value: string | null, signal: AbortSignal): Promise<void> {
+async function annotate(
+  { client }: ControllerContext,
+  node: Node,
+  value: string | null,
+  signal: AbortSignal,
+): Promise<void> {
   const body = { metadata: { annotations: { [failedAtAnnotation]: value } } };
-  await client.resource(nodes).patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal });
+  await client
+    .resource(nodes)
+    .patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal });
 }

@@ -94,8 +94,14 @@ t.test("without a cloud, a load balancer is its ports on the nodes' addresses, a
   });
   await cluster.run(1000);
   const ports = [{ port: 80, protocol: 'TCP' }];
-  t.same(await ingressOf('web'), ['192.0.2.1', '192.0.2.2'].map((ip) => ({ ip, ipMode: 'Proxy', ports })));
-  t.same((await ingressOf('local')).map(({ ip }) => ip), ['192.0.2.2']);
+  t.same(
+    await ingressOf('web'),
+    ['192.0.2.1', '192.0.2.2'].map((ip) => ({ ip, ipMode: 'Proxy', ports })),
+  );
+  t.same(
+    (await ingressOf('local')).map(({ ip }) => ip),
+    ['192.0.2.2'],
+  );
   t.same([await ingressOf('second'), await ingressOf('api')], [[], []]);
   const warnings = (await client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
   t.same(warnings.map(({ message }) => message).sort(), [

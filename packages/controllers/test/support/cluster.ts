@@ -92,7 +92,11 @@ function readyNode(name: string, clock: ManualClock): Node {
 async function beat({ client, clock, kubelet }: Cluster, names: readonly string[]): Promise<void> {
   for (const name of names.filter((one) => kubelet.heartbeats(one))) {
     const at = { namespace: 'kube-node-lease', name };
-    const spec = { holderIdentity: name, leaseDurationSeconds: kubelet.leaseSeconds(name), renewTime: microTimestamp(clock.wallMs()) };
+    const spec = {
+      holderIdentity: name,
+      leaseDurationSeconds: kubelet.leaseSeconds(name),
+      renewTime: microTimestamp(clock.wallMs()),
+    };
     const present = await client
       .resource(leases)
       .get(at)

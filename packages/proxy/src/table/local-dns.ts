@@ -6,6 +6,8 @@ export function withLocalDns(slices: readonly EndpointSlice[], address: string):
   return slices.map((slice) => {
     const { namespace, labels } = slice.metadata;
     const isDns = namespace === 'kube-system' && labels?.['kubernetes.io/service-name'] === 'kube-dns';
-    return isDns && slice.endpoints.every(({ targetRef }) => !targetRef) ? { ...slice, endpoints: [{ addresses: [address] }] } : slice;
+    return isDns && slice.endpoints.every(({ targetRef }) => !targetRef)
+      ? { ...slice, endpoints: [{ addresses: [address] }] }
+      : slice;
   });
 }

@@ -181,7 +181,13 @@ function routesOf(
   }
   if (nodeLoadBalancers && hasNodeLoadBalancer(service, port)) {
     for (const host of nodePortAddresses.filter(isServed)) {
-      routes.push({ ...outside, host, port: port.port, isOnNode: true, ...(ranges.length > 0 && { sourceRanges: ranges }) });
+      routes.push({
+        ...outside,
+        host,
+        port: port.port,
+        isOnNode: true,
+        ...(ranges.length > 0 && { sourceRanges: ranges }),
+      });
     }
   }
   return routes;
@@ -198,7 +204,8 @@ type Policy = Parameters<typeof usableEndpoints>[1];
 
 function endpointsOf(all: readonly PortEndpoint[], policy: Policy): readonly Endpoint[] {
   const { node, suspects } = policy;
-  const isTrusted = ({ address, nodeName = '' }: PortEndpoint): boolean => !suspects?.has(nodeName) && !suspects?.has(address);
+  const isTrusted = ({ address, nodeName = '' }: PortEndpoint): boolean =>
+    !suspects?.has(nodeName) && !suspects?.has(address);
   const trusted = usableEndpoints(all.filter(isTrusted), policy);
   return (trusted.length > 0 ? trusted : usableEndpoints(all, policy)).map(({ address, port, nodeName }) => {
     const isElsewhere = node !== undefined && nodeName !== undefined && nodeName !== node.name;

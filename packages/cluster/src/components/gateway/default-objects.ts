@@ -1,9 +1,11 @@
 /** The objects that a local cluster creates for itself: a default StorageClass, and the Service `kube-dns`. */
 import { type KubeObject, endpointSlices, localProvisioner, services, storageClasses } from '@flotilla/api';
-import { type ApiClient, type ResourceType, isAlreadyExists } from '@flotilla/api-client';
+import type { ApiClient, ResourceType } from '@flotilla/api-client';
 import { allEnded } from '@flotilla/base';
 import type { ClusterDns } from '../../spec.ts';
+import type { WantedObject } from '../../trust/objects.ts';
 import { type Component, adminApi } from '../component.ts';
+import { ensure } from '../ensure-object.ts';
 
 export interface DefaultObjectsOptions {
   readonly dns: ClusterDns | undefined;
@@ -12,27 +14,23 @@ export interface DefaultObjectsOptions {
 export const defaultObjects: Component<DefaultObjectsOptions> = {
   async start({ dns }, context) {
     const client = adminApi(context);
-    await allEnded([createStorageClass(client), dns && applyDnsService(client, dns)]);
+    await allEnded([ensure(client, defaultStorageClass), dns && applyDnsService(client, dns)]);
     return {};
   },
 };
 
-/** Its volumes are directories of this machine. An existing class is left as it is. */
-async function createStorageClass(client: ApiClient): Promise<void> {
-  try {
-    await client.resource(storageClasses).create({
-      apiVersion: storageClasses.apiVersion,
-      kind: storageClasses.kind,
-      metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
-      provisioner: localProvisioner,
-      reclaimPolicy: 'Delete',
-      volumeBindingMode: 'WaitForFirstConsumer',
-      allowVolumeExpansion: true,
-    });
-  } catch (error) {
-    if (!isAlreadyExists(error)) throw error;
-  }
-}
+/** Its volumes are directories. An existing class is left as it is. */
+export const defaultStorageClass: WantedObject = {
+  type: storageClasses,
+  object: {
+    metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
+    provisioner: localProvisioner,
+    reclaimPolicy: 'Delete',
+    volumeBindingMode: 'WaitForFirstConsumer',
+    allowVolumeExpansion: true,
+  },
+  isEditable: true,
+};
 
 /** The DNS servers are not pods, so their EndpointSlice is written here too. */
 async function applyDnsService(client: ApiClient, { address, servers }: ClusterDns): Promise<void> {

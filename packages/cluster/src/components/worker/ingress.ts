@@ -2,22 +2,28 @@ import type { OptionTable } from '@flotilla/base';
 import { ingressOptions, startIngress } from '@flotilla/ingress';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
+import { withSuspects } from './suspects.ts';
 
 const table = { ...ingressOptions, ...clientFlags } as const satisfies OptionTable;
 
 export const ingress: Daemon<typeof table> = {
   flags: table,
-  start(flags, { logger }) {
+  start(flags, { logger, clock }) {
+    const log = logger(logLevelOf(flags['log-level']));
     const { kubeconfig, address } = flags;
     const clientOptions = { kubeconfig, transport: flags['api-transport'], fieldManager: 'ingress-controller' };
     return startWithClient(clientOptions, (client) =>
-      startIngress({
-        client,
-        address,
-        httpPort: flags['http-port'],
-        httpsPort: flags['https-port'],
-        logger: logger(logLevelOf(flags['log-level'])),
-      }),
+      withSuspects({ isEnabled: flags['probe-nodes'], client, clock, logger: log }, (suspects) =>
+        startIngress({
+          client,
+          address,
+          httpPort: flags['http-port'],
+          httpsPort: flags['https-port'],
+          publishService: flags['publish-service'],
+          suspects,
+          logger: log,
+        }),
+      ),
     );
   },
 };

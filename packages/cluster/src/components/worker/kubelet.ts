@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import {
   OperatingError,
   type OptionTable,
@@ -14,6 +14,7 @@ import {
   parseResolverFile,
 } from '@flotilla/base';
 import {
+  awaitPodCidr,
   evictionSettings,
   imageGcLimits,
   type KubeletOptions,
@@ -23,7 +24,7 @@ import {
   shutdownPeriods,
   startKubelet,
 } from '@flotilla/kubelet';
-import { chooseNetwork } from '@flotilla/network';
+import { chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
@@ -35,28 +36,32 @@ const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTab
 
 export const kubelet: Daemon<typeof table> = {
   flags: table,
-  async start(flags, { logger }) {
+  async start(flags, { logger, clock }) {
     const labels = parseLabels(flags['node-labels']);
     const imageGc = imageGcLimits(flags);
     const eviction = evictionSettings(flags);
     const periods = shutdownPeriods(flags);
     const shutdownMs = periods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
     const reserved = (['kube-reserved', 'system-reserved'] as const).map((flag) => parseReserved(flag, flags[flag]));
-    const network = chooseNetwork(flags);
+    const isAllocated = flags['pod-cidr'] === 'auto';
+    const givenNetwork = isAllocated ? undefined : chooseNetwork(flags);
     const tls = await readTls(flags);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
     const log = logger(logLevelOf(flags['log-level']));
     const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, logger: log });
     const clusterId = flags['cluster-id'] ?? 'default';
     const sandbox = flags.runtime === 'sandbox';
-    // On systems other than Linux, pods share the node's address.
-    const givenCidr = process.platform === 'linux' ? flags['pod-cidr'] : undefined;
-    const {
-      nodeAddress,
-      podCidr = sandbox && !network.cni ? defaultSandboxCidr : undefined,
-      ipv6,
-    } = familiesOf(flags['node-ip'], givenCidr);
     return startOwning(node.client, async (client) => {
+      const allocated = isAllocated ? await awaitPodCidr({ client, nodeName, clock, logger: log }) : undefined;
+      const network = givenNetwork ?? chooseNetwork(flags, allocated);
+      if (network.routes?.isManaged === true && !sandbox) await writeCniConfig(flags['cni-conf-dir'], network.routes);
+      // On systems other than Linux, pods share the node's address.
+      const givenCidr = process.platform === 'linux' ? (allocated ?? flags['pod-cidr']) : undefined;
+      const {
+        nodeAddress,
+        podCidr = sandbox && !network.cni ? defaultSandboxCidr : undefined,
+        ipv6,
+      } = familiesOf(flags['node-ip'], givenCidr);
       const runtime = await openRuntime({
         name: flags.runtime,
         endpoint: flags['container-runtime-endpoint'],
@@ -87,6 +92,7 @@ export const kubelet: Daemon<typeof table> = {
         podCidr,
         ipv6,
         podRoutes: network.routes,
+        volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
         dns: {
           clusterDns: flags['cluster-dns'],
           clusterDomain: flags['cluster-domain'],

@@ -3,27 +3,34 @@ import type { OptionTable } from '@flotilla/base';
 import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
+import { withSuspects } from './suspects.ts';
 
 const table = { ...proxyOptions, ...clientFlags } as const satisfies OptionTable;
 
 export const proxy: Daemon<typeof table> = {
   flags: table,
-  start(flags, { logger }) {
+  start(flags, { logger, clock }) {
+    const log = logger(logLevelOf(flags['log-level']));
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],
       fieldManager: 'kube-proxy',
     };
-    return startWithClient(clientOptions, async (client) => {
-      const running = await startProxy({
-        nodeName: flags['hostname-override'] ?? hostname().toLowerCase(),
-        client,
-        mode: proxyModeOf(flags['proxy-mode']) ?? 'auto',
-        nodePortAddresses: flags['nodeport-addresses'],
-        clusterRanges: flags['cluster-cidr'],
-        logger: logger(logLevelOf(flags['log-level'])),
-      });
-      return { stopped: running.stopped, ready: running.synced, close: () => running.close() };
-    });
+    return startWithClient(clientOptions, (client) =>
+      withSuspects({ isEnabled: flags['probe-nodes'], client, clock, logger: log }, async (suspects) => {
+        const running = await startProxy({
+          nodeName: flags['hostname-override'] ?? hostname().toLowerCase(),
+          client,
+          mode: proxyModeOf(flags['proxy-mode']) ?? 'auto',
+          nodePortAddresses: flags['nodeport-addresses'],
+          clusterRanges: flags['cluster-cidr'],
+          nodeLoadBalancers: flags['node-load-balancers'],
+          localDns: flags['local-dns'],
+          suspects,
+          logger: log,
+        });
+        return { stopped: running.stopped, ready: running.synced, close: () => running.close() };
+      }),
+    );
   },
 };

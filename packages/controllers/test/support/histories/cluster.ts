@@ -179,7 +179,12 @@ const namespace: Subject = {
 
 const nodeLifecycle: Subject = {
   name: 'a node that is silent is tainted, and one that is heard of is not',
-  controllers: ['node-lifecycle-controller', 'taint-eviction-controller', 'rebalance-controller', 'replicaset-controller'],
+  controllers: [
+    'node-lifecycle-controller',
+    'taint-eviction-controller',
+    'rebalance-controller',
+    'replicaset-controller',
+  ],
   nodes: 3,
   // A heartbeat comes every 40 s, and a node is silent after 160.
   leaseDurationSeconds: 160,

@@ -1,0 +1,22 @@
+/** `--probe-nodes` of the proxy and the ingress controller. */
+import type { ApiClient } from '@flotilla/api-client';
+import { type Clock, type Logger, type Suspects, endAfter, endAll } from '@flotilla/base';
+import type { StartedDaemon } from '../component.ts';
+
+interface SuspectsOptions {
+  readonly isEnabled: boolean;
+  readonly client: ApiClient;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Probes the nodes for as long as the daemon runs. */
+export async function withSuspects(
+  { isEnabled, ...options }: SuspectsOptions,
+  start: (suspects: Suspects | undefined) => Promise<StartedDaemon>,
+): Promise<StartedDaemon> {
+  if (!isEnabled) return start(undefined);
+  const peers = (await import('@flotilla/network')).watchPeers(options);
+  const running = await start(peers).catch((error: unknown) => endAfter(error, [() => peers.close()]));
+  return { ...running, close: () => endAll([() => running.close(), () => peers.close()]) };
+}

@@ -1,0 +1,75 @@
+/** The pod network of a host, as `join` and `leave` see it: a check that it works, and its removal. */
+import { rmSync } from 'node:fs';
+import { type Node, internalAddressOf, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
+import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type Dial, OperatingError, sleep, systemClock } from '@flotilla/base';
+import { createSocketFactory } from '@flotilla/linux';
+import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
+import { nodeCredential } from '../plan/planning.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
+import { cniDirectory, dataPlanePorts } from './requirements.ts';
+
+export interface PodNetworkCheck {
+  readonly state: StateDirectory;
+  readonly nodeName: string;
+  readonly signal: AbortSignal;
+}
+
+/** Long enough for the other nodes to add their routes, and for one that has just died to become NotReady. */
+const timeoutMs = 15_000;
+const retryMs = 100;
+
+/**
+ * Sends a packet from this node's probe namespace to that of every other Ready node, and awaits the answer. Both are wired like pods,
+ * and need no image. Call it when the node is Ready.
+ * @returns a line for the user
+ * @throws OperatingError `POD_NETWORK_BLOCKED`, which names the nodes and the port
+ */
+export async function checkPodNetwork({ state, nodeName, signal }: PodNetworkCheck): Promise<string> {
+  const foreign = cniConfigFile(cniDirectory);
+  if (foreign !== undefined) return `the pod network is left to the CNI plugins of ${foreign}, and was not checked`;
+  const client = createApiClient({ ...(await loadKubeconfig(state.kubeconfigOf(nodeCredential))), transport: 'rest' });
+  const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
+  const deadlineMs = systemClock.monotonicMs() + timeoutMs;
+  try {
+    for (;;) {
+      const { items } = await client.resource(nodes).list({ signal });
+      const peers = items.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
+      if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
+      const silent = await silentAmong(peers, sockets.dial);
+      if (silent.length === 0) return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
+      if (systemClock.monotonicMs() > deadlineMs) throw blocked(nodeName, silent);
+      await sleep(systemClock, retryMs, signal);
+    }
+  } finally {
+    sockets.close();
+    client.close();
+  }
+}
+
+/** A node that kubeadm joined has Kubernetes' kubelet, and no probe namespace. */
+function isReadyHost({ status }: Node): boolean {
+  const isReady = status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
+  return isReady && status.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
+}
+
+async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly Node[]> {
+  const answers = await Promise.all(
+    peers.map(({ spec }) => answersProbe(probeAddressIn(spec.podCIDRs) ?? '', dial, systemClock)),
+  );
+  return peers.filter((_, i) => !answers[i]);
+}
+
+function blocked(nodeName: string, silent: readonly Node[]): OperatingError {
+  const names = silent.map((node) => `${node.metadata.name} (${internalAddressOf(node)})`).join(', ');
+  return new OperatingError(
+    'POD_NETWORK_BLOCKED',
+    `pods on ${nodeName} do not reach pods on ${names}: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`,
+  );
+}
+
+/** Removes all that the node added to the machine's network. Call it after the agent and the pods have ended. Idempotent. */
+export async function cleanNodeNetwork(): Promise<void> {
+  await removeMachineNetwork(cniDirectory);
+  rmSync(nodeVolumesPath, { force: true });
+}

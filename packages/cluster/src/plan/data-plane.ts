@@ -1,0 +1,80 @@
+/** Plans the data plane of a host: its DNS server and ingress controller, and the options that its other components need for it. */
+import type { OptionsOf } from '../components/component.ts';
+import type { controllers } from '../components/controllers.ts';
+import type { NodeObjectsOptions } from '../components/host/node-objects.ts';
+import type { dns } from '../components/worker/dns.ts';
+import type { ingress } from '../components/worker/ingress.ts';
+import type { kubelet } from '../components/worker/kubelet.ts';
+import type { proxy } from '../components/worker/proxy.ts';
+import { dataPlanePorts, ingressService, ingressUser, nodePorts } from '../node/requirements.ts';
+import type { ClusterSpec } from '../spec.ts';
+import {
+  type Identity,
+  type PlanInput,
+  type Planned,
+  apiClient,
+  isHost,
+  kubeconfigOf,
+  nodeCredential,
+} from './planning.ts';
+
+export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanInput): OptionsOf<typeof kubelet> {
+  return {
+    ...(runtime && { runtime: runtime.type }),
+    ...(runtime?.type === 'containerd' && { 'container-runtime-endpoint': runtime.endpoint }),
+    'cluster-state-dir': state.root,
+    'cluster-dns': network.dns ? [network.dns.address] : [],
+    'pod-cidr': 'auto',
+    ...(network.podCidr !== undefined && { 'cluster-cidr': [network.podCidr] }),
+    // The DNS server would be an open resolver on a machine with a public address.
+    'private-ports': [String(dataPlanePorts.dns)],
+    'volume-directory': state.volumes,
+  };
+}
+
+export function hostProxyOptions({ machine }: PlanInput): OptionsOf<typeof proxy> {
+  return { 'proxy-mode': 'nftables', 'node-load-balancers': true, 'probe-nodes': true, 'local-dns': machine.address };
+}
+
+export function hostControllersOptions({ machine }: PlanInput): OptionsOf<typeof controllers> {
+  const { server, worker } = machine;
+  const own = [server?.apiServer?.port, server?.member?.clientPort, server?.member?.peerPort, worker?.kubeletPort];
+  const reserved = [
+    ...own.flatMap((port) => (port === undefined ? [] : `${port}/TCP`)),
+    ...nodePorts('server').map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`),
+  ];
+  return { 'node-load-balancers': true, 'reserved-node-ports': reserved, 'node-volumes': true };
+}
+
+export function planHostDns({
+  machine: { host, address },
+  state,
+}: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {
+  const options = { kubeconfig: state.kubeconfigOf(nodeCredential), address, port: dataPlanePorts.dns };
+  return host ? [{ ...apiClient, options }] : [];
+}
+
+const ingressIdentity: Identity = { id: 'ingress', user: ingressUser };
+
+export function ingressIdentities(spec: ClusterSpec): readonly Identity[] {
+  return isHost(spec) ? [ingressIdentity] : [];
+}
+
+export function planIngress(input: PlanInput): readonly Planned<OptionsOf<typeof ingress>>[] {
+  const { host, server, address } = input.machine;
+  const options = {
+    kubeconfig: kubeconfigOf(input, ingressIdentity),
+    address,
+    'http-port': dataPlanePorts.ingressHttp,
+    'https-port': dataPlanePorts.ingressHttps,
+    'publish-service': `${ingressService.namespace}/${ingressService.name}`,
+    'probe-nodes': true,
+  };
+  return host && server ? [{ ...apiClient, options }] : [];
+}
+
+export function planNodeObjects({ spec, machine }: PlanInput): readonly Planned<NodeObjectsOptions>[] {
+  const { dns: service } = spec.network;
+  if (!machine.host || !machine.server || !service) return [];
+  return [{ waitsFor: ['admin', 'apiserver'], options: { dnsAddress: service.address } }];
+}
