@@ -5,6 +5,7 @@ import t from 'tap';
 import { testPodNetwork } from './networking/pod-network.ts';
 import { longTimeouts, startCluster } from './support/cluster.ts';
 import { missingTools } from './support/tools.ts';
+import { startRefusingProxy, testFailedPulls } from './workloads/failed-pulls.ts';
 import { imageTools, testImages } from './workloads/images.ts';
 import { testStorage } from './workloads/storage.ts';
 
@@ -12,7 +13,9 @@ const trial = await trySandbox();
 const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.reason}; ${trial.remedy}`;
 
 t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
+  const proxy = await startRefusingProxy(t);
   const cluster = await startCluster(t, {
+    env: { HTTPS_PROXY: proxy.url },
     ...longTimeouts,
     ...sized({ small: { brains: 1, apiServers: 1 }, full: { brains: 3, apiServers: 2 } }),
     runtime: 'sandbox',
@@ -26,6 +29,9 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
     ),
     t.test('common images and servers', { skip: missingTools(...imageTools) }, async (t) =>
       testImages(t, await cluster.createNamespace('images')),
+    ),
+    t.test('images that are not pulled', async (t) =>
+      testFailedPulls(t, await cluster.createNamespace('pulls'), proxy),
     ),
   ]);
   await t.test('the pod network', (t) => testPodNetwork(t, cluster, others));

@@ -35,7 +35,9 @@ export {
   type DialTarget,
   type NetworkAccess,
   type Suspects,
+  dialRemote,
   dialTcp,
+  remoteAddressesOf,
   ownNetwork,
   underHttps,
 } from './net/dial.ts';

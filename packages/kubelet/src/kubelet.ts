@@ -149,6 +149,7 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   const nodeStatus: NodeStatusUpdater = createNodeStatusUpdater({
     client,
     runtime,
+    images: nodeRuntime.images,
     node,
     podCidrs: [options.podCidr, options.ipv6?.podCidr].filter((cidr) => cidr !== undefined),
     kubeletPort: server.port,

@@ -169,6 +169,11 @@ export const kubeletOptions = {
     help: "Mirrors, certificates and credentials of registries, as in k3s's registries.yaml (sandbox runtime)",
     placeholder: 'FILE',
   },
+  'allow-localhost-registries': {
+    kind: 'boolean',
+    default: false,
+    help: 'Let pods pull from any port of localhost. Otherwise --registries must name a registry on this machine',
+  },
   'registry-proxy': {
     kind: 'string',
     help: 'Unix socket of an HTTP CONNECT proxy to registries, which `flotilla up` provides inside the cluster namespaces',

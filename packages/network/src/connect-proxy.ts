@@ -1,24 +1,17 @@
 /** An HTTP CONNECT proxy on a Unix socket. The socket file's permissions are its only access control. */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { type IncomingHttpHeaders, createServer } from 'node:http';
 import { relative } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import {
-  type Dial,
-  type DialTarget,
-  type Logger,
-  OperatingError,
-  joinSockets,
-  limitConnections,
-  messageOf,
-} from '@flotilla/base';
+import { type DialTarget, type Logger, OperatingError, joinSockets, limitConnections, messageOf } from '@flotilla/base';
 
 export interface ConnectProxyOptions {
   /** An old file at this path is replaced. */
   readonly socketPath: string;
-  readonly dial: Dial;
+  /** Its error is the body of the 502 response. */
+  dial(target: DialTarget, headers: IncomingHttpHeaders): Promise<Socket>;
   readonly logger: Logger;
 }
 
@@ -49,11 +42,11 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
     response.writeHead(405, { allow: 'CONNECT' }).end('This is a proxy for CONNECT\n');
   });
   limitConnections(server, { name: socketPath, isProxy: true, logger });
-  server.on('connect', ({ url = '' }, client, head) => {
+  server.on('connect', ({ url = '', headers }, client, head) => {
     track(client);
     const target = parseAuthority(url);
     if (!target) return void client.end('HTTP/1.1 400 Bad Request\r\n\r\n');
-    dial(target).then(
+    dial(target, headers).then(
       (upstream) => {
         track(upstream);
         if (client.destroyed) return void upstream.destroy();

@@ -3,18 +3,18 @@
  * tar files of blobs, in which an `index.json` (OCI) or a `manifest.json` (Docker) lists the images.
  */
 import { createHash } from 'node:crypto';
-import { createWriteStream, mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
+import { createWriteStream, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Clock, OperatingError, isRecord, messageOf } from '@flotilla/base';
 import { identifyChild, removeTree } from '@flotilla/linux';
 import { extract } from 'tar-stream';
-import { feed, readArchive } from './layer-streams.ts';
-import { draftPath } from './drafts.ts';
-import { parseImageConfig } from './image-config.ts';
-import { formatImageName, parseImageName } from './image-name.ts';
-import { type ImageRecord, type ImageStore, storedImage } from './image-store.ts';
+import { feed, readArchive } from './layers/streams.ts';
+import { commitDraft, draftPath } from './store/drafts.ts';
+import { parseImageConfig } from './format/image-config.ts';
+import { formatImageName, parseImageName } from './format/image-name.ts';
+import { type ImageRecord, type ImageStore, storedImage } from './store/image-store.ts';
 import {
   type Descriptor,
   type Manifest,
@@ -24,7 +24,7 @@ import {
   parseJson,
   parseManifest,
   unusable,
-} from './manifest.ts';
+} from './format/manifest.ts';
 
 export interface LoadOptions {
   readonly store: ImageStore;
@@ -55,23 +55,27 @@ export async function loadImages(
     const members = await unpackMembers(file, draft);
     const images = imagesOf(members, platform);
     const digests = [...members.values()].flatMap((member) => ('digest' in member ? [member.digest] : []));
-    const release = store.hold({ holder, blobs: digests, layers: [] });
+    const release = store.hold({
+      holder,
+      blobs: [...digests, ...images.map(({ bytes }) => digestOf(bytes))],
+      layers: [],
+    });
     try {
-      return images.flatMap(({ manifest, bytes, names }) => {
+      const records: ImageRecord[] = [];
+      for (const { manifest, bytes, names } of images) {
         const called = names.length === 0 && name !== undefined ? [name] : names;
         if (called.length === 0)
           throw new OperatingError('IMAGE_NAME_INVALID', `${file} names no image: give it a name`);
         const full = called.map((one) => formatImageName(parseImageName(one)));
         const blobs = [manifest.config, ...manifest.layers];
-        for (const { digest } of blobs) keepBlob(store, digest, members);
+        for (const blob of blobs) await keepBlob(store, blob, members);
         const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(manifest.config.digest))));
         const size = blobs.reduce((sum, blob) => sum + blob.size, 0);
-        const record = { id, manifest: store.writeBlob(bytes), size, createdAtMs: clock.wallMs() };
-        return full.map((one) => {
-          store.name({ ...record, name: one });
-          return { ...record, name: one };
-        });
-      });
+        const record = { id, manifest: await store.writeBlob(bytes), size, createdAtMs: clock.wallMs() };
+        records.push(...full.map((one) => ({ ...record, name: one })));
+      }
+      for (const record of records) await store.name(record);
+      return records;
     } finally {
       release();
     }
@@ -216,9 +220,10 @@ function dockerEntries(document: Uint8Array): readonly DockerEntry[] {
   });
 }
 
-function keepBlob(store: ImageStore, digest: string, members: Members): void {
-  if (store.hasBlob(digest)) return;
+async function keepBlob(store: ImageStore, blob: Descriptor, members: Members): Promise<void> {
+  if (store.hasBlob(blob)) return;
+  const { digest } = blob;
   const member = [...members.values()].find((one) => 'digest' in one && one.digest === digest);
   if (!member || !('path' in member)) throw unusable(`its blob ${digest} is missing`);
-  renameSync(member.path, store.blobPath(digest));
+  await commitDraft(member.path, store.blobPath(digest));
 }

@@ -6,19 +6,22 @@ import type { Clock } from '@flotilla/base';
 import type { AuthConfig, Image } from '@flotilla/cri';
 import { isRootOfMachine, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
 import { loadImages } from './image-archive.ts';
-import { formatImageName, parseImageName } from './image-name.ts';
-import { pullImage } from './image-pull.ts';
-import { blobsOf, openImageStore, type ImageRecord, type ImageStore, type StoredImage } from './image-store.ts';
-import type { Platform } from './manifest.ts';
-import { createRegistryClient } from './registry-client.ts';
-import { defaultRegistrySettings, type RegistrySettings } from './registry-settings.ts';
+import { formatImageName, parseImageName } from './format/image-name.ts';
+import { pullImage } from './registry/pull.ts';
+import { openImageStore, type ImageRecord, type ImageStore, type StoredImage } from './store/image-store.ts';
+import type { Platform } from './format/manifest.ts';
+import { createRegistryClient } from './registry/client.ts';
+import { readRegistrySettings, type RegistrySettings } from './registry/settings.ts';
 
 export interface ImageLibraryOptions {
   /** Several processes may share this directory. */
   readonly directory: string;
+  /** Default: no mirrors, and `localhost` is allowed. */
   readonly registries?: RegistrySettings | undefined;
   /** Unix socket of a CONNECT proxy for image pulls. */
   readonly registryProxy?: string | undefined;
+  /** Names the HTTP proxies and CA files. Default: this process's environment. */
+  readonly env?: NodeJS.ProcessEnv;
   readonly clock: Clock;
 }
 
@@ -81,9 +84,9 @@ const platform: Platform = {
 };
 
 export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
-  const { directory, registries = defaultRegistrySettings, registryProxy, clock } = options;
+  const { directory, registries = readRegistrySettings(), registryProxy, env = process.env, clock } = options;
   const store = openImageStore(directory);
-  const registry = createRegistryClient({ settings: registries, proxySocket: registryProxy, clock });
+  const registry = createRegistryClient({ settings: registries, gatewaySocket: registryProxy, env, clock });
 
   /** All names of an image. */
   const recordsOf = (image: string): readonly ImageRecord[] => {
@@ -97,7 +100,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
   const describe = (records: readonly ImageRecord[], held: ReadonlySet<string>) => {
     const [first] = records;
     const stored = first && store.read(first.manifest);
-    if (!stored || !blobsOf(stored.manifest).every(store.hasBlob)) return undefined;
+    if (!stored || !stored.manifest.layers.every(store.hasBlob)) return undefined;
     const [user = ''] = stored.config.user.split(':');
     const isNumber = /^\d+$/.test(user);
     const names = records.map(({ name }) => name);

@@ -2,10 +2,11 @@
 import { OperatingError, type Clock } from '@flotilla/base';
 import { type ContainerConfig, type ImageService, hostImage } from '@flotilla/cri';
 import type { UserNamespace } from '@flotilla/linux';
-import { applyImage } from './image-config.ts';
+import { applyImage } from './format/image-config.ts';
 import type { ImageLibrary } from './image-library.ts';
-import { type StoredImage, blobsOf } from './image-store.ts';
-import { createUnpacker, type UnpackedImage } from './layer-unpacking.ts';
+import { type StoredImage, blobsOf } from './store/image-store.ts';
+import { readImageFile } from './layers/image-files.ts';
+import { createUnpacker, type UnpackedImage } from './layers/unpacking.ts';
 
 export interface ImagesOptions {
   readonly library: ImageLibrary;
@@ -29,7 +30,7 @@ export interface Images {
   layersOf(name: string, directory: string): Promise<UnpackedImage>;
 }
 
-export interface PreparedImage extends Pick<UnpackedImage, 'layers' | 'canOverlay'> {
+export interface PreparedImage extends UnpackedImage {
   readonly config: ContainerConfig;
   /** The image's VOLUME directories. */
   readonly volumes: readonly string[];
@@ -43,11 +44,11 @@ export function createImages({ library, users, clock }: ImagesOptions): Images {
     if (!image) throw new OperatingError('INVALID_CONTAINER', `image "${name}" is not present on the node`);
     return image;
   };
-  const use = async (image: StoredImage, directory: string): Promise<UnpackedImage> => {
+  const use = async (image: StoredImage, directory: string, options = { recheck: false }): Promise<UnpackedImage> => {
     const needs = { image: image.id, blobs: blobsOf(image.manifest), layers: image.chains };
     const release = store.hold({ holder: { directory }, ...needs });
     try {
-      return await unpacker.unpack(image);
+      return await unpacker.unpack(image, options);
     } catch (error) {
       release();
       if (!(error instanceof OperatingError) || error.code === 'INVALID_CONTAINER') throw error;
@@ -59,7 +60,10 @@ export function createImages({ library, users, clock }: ImagesOptions): Images {
     async prepare(config, directory) {
       if (config.image.image === hostImage) return undefined;
       const image = find(config.image.image);
-      const { accounts, ...unpacked } = await use(image, directory);
+      // A container that is restarted may have crashed because of a damaged layer.
+      const unpacked = await use(image, directory, { recheck: config.metadata.attempt > 0 });
+      const read = (path: string): string => readImageFile(unpacked.layers, path);
+      const accounts = { passwd: read('/etc/passwd'), group: read('/etc/group') };
       return { ...unpacked, config: applyImage(config, image.config, accounts), volumes: image.config.volumes };
     },
     layersOf: async (name, directory) => use(find(name), directory),

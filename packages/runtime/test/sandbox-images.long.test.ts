@@ -1,4 +1,4 @@
-import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, RuntimeNotice } from '@flotilla/cri';
@@ -72,12 +72,14 @@ async function openFor(test: Test): Promise<ImageBench> {
     },
     start,
     async output(image, more) {
+      const log = join(sandbox.logDirectory, 'pod', more?.log_path ?? 'main/0.log');
+      rmSync(log, { force: true });
       const id = await start(image, more);
       await until(async () => {
         const { status } = await containers.containerStatus({ container_id: id });
         return status.state === 'CONTAINER_EXITED';
       });
-      return logTexts(join(sandbox.logDirectory, 'pod', more?.log_path ?? 'main/0.log'));
+      return logTexts(log);
     },
   };
 }
@@ -190,11 +192,11 @@ await t.test('a layer hides files of those below, and brings links, rights and o
   }
 });
 
-await check('an image that leads out of itself is refused, and changes nothing', async (test) => {
+await check('an image that leads out of itself changes nothing outside', async (test) => {
   const bench = await openFor(test);
   const name = '../../../outside';
   await bench.bring('climber', { layers: [[...base, { name, text: 'x' }]] });
-  await test.rejects(bench.start('climber:1'), { code: 'INVALID_CONTAINER', message: /escapes the root directory/ });
+  test.same(await bench.output('climber:1', shell('ls /outside')), ['/outside']);
   // A whiteout below a link of the same layer must not touch the link's target.
   const victim = join(bench.directory, 'victim');
   mkdirSync(victim);
@@ -202,10 +204,10 @@ await check('an image that leads out of itself is refused, and changes nothing',
   const hider: LayerEntry[] = [{ name: 'a', type: 'symlink', linkname: victim }, { name: 'a/.wh.precious' }];
   await bench.bring('hider', { layers: [base, hider] });
   await bench.output('hider:1', shell('true'));
-  // `tar` takes the name of this link from a header that the listing does not know.
+  // The name of this link is in an unusual header.
   const disguised: LayerEntry = { name: 'other', type: 'symlink', linkname: victim, pax: { 'GNU.sparse.name': 'a' } };
   await bench.bring('disguiser', { layers: [base, [disguised, { name: 'a/.wh.precious' }]] });
-  await test.rejects(bench.start('disguiser:1'), { message: /a directory and a symlink at the same path/ });
+  await bench.output('disguiser:1', shell('true'));
   test.equal(readFileSync(join(victim, 'precious'), 'utf8'), 'kept');
   // Links lead to nothing but the image: a volume below one is in the image.
   const link: LayerEntry = { name: 'run/secrets', type: 'symlink', linkname: '/usr/secrets' };

@@ -1,7 +1,11 @@
 /** Interfaces for connecting into a network. Some networks cannot be reached by a plain connect. */
 import { type Socket as DatagramSocket, type SocketType, createSocket } from 'node:dgram';
-import { Socket, connect } from 'node:net';
+import type { LookupAddress } from 'node:dns';
+import { lookup } from 'node:dns/promises';
+import { type LookupFunction, Socket, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { OperatingError } from '../errors.ts';
+import { isForbiddenTarget } from './special-addresses.ts';
 
 export interface DialTarget {
   /** A hostname or an IP address. */
@@ -24,9 +28,25 @@ export interface NetworkAccess {
 }
 
 /** Dials from this process's network namespace. */
-export const dialTcp: Dial = ({ host, port }, { signal } = {}) =>
-  new Promise((resolve, reject) => {
-    const socket = connect({ host, port, noDelay: true });
+export const dialTcp: Dial = ({ host, port }, options) => connected(connect({ host, port, noDelay: true }), options);
+
+/** Dials a host that somebody else has named. The name is resolved once, so it can't change after the check. */
+export const dialRemote: Dial = async ({ host, port }, options) => {
+  const addresses = await remoteAddressesOf(host);
+  const known: LookupFunction = (_host, _options, found) => found(null, [...addresses]);
+  return connected(connect({ host, port, noDelay: true, autoSelectFamily: true, lookup: known }), options);
+};
+
+/** Resolves a name. @throws OperatingError `ADDRESS_FORBIDDEN` if it leads to this machine's loopback or link */
+export async function remoteAddressesOf(host: string): Promise<readonly LookupAddress[]> {
+  const addresses = await lookup(host, { all: true });
+  const forbidden = addresses.find(({ address }) => isForbiddenTarget(address, { onLoopback: false }));
+  if (!forbidden) return addresses;
+  throw new OperatingError('ADDRESS_FORBIDDEN', `${forbidden.address} is a loopback or link-local address`);
+}
+
+function connected(socket: Socket, { signal }: DialOptions = {}): Promise<Socket> {
+  return new Promise((resolve, reject) => {
     const settle = (error?: Error): void => {
       signal?.removeEventListener('abort', abort);
       socket.removeListener('error', settle);
@@ -40,6 +60,7 @@ export const dialTcp: Dial = ({ host, port }, { signal } = {}) =>
     if (signal?.aborted === true) return abort();
     signal?.addEventListener('abort', abort, { once: true });
   });
+}
 
 /**
  * Prepares a connection as the `socket` of a TLS client for an HTTP request. Since Node 22 a request rejects a socket

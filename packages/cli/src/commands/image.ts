@@ -54,8 +54,7 @@ async function withImages<T>(
   use: (library: ImageLibrary) => Promise<T>,
 ): Promise<T> {
   const directory = imageDir ?? defaultImageDirectory();
-  const settings = registries === undefined ? undefined : readRegistrySettings(registries);
-  const library = openImageLibrary({ directory, registries: settings, clock: systemClock });
+  const library = openImageLibrary({ directory, registries: readRegistrySettings(registries), clock: systemClock });
   try {
     return await use(library);
   } catch (error) {

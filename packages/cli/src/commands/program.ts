@@ -69,14 +69,20 @@ function addClusterCommands(program: Command, { screen, env, signal }: ProgramCo
         .argParser(configFileOf),
     )
     .option('--apply <file>', 'manifest to apply once the cluster is ready')
+    .option(
+      '--registries <file>',
+      "mirrors, plain-HTTP registries, certificates and credentials, as in k3s's registries.yaml",
+    )
     .option('--detach', 'return when the cluster is ready, and leave it running')
-    .action(async (flags: { stateDir: string; config: string; apply?: string; detach?: boolean }) => {
-      const { stateDir, config: configFile, apply } = flags;
-      if (flags.detach === true) return upDetached({ configFile, stateDir, apply, write: screen.write });
-      const onReady = (): void => void tellParent({ type: 'ready' });
-      const { runUp } = await import('./up.ts');
-      return runUp({ configFile, stateDir, apply, screen, env, signal, onReady });
-    });
+    .action(
+      async (flags: { stateDir: string; config: string; apply?: string; registries?: string; detach?: boolean }) => {
+        const { stateDir, config: configFile, apply, registries } = flags;
+        if (flags.detach === true) return upDetached({ configFile, stateDir, apply, registries, write: screen.write });
+        const onReady = (): void => void tellParent({ type: 'ready' });
+        const { runUp } = await import('./up.ts');
+        return runUp({ configFile, stateDir, apply, registries, screen, env, signal, onReady });
+      },
+    );
   withChoice(program.command('down'))
     .description('stop a cluster')
     .action(async (choice: ClusterChoice) => {

@@ -16,6 +16,7 @@ export interface UpDetachedOptions {
   readonly configFile: string;
   readonly stateDir: string;
   readonly apply?: string | undefined;
+  readonly registries?: string | undefined;
   readonly write: (text: string) => void;
 }
 
@@ -23,7 +24,8 @@ export interface UpDetachedOptions {
 const command = process.argv.slice(1, 2);
 
 /** @throws OperatingError `UP_FAILED` with the error message of the background process */
-export async function upDetached({ configFile, stateDir, apply, write }: UpDetachedOptions): Promise<void> {
+export async function upDetached(options: UpDetachedOptions): Promise<void> {
+  const { configFile, stateDir, apply, registries, write } = options;
   const state = stateDirectory(loadClusterConfig(configFile).name, stateDir);
   prepareStateDirectory(state);
   const args = [
@@ -33,6 +35,7 @@ export async function upDetached({ configFile, stateDir, apply, write }: UpDetac
     '--state-dir',
     stateDir,
     ...(apply === undefined ? [] : ['--apply', apply]),
+    ...(registries === undefined ? [] : ['--registries', registries]),
   ];
   const log = openSync(state.log('up'), 'a', 0o600);
   const child = spawn(process.execPath, [...command, ...args], {

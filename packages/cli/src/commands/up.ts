@@ -1,4 +1,5 @@
 /** `flotilla up` in the foreground. */
+import { resolve } from 'node:path';
 import {
   OperatingError,
   type TaskGroup,
@@ -13,7 +14,9 @@ import {
   type Progress,
   loadClusterConfig,
   withLocalCluster,
+  type ClusterConfig,
 } from '@flotilla/cluster';
+import { readRegistrySettings } from '@flotilla/oci';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
@@ -26,6 +29,8 @@ export interface UpCommandOptions {
   readonly stateDir: string;
   /** A manifest to apply once the cluster is ready. */
   readonly apply?: string | undefined;
+  /** Overrides `images.registries` of the config. */
+  readonly registries?: string | undefined;
   readonly screen: Screen;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
@@ -45,7 +50,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const manifests = apply === undefined ? [] : readManifests(apply);
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
-  const config = loadClusterConfig(configFile);
+  const config = withRegistries(loadClusterConfig(configFile), options.registries);
   const onProgress = (progress: Progress): void =>
     screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
   const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger };
@@ -77,6 +82,13 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
     screen.close();
     await following.close();
   }
+}
+
+/** Also reads the file, so that a mistake in it shows here and not in a kubelet's log. */
+function withRegistries(config: ClusterConfig, given: string | undefined): ClusterConfig {
+  const registries = given === undefined ? config.images.registries : resolve(given);
+  readRegistrySettings(registries ?? undefined);
+  return { ...config, images: { ...config.images, registries } };
 }
 
 function progressText(progress: Progress): string {

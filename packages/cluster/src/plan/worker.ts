@@ -96,6 +96,7 @@ function sandboxOptions({ spec, state, outputs }: PlanInput): KubeletOptions {
     'cluster-state-dir': state.root,
     'resolv-conf': state.resolver,
     'cluster-dns': spec.network.dns ? [spec.network.dns.address] : [],
+    'allow-localhost-registries': true,
     'registry-proxy': outputs.namespaces?.registryProxy,
   };
 }

@@ -14,13 +14,14 @@ import {
   sleep,
   systemRandomness,
 } from '@flotilla/base';
-import type { RuntimeService } from '@flotilla/cri';
+import type { ImageService, RuntimeService } from '@flotilla/cri';
 import type { PressureCondition } from '../eviction/signals.ts';
 import type { NodeDescription } from './node-description.ts';
 
 export interface NodeStatusOptions {
   readonly client: ApiClient;
   readonly runtime: RuntimeService;
+  readonly images: ImageService | undefined;
   readonly node: NodeDescription;
   /** One per IP family. */
   readonly podCidrs: readonly string[];
@@ -44,6 +45,7 @@ export interface NodeStatusUpdater {
   current(): Node | undefined;
 }
 
+const [maxImages, maxNamesPerImage] = [50, 5];
 const checkMs = 10_000;
 const heartbeatMs = 300_000;
 /** The pause between writes, so that two writers that disagree about a field do not loop at full speed. */
@@ -133,18 +135,25 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
     nowMs: clock.wallMs(),
   });
   const wanted: NodeStatus = { ...fixedStatusOf(options), conditions };
+  const images = await imagesOf(options);
   const missing = Object.entries(labels).filter(([key, value]) => known.metadata.labels?.[key] !== value);
   let node: Node | undefined;
   if (missing.length > 0) {
     const body = { metadata: { labels: Object.fromEntries(missing) } };
     node = await resource.patch({ name }, { type: 'application/strategic-merge-patch+json', body }, { signal });
   }
-  if (!due && isCurrent(known.status, wanted)) return node;
+  const hasImages = images === undefined || deepEqual(known.status?.images ?? [], images);
+  if (!due && hasImages && isCurrent(known.status, wanted)) return node;
   const heartbeat = timestamp(clock.wallMs());
   // Addresses are merged by their type, and a dual-stack node has two of one type.
   const addresses = [...(wanted.addresses ?? []), { $patch: 'replace' }];
   const body = {
-    status: { ...wanted, addresses, conditions: conditions.map((one) => ({ ...one, lastHeartbeatTime: heartbeat })) },
+    status: {
+      ...wanted,
+      addresses,
+      images,
+      conditions: conditions.map((one) => ({ ...one, lastHeartbeatTime: heartbeat })),
+    },
   };
   const patch = { type: 'application/strategic-merge-patch+json', body } as const;
   return resource.patch({ name }, patch, { subresource: 'status', signal });
@@ -180,6 +189,21 @@ function fixedStatusOf({ node, kubeletPort }: NodeStatusOptions): NodeStatus {
     { type: 'Hostname', address: nodeName },
   ];
   return { capacity, allocatable, addresses, daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } }, nodeInfo };
+}
+
+/** The largest images, as Kubernetes lists them. Undefined if the runtime has no images, or does not answer. */
+async function imagesOf({ images: service, logger }: NodeStatusOptions): Promise<NodeStatus['images']> {
+  const listed = await service?.listImages({}).catch((error: unknown) => {
+    logger.debug('failed to list images', { reason: messageOf(error) });
+  });
+  return listed?.images
+    .toSorted((a, b) => b.size - a.size || a.id.localeCompare(b.id))
+    .slice(0, maxImages)
+    .map(({ repo_digests: digests, repo_tags: tags, size }) => ({
+      names: [...digests.toSorted(), ...tags.toSorted()].slice(0, maxNamesPerImage),
+      sizeBytes: size,
+    }))
+    .filter(({ names }) => names.length > 0);
 }
 
 /** Why the runtime cannot start containers, in Kubernetes' wording. */

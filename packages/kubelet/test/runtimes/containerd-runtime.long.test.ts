@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFil
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
+import { events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
 import {
   startContainerd,
@@ -74,6 +74,10 @@ t.test('a kubelet on containerd pulls with a pull secret, and its pods serve', w
   await bench.createPod('alice', { ...spec, imagePullSecrets: [{ name: 'alice' }] } as PodSpec);
   const pod = await bench.podUntil('alice', isReady);
   test.match(pod.status?.containerStatuses?.[0]?.containerID, /^containerd:\/\/[0-9a-f]{64}$/);
+  await until(async () => {
+    const { status } = await bench.client.resource(nodes).get({ name: 'node-1' });
+    return status?.images?.some(({ names }) => names?.includes(image));
+  });
 });
 
 /** The output of a pod that runs once, or the first warning about the pod. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { events, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
+import { events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
@@ -60,6 +60,10 @@ await t.test('pods run images of a registry that wants a password, with a pull s
   const pod = await bench.podUntil('alice', isReady);
   test.match(pod.status?.containerStatuses?.[0], { image, imageID: /^sha256:/ });
   test.match(await eventOf(bench, 'alice', 'Pulled'), /^Successfully pulled image .* Image size: \d+ bytes\.$/);
+  const listed = await until(
+    async () => (await bench.client.resource(nodes).get({ name: 'node-1' })).status?.images?.[0],
+  );
+  test.match(listed, { names: [/web@sha256:/, image], sizeBytes: Number });
 });
 
 await t.test('the fallback runs a program of the machine, if there is one', withAll, async (test) => {

@@ -1,13 +1,13 @@
 /** Real images and a real registry for tests: Debian's umoci, skopeo and docker-registry. */
 import { spawn, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { createWriteStream, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { text } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
+import { buffer, text } from 'node:stream/consumers';
 import { pack, type Header } from 'tar-stream';
 import type { Secret } from '@flotilla/api';
 import type { Test } from 'tap';
@@ -54,15 +54,48 @@ export async function buildImage(directory: string, name: string, recipe: ImageR
 }
 
 export async function writeArchive(file: string, entries: readonly LayerEntry[]): Promise<void> {
+  writeFileSync(file, await tarOf(entries));
+}
+
+export function tarOf(entries: readonly LayerEntry[]): Promise<Buffer> {
   const archive = pack();
-  const written = pipeline(archive as AsyncIterable<Buffer>, createWriteStream(file));
   for (const { text: content, ...header } of entries) {
     const type = header.type ?? (header.name.endsWith('/') ? 'directory' : 'file');
     const mode = header.mode ?? (type === 'directory' ? 0o755 : 0o644);
     archive.entry({ mtime: new Date(0), ...header, type, mode }, content ?? '');
   }
   archive.finalize();
-  await written;
+  return buffer(archive as AsyncIterable<Buffer>);
+}
+
+export interface RawImage {
+  readonly name: string;
+  /** Uncompressed tar archives, or anything else. */
+  readonly layers: readonly Buffer[];
+  /** The `config` of the image's config, e.g. `{ User: 'web' }`. */
+  readonly config?: object;
+}
+
+/** Writes what `docker save` writes, without any program, and also from layers that a builder would reject. */
+export function writeImageArchive(file: string, images: readonly RawImage[]): Promise<void> {
+  const blobs = new Map<string, Buffer>();
+  const add = (bytes: Buffer): string => {
+    const hex = createHash('sha256').update(bytes).digest('hex');
+    blobs.set(hex, bytes);
+    return hex;
+  };
+  const platform = { os: 'linux', architecture: process.arch === 'x64' ? 'amd64' : process.arch };
+  const manifest = images.map(({ name, layers, config = {} }) => {
+    const names = layers.map(add);
+    const rootfs = { type: 'layers', diff_ids: names.map((hex) => `sha256:${hex}`) };
+    return {
+      RepoTags: [name],
+      Layers: names,
+      Config: add(Buffer.from(JSON.stringify({ ...platform, config, rootfs }))),
+    };
+  });
+  const members = [...blobs].map(([name, text]) => ({ name, text }));
+  return writeArchive(file, [...members, { name: 'manifest.json', text: JSON.stringify(manifest) }]);
 }
 
 /** Entries that give an image a shell and its usual programs. */

@@ -5,6 +5,7 @@
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
 import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
 import { childCgroup, processesInCgroup } from '@flotilla/linux';
+import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
@@ -35,6 +36,8 @@ export interface ContainerdRuntimeOptions {
   readonly subPathDirectory: string;
   /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
   readonly podMaxPids?: number | undefined;
+  /** Says only which registries may be on loopback; containerd has its own settings. Default: `localhost`. */
+  readonly registries?: RegistrySettings | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -45,7 +48,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
-  const images = createImageService(client);
+  const images = createImageService(client, options.registries ?? readRegistrySettings());
   const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, pins, tell: notices.tell });
   try {
     if (podCidr !== undefined) {

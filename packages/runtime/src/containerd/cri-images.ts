@@ -1,11 +1,11 @@
 /** CRI's ImageService of containerd. */
-import { messageOf, unlessAborted } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, remoteAddressesOf, unlessAborted } from '@flotilla/base';
 import type { ImageService } from '@flotilla/cri';
-import { parseImageName } from '@flotilla/oci';
+import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
 import { type CriClient, failed, failure } from './cri-client.ts';
 import { filesystemFromWire, imageFromWire } from './from-wire.ts';
 
-export function createImageService({ images }: CriClient): ImageService {
+export function createImageService({ images }: CriClient, registries: RegistrySettings): ImageService {
   return {
     async listImages({ filter }) {
       const answer = await failed(images.ListImages(filter ? { filter } : {}), 'IMAGE_LIST_FAILED');
@@ -17,7 +17,7 @@ export function createImageService({ images }: CriClient): ImageService {
       return found ? { image: imageFromWire(found) } : {};
     },
     async pullImage({ image, auth, sandbox_config: sandbox }, { signal } = {}) {
-      checkName(image.image);
+      await checkRegistry(parseImageName(image.image).host, registries);
       const metadata = sandbox && { sandbox_config: { metadata: sandbox.metadata } };
       const pull = images.PullImage({ image, ...(auth && { auth }), ...metadata }).catch((error: unknown) => {
         const isUnreachable = messageOf(error).startsWith('RegistryUnavailable');
@@ -33,6 +33,18 @@ export function createImageService({ images }: CriClient): ImageService {
       return { image_filesystems: filesystems.map(filesystemFromWire) };
     },
   };
+}
+
+/** containerd would dial the machine's loopback for any pod. @throws OperatingError `REGISTRY_UNAVAILABLE` */
+async function checkRegistry(host: string, registries: RegistrySettings): Promise<void> {
+  if (registries.allowsLoopback(host)) return;
+  const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+  await remoteAddressesOf(name).catch((error: unknown) => {
+    // containerd may reach a name that does not resolve here, through a mirror or a proxy.
+    if (codeOf(error) !== 'ADDRESS_FORBIDDEN') return;
+    const message = `the registry ${host} is not allowed: ${messageOf(error)}; ${loopbackRemedy}`;
+    throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
+  });
 }
 
 /**

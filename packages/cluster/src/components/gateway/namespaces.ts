@@ -9,13 +9,13 @@ import {
   type Logger,
   OperatingError,
   codeOf,
-  dialTcp,
   endAfter,
   endAll,
   formatResolverFile,
   messageOf,
 } from '@flotilla/base';
 import { startConnectProxy } from '@flotilla/network';
+import { dialForPull } from '@flotilla/oci';
 import {
   type NodeNetworksOptions,
   type OwnedNamespaces,
@@ -50,9 +50,13 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
     try {
       const { identity, access } = namespaces;
       const apiListener = await namespaces.listen(gateway);
-      const toKubelets = await startConnectProxy({ socketPath: state.egressSocket, dial: access.dial, logger });
+      const toKubelets = await startConnectProxy({
+        socketPath: state.egressSocket,
+        dial: (to) => access.dial(to),
+        logger,
+      });
       endings.unshift(() => toKubelets.close());
-      const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialTcp, logger });
+      const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialForPull, logger });
       endings.unshift(() => toRegistries.close());
       replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
       endings.unshift(await relayDns(namespaces, gateway.host, logger));

@@ -35,7 +35,7 @@ export interface RuntimeChoice {
   readonly endsWhenKilled: boolean;
   /** Init process of the cluster namespaces in which this kubelet runs. Default: the sandbox runtime creates its own. */
   readonly namespacesPid: number | undefined;
-  /** Only the sandbox runtime uses `privatePaths`, `imageDirectory`, `registries` and `registryProxy`. */
+  /** Only the sandbox runtime uses `privatePaths`, `imageDirectory` and `registryProxy`. */
   readonly privatePaths: readonly string[];
   readonly imageDirectory: string | undefined;
   readonly registries: RegistrySettings | undefined;
@@ -72,7 +72,7 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
       seccompDirectory: join(rootDirectory, 'seccomp'),
       subPathDirectory: join(rootDirectory, 'sub-paths'),
     };
-    return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress });
+    return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress, registries });
   }
   const more = { ipv6, imageDirectory, registries, registryProxy, privatePaths: choice.privatePaths };
   if (namespacesPid !== undefined) {

@@ -77,7 +77,7 @@ export const kubelet: Daemon<typeof table> = {
         namespacesPid: flags['sandbox-namespaces'],
         privatePaths: privatePathsOf(flags),
         imageDirectory: flags['image-dir'],
-        registries: flags.registries === undefined ? undefined : readRegistrySettings(flags.registries),
+        registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
         registryProxy: flags['registry-proxy'],
         logger: log,
       });

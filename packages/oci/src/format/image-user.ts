@@ -1,9 +1,11 @@
 /** The users and groups of an image, from its own `/etc/passwd` and `/etc/group`. */
-import { posix } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 
-/** Path of a passwd or group file, without the leading slash → its content, or its symlink target. */
-export type Accounts = ReadonlyMap<string, { readonly text: string } | { readonly link: string }>;
+/** The texts of the two files; empty where the image has none. */
+export interface Accounts {
+  readonly passwd: string;
+  readonly group: string;
+}
 
 export interface ContainerUser {
   readonly uid: number;
@@ -31,8 +33,8 @@ interface Account {
 /** @throws OperatingError `INVALID_CONTAINER` for a name that the image does not have */
 export function resolveUser({ image, uid: wantedUid, gid: wantedGid }: WantedUser, accounts: Accounts): ContainerUser {
   const [userText = '', groupText = ''] = wantedUid === undefined ? image.split(':') : [String(wantedUid)];
-  const users = rowsOf(accounts, 'etc/passwd').map(accountOf);
-  const groups = rowsOf(accounts, 'etc/group').map(([name = '', , gid = '', members = '']) => ({
+  const users = rowsOf(accounts.passwd).map(accountOf);
+  const groups = rowsOf(accounts.group).map(([name = '', , gid = '', members = '']) => ({
     name,
     gid: Number(gid),
     members: members.split(','),
@@ -57,21 +59,9 @@ function accountOf([name = '', , uid = '', gid = '', , home = '']: readonly stri
   return { name, uid: Number(uid), gid: Number(gid), home };
 }
 
-function rowsOf(accounts: Accounts, path: string): readonly (readonly string[])[] {
-  const rows = textOf(accounts, path).split('\n');
+function rowsOf(text: string): readonly (readonly string[])[] {
+  const rows = text.split('\n');
   return rows.filter((row) => row.includes(':')).map((row) => row.trim().split(':'));
-}
-
-/** These files may be symlinks to each other, as in images built by Nix. */
-function textOf(accounts: Accounts, path: string): string {
-  let at = path;
-  for (let step = 0; step < 8; step += 1) {
-    const file = accounts.get(at);
-    if (!file) return '';
-    if ('text' in file) return file.text;
-    at = posix.resolve('/', posix.dirname(at), file.link).slice(1);
-  }
-  return '';
 }
 
 function isNumber(text: string): boolean {

@@ -3,12 +3,12 @@
  * store only if its digest matches.
  */
 import { createHash, type Hash } from 'node:crypto';
-import { closeSync, createReadStream, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
+import { closeSync, createReadStream, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { OperatingError, codeOf, messageOf, sleep, type Clock } from '@flotilla/base';
-import { draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from './drafts.ts';
-import type { ImageStore } from './image-store.ts';
-import type { Descriptor } from './manifest.ts';
-import type { RegistryClient, RegistryRequest } from './registry-client.ts';
+import { commitDraft, draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
+import type { ImageStore } from '../store/image-store.ts';
+import type { Descriptor } from '../format/manifest.ts';
+import type { RegistryClient, RegistryRequest } from './client.ts';
 
 export interface BlobSource {
   readonly registry: RegistryClient;
@@ -18,7 +18,7 @@ export interface BlobSource {
 
 /** The maximum number of consecutive attempts without progress. */
 const maxIdleTries = 3;
-const retryMs = 500;
+const retryMs = 250;
 
 /** @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE` */
 export async function downloadBlob(store: ImageStore, blob: Descriptor, source: BlobSource): Promise<void> {
@@ -26,8 +26,9 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   const { signal } = source.request;
   while (!signal.aborted && isBeingMade(path)) await sleep(source.clock, draftPollMs, signal);
   signal.throwIfAborted();
-  if (store.hasBlob(blob.digest)) return;
-  const draft = takeOverDraft(path) ?? draftPath(path);
+  if (store.hasBlob(blob)) return;
+  const resumed = takeOverDraft(path);
+  const draft = resumed ?? draftPath(path);
   const file = openSync(draft, 'a', 0o600);
   let found: string;
   try {
@@ -41,8 +42,10 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   } finally {
     closeSync(file);
   }
-  if (found === blob.digest) return renameSync(draft, path);
+  if (found === blob.digest) return commitDraft(draft, path);
   rmSync(draft);
+  // A power loss may have damaged the part that was already there.
+  if (resumed !== undefined) return downloadBlob(store, blob, source);
   throw new OperatingError(
     'IMAGE_PULL_FAILED',
     `a blob of the image is corrupt: expected ${blob.digest}, got ${found}`,
@@ -66,7 +69,7 @@ async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSourc
     } catch (error) {
       if (signal.aborted || error instanceof OperatingError) throw error;
       idleTries = progress.bytes > before ? 0 : idleTries + 1;
-      if (idleTries < maxIdleTries) await sleep(clock, retryMs, signal);
+      if (idleTries < maxIdleTries) await sleep(clock, retryMs * 2 ** idleTries, signal);
       else
         throw new OperatingError(
           'IMAGE_PULL_FAILED',

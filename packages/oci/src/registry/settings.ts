@@ -1,6 +1,7 @@
 /**
  * How registries are reached: mirrors, certificates and credentials, in the words of k3s's `registries.yaml`. A registry that is not
- * named there is asked by HTTPS; one on this machine also by HTTP.
+ * named there is asked by HTTPS; one on this machine also by HTTP. Only a registry that is named there, or `localhost`
+ * where that is allowed, may be on the machine's loopback.
  *
  *     mirrors:
  *       docker.io: { endpoint: [https://mirror.example.com] }
@@ -15,10 +16,12 @@ import { dirname, resolve } from 'node:path';
 import { OperatingError, isRecord, messageOf } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import { parse } from 'yaml';
-import { dockerHub } from './image-name.ts';
+import { dockerHub } from '../format/image-name.ts';
 
 export interface RegistryTls {
+  /** Trusted in addition to the machine's CAs. */
   readonly ca?: string;
+  readonly isOnlyCa?: true;
   readonly cert?: string;
   readonly key?: string;
   readonly rejectUnauthorized?: false;
@@ -39,21 +42,26 @@ export interface RegistrySettings {
   /** `host` may have a port. */
   tlsOf(host: string): RegistryTls;
   credentialsOf(host: string): AuthConfig | undefined;
+  /** Whether this host may be on the machine's loopback. */
+  allowsLoopback(host: string): boolean;
 }
 
 interface Mirrors {
   readonly endpoints: ReadonlyMap<string, readonly string[]>;
   readonly tls: ReadonlyMap<string, RegistryTls>;
   readonly credentials: ReadonlyMap<string, AuthConfig>;
+  readonly allowsLocalhost: boolean;
 }
 
-export const defaultRegistrySettings = settingsFrom({ endpoints: new Map(), tls: new Map(), credentials: new Map() });
+export const loopbackRemedy = 'to allow a registry on this machine, name it in the file of --registries';
 
 /**
- * Reads a `registries.yaml`.
+ * Reads a `registries.yaml`; without a path, returns the defaults.
  * @throws OperatingError `INVALID_OPTIONS` with all problems in the file
  */
-export function readRegistrySettings(path: string): RegistrySettings {
+export function readRegistrySettings(path?: string, { allowsLocalhost = true } = {}): RegistrySettings {
+  if (path === undefined)
+    return settingsFrom({ endpoints: new Map(), tls: new Map(), credentials: new Map(), allowsLocalhost });
   const problems: string[] = [];
   let document: unknown;
   try {
@@ -81,20 +89,23 @@ export function readRegistrySettings(path: string): RegistrySettings {
   }
   if (problems.length > 0)
     throw new OperatingError('INVALID_OPTIONS', problems.map((one) => `${path}: ${one}`).join('\n'));
-  return settingsFrom({ endpoints, tls, credentials });
+  return settingsFrom({ endpoints, tls, credentials, allowsLocalhost });
 }
 
-function settingsFrom({ endpoints, tls, credentials }: Mirrors): RegistrySettings {
+function settingsFrom({ endpoints, tls, credentials, allowsLocalhost }: Mirrors): RegistrySettings {
+  const mirrorHosts = [...endpoints.values()].flat().map((url) => new URL(url).host);
+  const namedHosts = new Set([...mirrorHosts, ...tls.keys(), ...credentials.keys()]);
   return {
     endpointsOf(host) {
       const mirrors = endpoints.get(host) ?? endpoints.get('*') ?? [];
-      const named = mirrors.map((url) => ({ base: baseOf(url), mirrorOf: host }));
+      const isOwn = (url: string): boolean => new URL(url).host === host.toLowerCase().replace(/:443$/, '');
+      const named = mirrors.map((url) => ({ base: baseOf(url), mirrorOf: isOwn(url) ? undefined : host }));
       // If the settings list the registry itself, they alone say how it is reached, e.g. only by HTTP.
-      const isOwn = named.some(({ base }) => new URL(base).host === new URL(baseOf(`https://${host}`)).host);
-      return isOwn ? named.map((one) => ({ ...one, mirrorOf: undefined })) : [...named, ...ownEndpoints(host)];
+      return mirrors.some(isOwn) ? named : [...named, ...ownEndpoints(host)];
     },
     tlsOf: (host) => tls.get(host) ?? {},
     credentialsOf: (host) => credentials.get(host),
+    allowsLoopback: (host) => namedHosts.has(host) || (allowsLocalhost && isLocalhost(host)),
   };
 }
 
@@ -103,6 +114,11 @@ function ownEndpoints(host: string): readonly Endpoint[] {
   const name = host.replace(/:\d+$/, '');
   const isThisMachine = name === 'localhost' || /^127\.\d+\.\d+\.\d+$/.test(name) || name === '[::1]';
   return isThisMachine ? [secure, { base: `http://${host}/v2`, mirrorOf: undefined, isPlain: true }] : [secure];
+}
+
+/** True for `localhost` and its addresses, with any port. */
+export function isLocalhost(host: string): boolean {
+  return /^(?:localhost|127\.0\.0\.1|\[::1\])(?::\d+)?$/.test(host);
 }
 
 function baseOf(url: string): string {

@@ -4,7 +4,8 @@
  * `<place>-draft-<pid>-<start time>-<random>`.
  */
 import { randomBytes } from 'node:crypto';
-import { readdirSync, renameSync, statSync } from 'node:fs';
+import { readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 import { identifyChild, isRunning, readBootId } from '@flotilla/linux';
@@ -16,6 +17,25 @@ export const draftPollMs = 100;
 export function draftPath(place: string): string {
   const { startTime } = identifyChild(process.pid);
   return `${place}-draft-${process.pid}-${startTime}-${randomBytes(4).toString('hex')}`;
+}
+
+/** Renames a complete draft so that it survives a power loss. The files in a directory must have been synced. */
+export async function commitDraft(draft: string, place: string): Promise<void> {
+  await sync(draft);
+  renameSync(draft, place);
+  await sync(dirname(place));
+}
+
+/** Replaces a small file durably. */
+export function writeDurably(place: string, content: string | Uint8Array): Promise<void> {
+  const draft = draftPath(place);
+  writeFileSync(draft, content, { mode: 0o600 });
+  return commitDraft(draft, place);
+}
+
+async function sync(path: string): Promise<void> {
+  const file = await open(path, 'r');
+  await file.sync().finally(() => file.close());
 }
 
 /** Takes over an abandoned draft and returns its path; undefined if there is none. */

@@ -6,17 +6,20 @@
  *     layers/<users>/<chain>/     unpacked layers, which containers see through overlays
  *     holds/<id>.json             what containers and pulls need, whether or not it has a name
  *
+ * Blobs, layers and names are synced before they get their paths, and names come last, so a power loss leaves no image
+ * half there.
+ *
  * There is no lock. A user of a file first writes a hold, and then checks that the file exists. The garbage collector
  * first moves a file aside, and then checks for a new hold. So each sees the other's action, in any order.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { codeOf, isRecord } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson, removeTree, writeJson } from '@flotilla/linux';
-import { draftPath, isLivingDraft } from './drafts.ts';
-import { chainIds, parseImageConfig, type ImageConfig } from './image-config.ts';
-import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } from './manifest.ts';
+import { isLivingDraft, writeDurably } from './drafts.ts';
+import { chainIds, parseImageConfig, type ImageConfig } from '../format/image-config.ts';
+import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } from '../format/manifest.ts';
 
 /** One name of an image. */
 export interface ImageRecord {
@@ -38,7 +41,8 @@ export interface LayerSummary {
   readonly bytes: number;
   /** Whether the file system accepted the whiteouts, by which an overlay knows what a layer hides. */
   readonly canOverlay: boolean;
-  readonly accounts: Readonly<Record<string, { readonly text: string } | { readonly link: string }>>;
+  /** What the files looked like when they were unpacked. Absent in the layers of earlier versions. */
+  readonly fingerprint?: string;
 }
 
 export const layerSummary = 'summary.json';
@@ -66,14 +70,15 @@ export interface ImageStore {
   readonly directory: string;
   list(): readonly ImageRecord[];
   /** An image may have any number of names. */
-  name(record: ImageRecord): void;
+  name(record: ImageRecord): Promise<void>;
   forget(name: string): void;
   /** The whole image, or undefined when something of it is missing. */
   read(manifestDigest: string): StoredImage | undefined;
   blobPath(digest: string): string;
-  hasBlob(digest: string): boolean;
+  /** False also for a blob of the wrong size. */
+  hasBlob(blob: Descriptor): boolean;
   /** Stores a document under its digest, and returns the digest. */
-  writeBlob(bytes: Uint8Array): string;
+  writeBlob(bytes: Uint8Array): Promise<string>;
   layerPath(users: string, chain: string): string;
   /** Adds a hold. Returns a function that releases it. */
   hold(hold: Hold): () => void;
@@ -107,11 +112,19 @@ export function openImageStore(directory: string): ImageStore {
       return [];
     });
 
+  /** A damaged document is removed, so that the next pull brings it again. */
+  const readDocument = (digest: string): Buffer | undefined => {
+    const bytes = readIfThere(blobPath(digest));
+    if (!bytes || digestOf(bytes) === digest) return bytes;
+    rmSync(blobPath(digest), { force: true });
+    return undefined;
+  };
+
   const read = (manifestDigest: string): StoredImage | undefined => {
-    const bytes = readIfThere(blobPath(manifestDigest));
+    const bytes = readDocument(manifestDigest);
     const manifest = bytes && parseManifest(bytes);
     if (!manifest || !('config' in manifest)) return undefined;
-    const configBytes = readIfThere(blobPath(manifest.config.digest));
+    const configBytes = readDocument(manifest.config.digest);
     if (!configBytes) return undefined;
     return storedImage(manifest, parseImageConfig(configBytes));
   };
@@ -140,16 +153,14 @@ export function openImageStore(directory: string): ImageStore {
   return {
     directory,
     list,
-    name: (record) => writeJson(namePath(record.name), record),
+    name: (record) => writeDurably(namePath(record.name), JSON.stringify(record)),
     forget: (name) => rmSync(namePath(name), { force: true }),
     read,
     blobPath,
-    hasBlob: (digest) => existsSync(blobPath(digest)),
-    writeBlob(bytes) {
+    hasBlob: ({ digest, size }) => statSync(blobPath(digest), { throwIfNoEntry: false })?.size === size,
+    async writeBlob(bytes) {
       const digest = digestOf(bytes);
-      const draft = draftPath(blobPath(digest));
-      writeFileSync(draft, bytes, { mode: 0o600 });
-      renameSync(draft, blobPath(digest));
+      await writeDurably(blobPath(digest), bytes);
       return digest;
     },
     layerPath: (users, chain) => join(layers, users, hexOf(chain)),

@@ -4,9 +4,9 @@ import { OperatingError, type Clock } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import { identifyChild } from '@flotilla/linux';
 import { downloadBlob } from './blob-download.ts';
-import { parseImageConfig } from './image-config.ts';
-import { formatImageName, type ImageName } from './image-name.ts';
-import { blobsOf, storedImage, type ImageRecord, type ImageStore, type StoredImage } from './image-store.ts';
+import { parseImageConfig } from '../format/image-config.ts';
+import { formatImageName, type ImageName } from '../format/image-name.ts';
+import { blobsOf, storedImage, type ImageRecord, type ImageStore, type StoredImage } from '../store/image-store.ts';
 import {
   choosePlatform,
   digestOf,
@@ -15,8 +15,8 @@ import {
   type Descriptor,
   type Manifest,
   type Platform,
-} from './manifest.ts';
-import type { RegistryClient, RegistryRequest } from './registry-client.ts';
+} from '../format/manifest.ts';
+import type { RegistryClient, RegistryRequest } from './client.ts';
 
 export interface PullOptions {
   readonly store: ImageStore;
@@ -59,12 +59,12 @@ export async function pullImage(
     releases.push(store.hold({ holder, blobs: [], layers: image.chains }));
     const distinct = new Map(layers.map((layer) => [layer.digest, layer]));
     await inParallel([...distinct.values()], bring, request.signal);
-    store.writeBlob(bytes);
+    await store.writeBlob(bytes);
     await use?.(image);
     const size = [config, ...layers].reduce((sum, blob) => sum + blob.size, 0);
     const record = { id: image.id, manifest: digest, size, createdAtMs: clock.wallMs() };
     const byDigest = { ...request.name, version: { digest: named } };
-    for (const name of [byDigest, request.name]) store.name({ ...record, name: formatImageName(name) });
+    for (const name of [byDigest, request.name]) await store.name({ ...record, name: formatImageName(name) });
     return { ...record, name: formatImageName(request.name) };
   } finally {
     for (const release of releases) release();

@@ -7,7 +7,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
-import { dockerHub, type ImageName } from './image-name.ts';
+import { dockerHub, type ImageName } from '../format/image-name.ts';
 
 /** `registry.example.com/team` → its credential. */
 export type Credentials = ReadonlyMap<string, AuthConfig>;

@@ -70,6 +70,9 @@ export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Des
   const runnable = manifests.filter(({ platform }) => platform === undefined || runs(wanted, platform));
   const [best] = runnable.sort((a, b) => variantNumber(b.platform) - variantNumber(a.platform));
   if (best) return best;
+  const older = { ...wanted, architecture: wanted.architecture === 'amd64' ? '386' : wanted.architecture };
+  const compatible = manifests.find(({ platform }) => platform && runs(older, platform));
+  if (compatible) return compatible;
   const has = manifests.flatMap(({ platform }) => (platform ? [formatPlatform(platform)] : []));
   throw unusable(
     `no match for platform in manifest: the node is ${formatPlatform(wanted)}, the image is for ${has.join(', ')}`,

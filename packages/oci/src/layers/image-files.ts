@@ -1,0 +1,40 @@
+/** Reads a file of an unpacked image without mounting it. Symlinks stay inside the image. */
+import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { maxSymlinks, partsOf } from './entries.ts';
+
+const fileMaxBytes = 16 << 20;
+
+/**
+ * Returns the text of a regular file, or an empty one if the image has no such file or it is larger than 16 MiB.
+ * @param layers directories, the lowest one first
+ */
+export function readImageFile(layers: readonly string[], path: string): string {
+  const pending = partsOf(path).reverse();
+  /** For the root and each directory on the path: the layers' directories that overlayfs merges there, highest first. */
+  const merged = [layers.toReversed()];
+  let followed = 0;
+  for (let part = pending.pop(); part !== undefined; part = pending.pop()) {
+    if (part === '..') {
+      if (merged.length > 1) merged.pop();
+      continue;
+    }
+    const found = (merged.at(-1) ?? []).flatMap((directory) => {
+      const stats = lstatSync(join(directory, part), { throwIfNoEntry: false });
+      return stats ? { path: join(directory, part), stats } : [];
+    });
+    const [top] = found;
+    if (top?.stats.isDirectory() === true) {
+      const hiding = found.findIndex(({ stats }) => !stats.isDirectory());
+      merged.push(found.slice(0, hiding === -1 ? undefined : hiding).map((one) => one.path));
+    } else if (top?.stats.isSymbolicLink() === true && (followed += 1) <= maxSymlinks) {
+      const target = readlinkSync(top.path);
+      if (target.startsWith('/')) merged.length = 1;
+      pending.push(...partsOf(target).reverse());
+    } else {
+      const isReadable = pending.length === 0 && top?.stats.isFile() === true && top.stats.size <= fileMaxBytes;
+      return isReadable ? readFileSync(top.path, 'utf8') : '';
+    }
+  }
+  return '';
+}

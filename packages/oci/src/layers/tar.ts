@@ -1,0 +1,220 @@
+/**
+ * Reads the entries of a tar archive as Go's `archive/tar` does, and writes them again for GNU tar with every path spelt
+ * out. Strings hold one byte a character (latin1): file names and extended attributes need not be UTF-8, which
+ * `tar-stream` assumes.
+ */
+import { unusable } from '../format/manifest.ts';
+
+export const blockBytes = 512;
+
+export const tarTypes = { file: '0', hardLink: '1', symlink: '2', character: '3', block: '4', directory: '5' } as const;
+
+export interface TarHeader {
+  readonly type: string;
+  readonly path: string;
+  /** The target of a link. */
+  readonly link: string;
+  /** Bytes of content. */
+  readonly size: number;
+  /** The header as it was read, which has the mode, the owner and so on. */
+  readonly block: Buffer;
+  /** PAX records, which override the block. */
+  readonly records: ReadonlyMap<string, string>;
+}
+
+export interface TarEntry extends TarHeader {
+  /** Must be read to its end before the next entry. */
+  readonly content: AsyncIterable<Buffer>;
+}
+
+/** Offset and length. */
+const fields = {
+  name: [0, 100],
+  mode: [100, 8],
+  uid: [108, 8],
+  gid: [116, 8],
+  size: [124, 12],
+  mtime: [136, 12],
+  checksum: [148, 8],
+  type: [156, 1],
+  link: [157, 100],
+  magic: [257, 8],
+  prefix: [345, 155],
+} as const;
+
+type Field = keyof typeof fields;
+
+const ustarMagic = 'ustar\x0000';
+/** As in Go. */
+const metadataMaxBytes = 1 << 20;
+/** GNU's long names, and the records that they stand for. */
+const longNames: Readonly<Record<string, string>> = { L: 'path', K: 'linkpath' };
+
+/** Stops at the end marker, or where the bytes end between two entries. @throws OperatingError `IMAGE_PULL_FAILED` */
+export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<TarEntry> {
+  const input = byteReader(chunks);
+  let records = new Map<string, string>();
+  for (;;) {
+    const block = await input.upTo(blockBytes);
+    if (block.every((byte) => byte === 0)) return;
+    if (block.length < blockBytes || numberOf(block, 'checksum') !== checksumOf(block))
+      throw unusable('a layer is not a tar archive');
+    const type = textOf(block, 'type');
+    if ('xgLK'.includes(type) && type !== '') {
+      const size = numberOf(block, 'size');
+      if (size > metadataMaxBytes) throw unusable('a layer has a tar header of more than 1 MiB');
+      const text = (await input.upTo(size + paddingOf(size))).toString('latin1', 0, size);
+      if (type === 'x') records = new Map([...records, ...parseRecords(text)]);
+      else if (type !== 'g') records.set(longNames[type] ?? '', untilNul(text));
+      continue;
+    }
+    const header = headerOf(block, records);
+    yield { ...header, content: input.exactly(header.size) };
+    await input.upTo(paddingOf(header.size));
+    records = new Map();
+  }
+}
+
+function headerOf(block: Buffer, records: ReadonlyMap<string, string>): TarHeader {
+  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? textOf(block, 'prefix') : '';
+  const path = records.get('GNU.sparse.name') ?? records.get('path') ?? `${prefix}/${textOf(block, 'name')}`;
+  const link = records.get('linkpath') ?? textOf(block, 'link');
+  const type = textOf(block, 'type') || (path.endsWith('/') ? tarTypes.directory : tarTypes.file);
+  if (!/^[0-7]$/.test(type)) throw unusable(`a layer has an entry of the unknown type "${type}"`);
+  // Only files have content, whatever the size says.
+  const size = /[1-6]/.test(type) ? 0 : Number(records.get('size') ?? numberOf(block, 'size'));
+  if (!Number.isSafeInteger(size) || size < 0 || `${path}${link}`.includes('\0'))
+    throw unusable('a layer has an invalid tar header');
+  return { type, path, link, size, block, records };
+}
+
+/** Each record is `LENGTH KEY=VALUE\n`. */
+function* parseRecords(text: string): Generator<[string, string]> {
+  for (let at = 0; at < text.length;) {
+    const length = Number.parseInt(text.slice(at, at + 20), 10);
+    const [, key, value = ''] = /^\d+ ([^=]+)=(.*)\n$/s.exec(text.slice(at, at + length)) ?? [];
+    if (key === undefined) throw unusable('a layer has an invalid PAX header');
+    if (value !== '' || key.startsWith('SCHILY.xattr.')) yield [key, value];
+    at += length;
+  }
+}
+
+/** Owner, mode and mtime of a file. */
+export interface FileMetadata {
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  /** Seconds since the epoch. */
+  readonly mtime: number;
+}
+
+export function metadataOf({ block, records }: TarHeader): FileMetadata {
+  const read = (field: Field): number => Number(records.get(field) ?? numberOf(block, field));
+  return { mode: numberOf(block, 'mode') & 0o7777, uid: read('uid'), gid: read('gid'), mtime: read('mtime') };
+}
+
+/** The header of an entry without content. */
+export function newHeader(type: string, path: string, { mode, ...others }: FileMetadata): TarHeader {
+  const block = Buffer.alloc(blockBytes);
+  block.write(ustarMagic, fields.magic[0], 'latin1');
+  setNumber(block, 'mode', mode);
+  const records = new Map(Object.entries(others).map(([key, value]) => [key, String(value)]));
+  return { type, path, link: '', size: 0, block, records };
+}
+
+const keptRecords = /^(?:uid|gid|mtime|SCHILY\.xattr\..*|GNU\.sparse\.(?!name$).*)$/s;
+
+/** Encodes a header as a PAX header and the entry's own block. */
+export function formatHeader({ type, path, link, size, block, records }: TarHeader): Buffer {
+  const kept = [...records].filter(([key]) => keptRecords.test(key));
+  const own = { path, ...(link !== '' && { linkpath: link }), size: String(size) };
+  const text = Buffer.from([...kept, ...Object.entries(own)].map(formatRecord).join(''), 'latin1');
+  const pax = Buffer.alloc(blockBytes);
+  pax.write(ustarMagic, fields.magic[0], 'latin1');
+  setNumber(pax, 'size', text.length);
+  return Buffer.concat([sealed(pax, 'x'), text, padding(text.length), sealed(Buffer.from(block), type)]);
+}
+
+function formatRecord([key, value]: readonly [string, string]): string {
+  const rest = ` ${key}=${value}\n`;
+  // The length counts its own digits.
+  return `${rest.length + String(rest.length + String(rest.length).length).length}${rest}`;
+}
+
+function sealed(block: Buffer, type: string): Buffer {
+  block.write(type, fields.type[0], 'latin1');
+  setNumber(block, 'checksum', checksumOf(block));
+  return block;
+}
+
+/** The zeros that fill the last block of some content. */
+export function padding(size: number): Buffer {
+  return Buffer.alloc(paddingOf(size));
+}
+
+function paddingOf(size: number): number {
+  return (blockBytes - (size % blockBytes)) % blockBytes;
+}
+
+function checksumOf(block: Buffer): number {
+  const [start, length] = fields.checksum;
+  let sum = 0;
+  for (let at = 0; at < blockBytes; at += 1) sum += at >= start && at < start + length ? 0x20 : (block[at] ?? 0);
+  return sum;
+}
+
+function textOf(block: Buffer, field: Field): string {
+  const [start, length] = fields[field];
+  return untilNul(block.toString('latin1', start, start + length));
+}
+
+function untilNul(text: string): string {
+  return text.split('\0', 1)[0] ?? '';
+}
+
+/** Octal, or big-endian if the first bit is set. */
+function numberOf(block: Buffer, field: Field): number {
+  const [start, length] = fields[field];
+  if ((block[start] ?? 0) < 0x80) return Number.parseInt(textOf(block, field).trim() || '0', 8);
+  return block.readUIntBE(start + length - 6, 6);
+}
+
+function setNumber(block: Buffer, field: Field, value: number): void {
+  const [start, length] = fields[field];
+  block.write(`${value.toString(8).padStart(length - 1, '0')}\0`, start, 'latin1');
+}
+
+function byteReader(chunks: AsyncIterator<Buffer>) {
+  let rest: Buffer = Buffer.alloc(0);
+  /** Undefined at the end. */
+  const take = async (maxBytes: number): Promise<Buffer | undefined> => {
+    while (rest.length === 0) {
+      const next = await chunks.next();
+      if (next.done === true) return undefined;
+      rest = next.value;
+    }
+    const part = rest.subarray(0, maxBytes);
+    rest = rest.subarray(part.length);
+    return part;
+  };
+  return {
+    async upTo(length: number): Promise<Buffer> {
+      const parts: Buffer[] = [];
+      for (let missing = length; missing > 0;) {
+        const part = await take(missing);
+        if (!part) break;
+        parts.push(part);
+        missing -= part.length;
+      }
+      return Buffer.concat(parts);
+    },
+    async *exactly(length: number): AsyncGenerator<Buffer> {
+      for (let missing = length; missing > 0;) {
+        const part = await take(missing);
+        if (!part) throw unusable('a layer ends in the middle of a file');
+        yield part;
+        missing -= part.length;
+      }
+    },
+  };
+}

@@ -1,0 +1,234 @@
+/**
+ * Unpacks layers into the store, once for all their users. The host's `tar` writes the files as root in the containers'
+ * user namespace, so owners, hard links, extended attributes and modes are preserved as far as the uids are mapped.
+ * `tar` follows no symlink out of its directory, and writes nowhere else.
+ */
+import { createHash, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { type Clock, codeOf, messageOf, sleep } from '@flotilla/base';
+import { runProgram, spawn } from '@flotilla/base/child-process';
+import { type UserNamespace, readJson, removeTree, toolEnvironment, writeJson } from '@flotilla/linux';
+import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
+import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
+import { unusable } from '../format/manifest.ts';
+import { type LayerEntries, translateLayer } from './entries.ts';
+import { feed, readArchive } from './streams.ts';
+import { type FileMetadata, readTar } from './tar.ts';
+
+/** Below a layer's directory. */
+const filesName = 'files';
+const entriesName = 'entries.json';
+/** The file that lists a layer's whiteouts: paths that start with `./`, each terminated by NUL. */
+export const whiteoutsName = 'whiteouts';
+
+/** An image on disk. */
+export interface UnpackedImage {
+  /** Directories of the layers, the lowest one first. */
+  readonly layers: readonly string[];
+  /** True if the layers can be mounted with overlayfs. Otherwise they must be copied. */
+  readonly canOverlay: boolean;
+}
+
+export interface Unpacker {
+  /**
+   * Unpacks the layers that are missing or damaged. A layer is checked when this process first uses it, and again with
+   * `recheck`.
+   * @throws OperatingError `IMAGE_PULL_FAILED`
+   */
+  unpack(image: StoredImage, options?: { readonly recheck: boolean }): Promise<UnpackedImage>;
+}
+
+export interface UnpackerOptions {
+  readonly store: ImageStore;
+  readonly users: UserNamespace;
+  readonly clock: Clock;
+}
+
+export function createUnpacker({ store, users, clock }: UnpackerOptions): Unpacker {
+  const pathOf = (chain: string): string => store.layerPath(users.id, chain);
+  /** Path → the check of that layer, which all containers that start together await. */
+  const checks = new Map<string, Promise<void>>();
+
+  const unpackOne = async (image: StoredImage, index: number): Promise<void> => {
+    const path = pathOf(image.chains[index] ?? '');
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    if (!checks.has(path)) checks.set(path, discardIfDamaged(path, users));
+    await checks.get(path)?.catch((error: unknown) => {
+      checks.delete(path);
+      throw error;
+    });
+    while (!existsSync(path) && isBeingMade(path)) await sleep(clock, draftPollMs);
+    if (existsSync(path)) return;
+    const digest = image.manifest.layers[index]?.digest ?? '';
+    const blob = store.blobPath(digest);
+    const below = image.chains.slice(0, index).reverse().map(pathOf);
+    try {
+      await unpackLayer({ blob, diffId: image.config.diffIds[index] ?? '', path, below, users });
+    } catch (error) {
+      if (existsSync(blob) && (await digestOfFile(blob)) === digest) throw error;
+      // Without the blob the image is not present, so the kubelet pulls it again.
+      rmSync(blob, { force: true });
+      throw unusable(`its layer ${digest} was damaged on disk; it must be pulled or loaded again`, error);
+    }
+  };
+
+  return {
+    async unpack(image, { recheck } = { recheck: false }) {
+      const paths = image.chains.map(pathOf);
+      if (recheck) for (const path of paths) checks.delete(path);
+      for (const index of paths.keys()) await unpackOne(image, index);
+      return {
+        layers: paths.map((path) => join(path, filesName)),
+        canOverlay: paths.every((path) => summaryOf(path)?.canOverlay),
+      };
+    },
+  };
+}
+
+function summaryOf(path: string): LayerSummary | undefined {
+  return readJson(join(path, layerSummary), isSummary);
+}
+
+/** Containers may still have the layer mounted, so it is only moved aside, where the garbage collector finds it. */
+async function discardIfDamaged(path: string, users: UserNamespace): Promise<void> {
+  if (!existsSync(path)) return;
+  const expected = summaryOf(path)?.fingerprint;
+  if (expected !== undefined && expected === (await surveyOf(path, users)).fingerprint) return;
+  try {
+    renameSync(path, `${path}-damaged-${randomUUID()}`);
+  } catch (error) {
+    // Another process was faster.
+    if (codeOf(error) !== 'ENOENT') throw error;
+  }
+}
+
+/** Counts a layer's files and their bytes, with `tar`'s privileges: its directories may be closed to the kubelet. */
+async function surveyOf(path: string, users: UserNamespace): Promise<{ bytes: number; fingerprint: string }> {
+  const places = [filesName, entriesName, whiteoutsName].map((name) => join(path, name));
+  const argv = users.command(['find', ...places, '!', '-type', 'd', '-printf', '%s\\n']);
+  const sizes = (await runProgram(argv, { env: toolEnvironment() })).stdout.split('\n');
+  const bytes = sizes.reduce((sum, size) => sum + Number(size), 0);
+  return { bytes, fingerprint: `${sizes.length}/${bytes}` };
+}
+
+async function digestOfFile(path: string): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const chunk of createReadStream(path) as AsyncIterable<Buffer>) hash.update(chunk);
+  return `sha256:${hash.digest('hex')}`;
+}
+
+interface LayerOnDisk {
+  readonly blob: string;
+  readonly diffId: string;
+  readonly path: string;
+  /** Directories of the layers under it, the nearest first. */
+  readonly below: readonly string[];
+  readonly users: UserNamespace;
+}
+
+async function unpackLayer(layer: LayerOnDisk): Promise<void> {
+  const { path, users } = layer;
+  const draft = draftPath(path);
+  mkdirSync(draft);
+  try {
+    const canOverlay = await unpackInto(draft, layer, new Set());
+    writeJson(join(draft, layerSummary), { ...(await surveyOf(draft, users)), canOverlay });
+    // One syncfs(2) costs less than an fsync for each of thousands of files.
+    const { code, stderr } = await runProgram(['sync', '-f', draft], { env: toolEnvironment() });
+    if (code !== 0) throw unusable(`a layer can't be written to disk: ${stderr.trim()}`);
+    await commitDraft(draft, path);
+  } catch (error) {
+    await removeTree(draft);
+    // Another process was faster.
+    if (!['ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
+  }
+}
+
+/** Returns whether overlayfs can mount the result. A layer that replaces its own entries takes a second pass. */
+async function unpackInto(draft: string, layer: LayerOnDisk, skipped: ReadonlySet<number>): Promise<boolean> {
+  const { blob, diffId, below, users } = layer;
+  const target = join(draft, filesName);
+  mkdirSync(target, { mode: 0o755 });
+  const hash = createHash('sha256');
+  const chunks = (async function* () {
+    try {
+      for await (const chunk of readArchive(blob)) {
+        hash.update(chunk);
+        yield chunk;
+      }
+    } catch (error) {
+      throw unusable(`a layer can't be decompressed: ${messageOf(error)}`, error);
+    }
+  })();
+  try {
+    const options = { below: below.map(readLayerEntries), keepsDevices: users.id === 'machine', skipped };
+    const { archive, entries, whiteouts, replaced } = translateLayer(readTar(chunks), options);
+    const { canOverlay, failure } = await untar(archive, { target, users });
+    if (failure !== undefined) {
+      const toSkip = replaced();
+      if (toSkip.size === skipped.size) throw unusable(`a layer can't be unpacked: ${failure}`);
+      await removeTree(target);
+      return await unpackInto(draft, layer, toSkip);
+    }
+    // What follows the end marker counts for the digest.
+    while ((await chunks.next()).done !== true);
+    const found = `sha256:${hash.digest('hex')}`;
+    if (found !== diffId) throw unusable(`a layer has the digest ${found}, but the image config says ${diffId}`);
+    writeFileSync(join(draft, whiteoutsName), whiteouts.map((path) => `./${path}\0`).join(''), 'latin1');
+    writeJson(join(draft, entriesName), { ...entries, directories: [...entries.directories] });
+    return canOverlay;
+  } finally {
+    await chunks.return();
+  }
+}
+
+type StoredEntries = Omit<LayerEntries, 'directories'> & { readonly directories: [string, FileMetadata][] };
+
+function readLayerEntries(path: string): LayerEntries {
+  const stored = JSON.parse(readFileSync(join(path, entriesName), 'utf8')) as StoredEntries;
+  return { ...stored, directories: new Map(stored.directories) };
+}
+
+const tarOptions = [
+  '--extract',
+  '--file=-',
+  '--warning=none',
+  '--numeric-owner',
+  '--preserve-permissions',
+  '--delay-directory-restore',
+  '--xattrs',
+  '--xattrs-include=user.*',
+  '--xattrs-include=security.capability',
+  // Overlay attributes are for the kernel only. An image must not set them.
+  '--xattrs-exclude=user.overlay.*',
+];
+const cannotMakeDevice = /Cannot mknod: Operation not permitted$/;
+/** A file whose owner lies beyond the mapped ids stays root's. */
+const harmless = /^$|Cannot change ownership .*: Invalid argument$|Exiting with failure status due to previous errors$/;
+
+/** `canOverlay` is false when a whiteout was left out because the user or the file system does not allow it. */
+async function untar(
+  archive: AsyncIterable<Buffer>,
+  { target, users }: { readonly target: string; readonly users: UserNamespace },
+): Promise<{ readonly canOverlay: boolean; readonly failure?: string }> {
+  const owners = users.hasOtherUsers ? '--same-owner' : '--no-same-owner';
+  const [file = '', ...args] = users.command(['tar', ...tarOptions, owners, `--directory=${target}`]);
+  const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
+  const ending = Promise.all([text(child.stderr), once(child, 'close')]);
+  // If `tar` stops reading, its own message says why.
+  child.stdin.on('error', () => child.stdin.destroy());
+  const writing = (async () => {
+    for await (const chunk of archive) await feed(child.stdin, chunk);
+  })().finally(() => child.stdin.end());
+  // `tar` must have exited before its files are removed.
+  await Promise.allSettled([writing, ending]);
+  await writing;
+  const lines = (await ending)[0].split('\n');
+  const serious = lines.find((line) => !harmless.test(line) && !cannotMakeDevice.test(line));
+  const canOverlay = !lines.some((line) => cannotMakeDevice.test(line));
+  if (child.exitCode === 0 || (child.exitCode === 2 && serious === undefined)) return { canOverlay };
+  return { canOverlay, failure: serious ?? `tar exited with code ${child.exitCode}` };
+}

@@ -1,0 +1,73 @@
+/** HTTP proxies: which one the environment names for a URL, by the rules of Go and so of containerd, and CONNECT. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { type Socket, isIP } from 'node:net';
+import { OperatingError, ipFamilyOf, ipNumber, isLoopbackAddress, parseIpRange } from '@flotilla/base';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Undefined for a direct connection. @throws OperatingError `INVALID_OPTIONS` */
+export function proxyFor(url: URL, env: Environment): URL | undefined {
+  const variable = (name: string): string => env[name] || env[name.toLowerCase()] || '';
+  const name = url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY';
+  const value = variable(name);
+  const host = hostOf(url);
+  if (value === '' || host === 'localhost' || (isIP(host) !== 0 && isLoopbackAddress(host))) return undefined;
+  const exceptions = variable('NO_PROXY')
+    .toLowerCase()
+    .split(/[\s,]+/);
+  if (exceptions.some((exception) => exception !== '' && covers(exception, url))) return undefined;
+  const proxy = value.includes('://') ? value : `http://${value}`;
+  if (/^https?:/.test(proxy) && URL.canParse(proxy)) return new URL(proxy);
+  throw new OperatingError('INVALID_OPTIONS', `${name} is not a URL such as http://proxy.example.com:3128`);
+}
+
+/** `example.com` covers that domain and its subdomains, `.example.com` only the subdomains. */
+function covers(exception: string, url: URL): boolean {
+  const host = hostOf(url);
+  if (exception === '*' || exception === host) return true;
+  const range = parseIpRange(exception);
+  if (range) {
+    const address = ipNumber(host) ?? -1n;
+    return range.family === ipFamilyOf(host) && address >= range.first && address <= range.last;
+  }
+  const [, domain = '', port] = /^\*?(.*?)(?::(\d+))?$/.exec(exception) ?? [];
+  if (port !== undefined && Number(port) !== portOf(url)) return false;
+  return url.hostname === domain || host.endsWith(domain.startsWith('.') ? domain : `.${domain}`);
+}
+
+/** Without the brackets of an IPv6 address. */
+export function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '');
+}
+
+export function portOf({ port, protocol }: URL): number {
+  return Number(port || (protocol === 'https:' ? 443 : 80));
+}
+
+/** The headers for the user and password in a proxy's URL. */
+export function proxyHeaders({ username, password }: URL): Readonly<Record<string, string>> {
+  if (username === '') return {};
+  const credential = Buffer.from(decodeURIComponent(`${username}:${password}`));
+  return { 'proxy-authorization': `Basic ${credential.toString('base64')}` };
+}
+
+export interface TunnelOptions {
+  readonly to: URL;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly signal: AbortSignal;
+}
+
+/** Turns a connection to a proxy into one to the host of a URL. @throws OperatingError `PROXY_REFUSED` */
+export async function openTunnel(proxy: Socket, { to, headers, signal }: TunnelOptions): Promise<Socket> {
+  const path = `${to.hostname}:${portOf(to)}`;
+  const options = { method: 'CONNECT', path, headers: { ...headers, host: path }, signal };
+  const call = request({ ...options, createConnection: () => proxy }).end();
+  const [response, socket, body] = (await once(call, 'connect')) as [IncomingMessage, Socket, Buffer];
+  if (response.statusCode === 200) return socket;
+  socket.destroy();
+  // A body of one line is a reason; anything longer is a web page.
+  const reason = /^[^<\n]{1,200}$/.exec(body.toString().trim())?.[0];
+  const message = reason ?? `the proxy responded with ${response.statusCode} ${response.statusMessage}`;
+  throw new OperatingError('PROXY_REFUSED', message);
+}

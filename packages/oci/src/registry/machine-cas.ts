@@ -1,0 +1,39 @@
+/** The CAs that this machine trusts, from the places where Go, and so containerd, looks. Node only knows its own list. */
+import { readFileSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
+import { codeOf } from '@flotilla/base';
+import type { Environment } from './http-proxy.ts';
+
+const bundles = [
+  '/etc/ssl/certs/ca-certificates.crt',
+  '/etc/pki/tls/certs/ca-bundle.crt',
+  '/etc/ssl/ca-bundle.pem',
+  '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
+  '/etc/ssl/cert.pem',
+];
+const directories = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
+
+/** Returns PEM certificates: the machine's, or Node's if it has none, and those of `NODE_EXTRA_CA_CERTS`. */
+export function machineCas(env: Environment): readonly string[] {
+  const listed = (env['SSL_CERT_DIR']?.split(':') ?? directories).flatMap((directory) =>
+    ifReadable(() => readdirSync(directory)).map((name) => join(directory, name)),
+  );
+  const bundle = env['SSL_CERT_FILE'];
+  const own = new Set([...(bundle ? [bundle] : bundles), ...listed].flatMap(certificatesIn));
+  return [...(own.size > 0 ? own : rootCertificates), ...certificatesIn(env['NODE_EXTRA_CA_CERTS'] ?? '')];
+}
+
+function certificatesIn(path: string): readonly string[] {
+  const pem = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+  return ifReadable(() => readFileSync(path, 'latin1').match(pem) ?? []);
+}
+
+function ifReadable(read: () => readonly string[]): readonly string[] {
+  try {
+    return read();
+  } catch (error) {
+    if (['ENOENT', 'EACCES', 'EISDIR', 'ENOTDIR'].includes(codeOf(error) ?? '')) return [];
+    throw error;
+  }
+}

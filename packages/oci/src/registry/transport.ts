@@ -1,0 +1,171 @@
+/**
+ * HTTP requests to registries: through the machine's proxy, with its CAs, and with a few retries.
+ *
+ * A pod's author chooses the registry, and the registry chooses redirects and token servers. So the machine's loopback
+ * is off limits unless a request is allowed there. The check is made where the name is resolved and dialed: in this
+ * process, or in the gateway of a local cluster, whose nodes have no route to registries.
+ */
+import { once } from 'node:events';
+import type { IncomingHttpHeaders } from 'node:http';
+import { type Socket, connect, isIP } from 'node:net';
+import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
+import { type Clock, type DialTarget, codeOf, dialRemote, dialTcp, sleep } from '@flotilla/base';
+import type { Dispatcher } from 'undici';
+import { type Environment, hostOf, openTunnel, portOf, proxyFor, proxyHeaders } from './http-proxy.ts';
+import { machineCas } from './machine-cas.ts';
+import type { RegistryTls } from './settings.ts';
+
+export interface TransportOptions {
+  /** `host` may have a port. */
+  tlsOf(host: string): RegistryTls;
+  /** Unix socket of a CONNECT proxy that dials with `dialForPull`. Default: this process dials. */
+  readonly gatewaySocket: string | undefined;
+  /** Names the proxies and CA files. */
+  readonly env: Environment;
+  readonly clock: Clock;
+}
+
+export interface Request {
+  readonly url: URL;
+  readonly method: 'GET' | 'POST';
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string;
+  readonly allowsLoopback: boolean;
+  readonly signal: AbortSignal;
+}
+
+export type Response = Dispatcher.ResponseData;
+
+export interface Transport {
+  /** Rejects with the error of the last attempt. */
+  send(request: Request): Promise<Response>;
+  close(): Promise<void>;
+}
+
+const connectTimeoutMs = 15_000;
+/** The pauses between the attempts of a request that fails for a reason that may pass. */
+const retryDelaysMs = [250, 1000, 2000];
+const transientCodes = ['ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET'];
+const transientStatuses = [408, 429, 500, 502, 503, 504];
+/** A host that timed out is not asked again for this long, so that a hundred pods do not each wait for it. */
+const silentMs = 30_000;
+
+const loopbackHeader = 'flotilla-allow-loopback';
+
+/** Dials for the gateway's CONNECT proxy. */
+export function dialForPull(target: DialTarget, headers: IncomingHttpHeaders): Promise<Socket> {
+  return (headers[loopbackHeader] === 'true' ? dialTcp : dialRemote)(target);
+}
+
+export function createTransport(options: TransportOptions): Transport {
+  const { env, clock } = options;
+  const open = createConnector(options);
+  /** One for each value of `allowsLoopback`, because connections are reused. */
+  const agents = new Map<boolean, Dispatcher>();
+  /** Origin → its timeout, and until when it counts. */
+  const silent = new Map<string, { readonly untilMs: number; readonly error: unknown }>();
+
+  const agentFor = async (allowsLoopback: boolean): Promise<Dispatcher> => {
+    const { Agent } = (await import('undici')).default;
+    const agent =
+      agents.get(allowsLoopback) ??
+      new Agent({
+        connect: ({ protocol, host }, done) =>
+          void open(new URL(`${protocol}//${host}`), allowsLoopback).then(
+            (socket) => done(null, socket),
+            (error: Error) => done(error, null),
+          ),
+      });
+    agents.set(allowsLoopback, agent);
+    return agent;
+  };
+
+  const sendOnce = async ({ url, allowsLoopback, ...request }: Request): Promise<Response> => {
+    const proxy = url.protocol === 'http:' ? proxyFor(url, env) : undefined;
+    const path = url.pathname + url.search;
+    if (!proxy) return (await agentFor(allowsLoopback)).request({ ...request, origin: url.origin, path });
+    // Proxies allow CONNECT only to port 443, so plain HTTP is forwarded instead.
+    const headers = { ...request.headers, ...proxyHeaders(proxy), host: url.host };
+    return (await agentFor(true)).request({ ...request, origin: proxy.origin, path: url.origin + path, headers });
+  };
+
+  const sendWithRetries = async (request: Request): Promise<Response> => {
+    for (const delayMs of retryDelaysMs) {
+      try {
+        const response = await sendOnce(request);
+        if (!transientStatuses.includes(response.statusCode)) return response;
+        await response.body.dump();
+      } catch (error) {
+        if (!transientCodes.includes(codeOf(error) ?? '')) throw error;
+      }
+      await sleep(clock, delayMs, request.signal);
+    }
+    return sendOnce(request);
+  };
+
+  return {
+    async send(request) {
+      const { origin } = request.url;
+      const known = silent.get(origin);
+      if (known && known.untilMs > clock.monotonicMs()) throw known.error;
+      silent.delete(origin);
+      try {
+        return await sendWithRetries(request);
+      } catch (error) {
+        if (codeOf(error) === 'ETIMEDOUT') silent.set(origin, { untilMs: clock.monotonicMs() + silentMs, error });
+        throw error;
+      }
+    },
+    async close() {
+      for (const agent of agents.values()) await agent.destroy();
+      agents.clear();
+    },
+  };
+}
+
+/** Returns a function that connects to the origin of a URL. */
+function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
+  /** Reading the machine's CAs takes 50 ms, so a context serves all hosts with the same settings. */
+  const contexts = new Map<string, SecureContext>();
+
+  const dial = (url: URL, allowsLoopback: boolean, signal: AbortSignal): Promise<Socket> => {
+    if (gatewaySocket === undefined) {
+      return (allowsLoopback ? dialTcp : dialRemote)({ host: hostOf(url), port: portOf(url) }, { signal });
+    }
+    const headers = { [loopbackHeader]: String(allowsLoopback) };
+    return openTunnel(connect(gatewaySocket), { to: url, headers, signal });
+  };
+
+  const secure = async (socket: Socket, url: URL, signal: AbortSignal): Promise<Socket> => {
+    if (url.protocol !== 'https:') return socket;
+    const { ca, isOnlyCa = false, rejectUnauthorized = true, ...identity } = tlsOf(url.host);
+    const key = JSON.stringify([ca, identity]);
+    const secureContext =
+      contexts.get(key) ??
+      createSecureContext({ ...identity, ca: [...(isOnlyCa ? [] : machineCas(env)), ...(ca ? [ca] : [])] });
+    contexts.set(key, secureContext);
+    const host = hostOf(url);
+    const name = isIP(host) === 0 ? { servername: host } : { host };
+    const secured = connectTls({ socket, ...name, secureContext, rejectUnauthorized, ALPNProtocols: ['http/1.1'] });
+    try {
+      await once(secured, 'secureConnect', { signal });
+      return secured;
+    } catch (error) {
+      secured.destroy();
+      throw error;
+    }
+  };
+
+  return async (url: URL, allowsLoopback: boolean): Promise<Socket> => {
+    const signal = AbortSignal.timeout(connectTimeoutMs);
+    const proxy = url.protocol === 'https:' ? proxyFor(url, env) : undefined;
+    try {
+      if (!proxy) return await secure(await dial(url, allowsLoopback, signal), url, signal);
+      const toProxy = await secure(await dial(proxy, true, signal), proxy, signal);
+      return await secure(await openTunnel(toProxy, { to: url, headers: proxyHeaders(proxy), signal }), url, signal);
+    } catch (error) {
+      if (!signal.aborted) throw error;
+      throw Object.assign(new Error('the connection timed out', { cause: error }), { code: 'ETIMEDOUT' });
+    }
+  };
+}

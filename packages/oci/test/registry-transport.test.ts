@@ -1,0 +1,113 @@
+/** How a pull reaches its registry: proxies, retries, CAs, and never the machine's loopback unless that is allowed. */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { type RequestListener, type Server, createServer } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { type Clock, systemClock } from '@flotilla/base';
+import { openImageLibrary, readRegistrySettings } from '@flotilla/oci';
+import { testCertificates } from './support/certificates.ts';
+import { temporaryDirectory } from './support/image-bench.ts';
+
+/** Returns `host:port`. */
+async function listen(t: Test, server: Server, host = '127.0.0.1'): Promise<string> {
+  t.teardown(() => void server.close().closeAllConnections());
+  await once(server.listen(0, host), 'listening');
+  return `${host}:${(server.address() as AddressInfo).port}`;
+}
+
+const notFound: RequestListener = (_request, response) => response.writeHead(404).end();
+
+interface Attempt {
+  readonly env?: NodeJS.ProcessEnv;
+  readonly settings?: object;
+  readonly allowsLocalhost?: boolean;
+  readonly clock?: Clock;
+}
+
+/** None of these registries has an image. Resolves to the error's message. */
+async function pull(t: Test, host: string, attempt: Attempt = {}): Promise<string> {
+  const { env = {}, settings = {}, allowsLocalhost = true, clock = systemClock } = attempt;
+  const directory = temporaryDirectory(t);
+  writeFileSync(join(directory, 'registries.yaml'), JSON.stringify(settings));
+  const registries = readRegistrySettings(join(directory, 'registries.yaml'), { allowsLocalhost });
+  const library = openImageLibrary({ directory, registries, env, clock });
+  const message = await library.pull(`${host}/app:1`, { signal: new AbortController().signal }).catch(String);
+  await library.close();
+  return message;
+}
+
+const plainHttp = (host: string): object => ({ mirrors: { [host]: { endpoint: [`http://${host}`] } } });
+
+t.test('the proxy of the environment is used, except for the hosts of NO_PROXY', async (t) => {
+  const asked: string[] = [];
+  const server = createServer(({ url, headers }, response) => {
+    asked.push(`GET ${url} ${headers['proxy-authorization']}`);
+    response.writeHead(404).end();
+  }).on('connect', ({ url }, socket) => {
+    asked.push(`CONNECT ${url}`);
+    socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
+  });
+  const proxy = await listen(t, server);
+  t.match(await pull(t, 'reg.invalid', { env: { HTTPS_PROXY: proxy } }), /the proxy responded with 403/);
+  const env = { http_proxy: `http://a:b%40@${proxy}` };
+  t.match(await pull(t, 'reg.invalid:5000', { env, settings: plainHttp('reg.invalid:5000') }), /not found/);
+  t.same(asked, ['CONNECT reg.invalid:443', `GET http://reg.invalid:5000/v2/app/manifests/1 Basic ${btoa('a:b@')}`]);
+  // A direct connection to this address is refused before it is made.
+  const exceptions = { '*': true, 'x, 169.254.0.0/16': true, '169.254.1.1:443': true, '169.254.1.1:80': false };
+  for (const [NO_PROXY, isDirect] of Object.entries(exceptions)) {
+    const message = await pull(t, '169.254.1.1', { env: { HTTPS_PROXY: proxy, NO_PROXY } });
+    t.match(message, isDirect ? /link-local/ : /403/, NO_PROXY);
+  }
+});
+
+t.test('a proxy that hangs up is tried four times, with growing pauses', async (t) => {
+  let connections = 0;
+  const server = createServer().on('connect', (_request, socket) => {
+    connections += 1;
+    socket.end();
+  });
+  const pauses: number[] = [];
+  const after: Clock['after'] = (ms, ...rest) => systemClock.after(pauses.push(ms) && 0, ...rest);
+  const attempt = { env: { HTTPS_PROXY: await listen(t, server) }, clock: { ...systemClock, after } };
+  t.match(await pull(t, 'reg.invalid', attempt), /can't be reached: socket hang up/);
+  t.same({ connections, pauses }, { connections: 4, pauses: [250, 1000, 2000] });
+});
+
+t.test("the machine's CAs are trusted", async (t) => {
+  const { server, ca } = await testCertificates();
+  const host = await listen(t, createTlsServer(server, notFound));
+  const directory = temporaryDirectory(t);
+  writeFileSync(join(directory, 'ca.crt'), ca);
+  t.match(await pull(t, host), /can't be reached: .*certificate/);
+  t.match(await pull(t, host, { env: { SSL_CERT_FILE: join(directory, 'ca.crt') } }), /not found/);
+  t.match(await pull(t, host, { env: { SSL_CERT_DIR: directory } }), /not found/);
+});
+
+t.test("no name, redirect or token realm leads to the machine's loopback, unless it is allowed", async (t) => {
+  let connections = 0;
+  const victim = await listen(
+    t,
+    createServer(notFound).on('connection', () => (connections += 1)),
+  );
+  const port = victim.split(':')[1];
+  const refusal = /is a loopback or link-local address; to allow/;
+  for (const name of ['localhost', '127.0.0.1', '0.0.0.0', '0x7f.1', '2130706433', '[::ffff:7f00:1]']) {
+    t.match(await pull(t, `${name}:${port}`, { allowsLocalhost: false }), refusal, name);
+  }
+  const answers = [
+    [307, { location: `http://localhost:${port}/` }],
+    [401, { 'www-authenticate': `Bearer realm="http://${victim}/token"` }],
+  ] as const;
+  for (const [status, headers] of answers) {
+    const server = createServer((_request, response) => response.writeHead(status, headers).end());
+    // This address stands for a remote registry: the settings allow it, and it is not localhost.
+    const remote = await listen(t, server, '127.0.0.2');
+    t.match(await pull(t, remote, { settings: plainHttp(remote) }), refusal, `after ${status}`);
+  }
+  t.equal(connections, 0);
+  t.match(await pull(t, `localhost:${port}`), /not found/);
+  t.match(await pull(t, victim, { allowsLocalhost: false, settings: plainHttp(victim) }), /not found/);
+});

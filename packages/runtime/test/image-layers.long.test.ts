@@ -1,0 +1,161 @@
+/** Unpacked layers: the same files as containerd's, durable, and repaired when they are damaged. */
+import { execFileSync } from 'node:child_process';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t from 'tap';
+import { systemClock } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import { openImageLibrary } from '@flotilla/oci';
+import { busyboxEntries, tarOf, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { startContainerd, withContainerd } from './support/containerd-bench.ts';
+import { oddImages } from './support/odd-images.ts';
+import { containerConfig, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
+import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';
+
+const asRoot = { skip: whereAllowed.skip || withContainerd.skip };
+
+/** Starts a pod. Returns a function that runs a script in a new container of it, and resolves to its output. */
+async function openPod({ containers }: NodeRuntime, logDirectory: string) {
+  const pod = sandboxConfig({ logDirectory });
+  mkdirSync(join(pod.log_directory, 'main'), { recursive: true });
+  const { pod_sandbox_id: podId } = await containers.runPodSandbox({ config: pod });
+  let attempts = 0;
+  return async (image: string, script: string): Promise<string[]> => {
+    const attempt = attempts++;
+    const own = { metadata: { name: 'main', attempt }, image: { image }, log_path: `main/${attempt}.log` };
+    const config = containerConfig(['/bin/sh', '-c', `exec 2>&1; ${script}; echo end`], own);
+    const container = await containers.createContainer({ pod_sandbox_id: podId, config, sandbox_config: pod });
+    await containers.startContainer(container);
+    await until(async () => (await containers.containerStatus(container)).status.state === 'CONTAINER_EXITED');
+    return logTexts(join(pod.log_directory, own.log_path));
+  };
+}
+
+const load = (directory: string, archive: string) =>
+  openImageLibrary({ directory: join(directory, 'images'), clock: systemClock }).load(archive);
+
+await t.test('odd images start, and have the same files as on containerd', asRoot, async (t) => {
+  const [containerd, sandbox] = [await startContainerd(), await openSandboxBench()];
+  const reference = await containerd.open();
+  t.teardown(async () => {
+    await sandbox.close();
+    await reference.close();
+    await containerd.close();
+  });
+  const directory = temporaryDirectory(t);
+  const [images, archive] = [await oddImages(directory), join(directory, 'images.tar')];
+  await writeImageArchive(archive, images);
+  await load(sandbox.directory, archive);
+  execFileSync('ctr', ['-a', containerd.endpoint.slice('unix://'.length), '-n', 'k8s.io', 'images', 'import', archive]);
+  const fromLoopback = async () => reference.images?.pullImage({ image: { image: '127.0.0.2:9/app:1' } });
+  await t.rejects(fromLoopback, /127.0.0.2 is a loopback or link-local address/, 'containerd does not dial loopback');
+  const [theirs, ours] = [await openPod(reference, directory), await openPod(sandbox.node, sandbox.logDirectory)];
+  for (const { name, script } of images) {
+    await until(async () => (await reference.images?.imageStatus({ image: { image: name } }))?.image);
+    const expected = await theirs(name, script);
+    t.equal(expected.at(-1), 'end', `${name} runs on containerd`);
+    t.same(await ours(name, script).catch(String), expected, name);
+  }
+});
+
+async function smallArchive(directory: string): Promise<string> {
+  const archive = join(directory, 'small.tar');
+  const layers = [await tarOf(busyboxEntries()), await tarOf([{ name: 'greeting', text: 'hello\n' }])];
+  await writeImageArchive(archive, [{ name: 'small:1', layers }]);
+  return archive;
+}
+
+/** The files of a store whose path ends so. */
+function filesOf(directory: string, ending: RegExp): readonly string[] {
+  const paths = readdirSync(join(directory, 'images'), { recursive: true, encoding: 'utf8' });
+  return paths.filter((path) => ending.test(path)).map((path) => join(directory, 'images', path));
+}
+
+await t.test(
+  'a damaged layer is unpacked again, and a damaged blob makes its image absent',
+  { skip: whereAllowed.skip },
+  async (t) => {
+    const sandbox = await openSandboxBench();
+    t.teardown(() => sandbox.close());
+    const archive = await smallArchive(sandbox.directory);
+    await load(sandbox.directory, archive);
+    const run = await openPod(sandbox.node, sandbox.logDirectory);
+    const greet = () => run('small:1', 'cat /greeting');
+    const damage = () => filesOf(sandbox.directory, /files\/greeting$/).forEach((file) => truncateSync(file));
+    t.same(await greet(), ['hello', 'end']);
+    damage();
+    t.same(await greet(), ['hello', 'end']);
+    damage();
+    for (const blob of filesOf(sandbox.directory, /^blobs.*\w{64}$/)) {
+      const text = readFileSync(blob, 'latin1');
+      if (text.startsWith('greeting')) writeFileSync(blob, text.replace('hello', 'jello'), 'latin1');
+    }
+    await t.rejects(greet(), { message: /was damaged on disk/ });
+    t.same(await sandbox.node.images?.listImages({}), { images: [] });
+    await load(sandbox.directory, archive);
+    t.same(await greet(), ['hello', 'end']);
+  },
+);
+
+/** EXT4_IOC_SHUTDOWN. With 1 the journal is committed and no data is flushed, which leaves unsynced files empty. */
+const cutPower =
+  'open my $disk, "<", $ARGV[0] or die; ioctl($disk, 0x8004587D, my $how = pack("L", $ARGV[1])) or die $!';
+
+for (const how of ['1', '2']) {
+  const skip = asRoot.skip || (!existsSync('/dev/loop-control') && 'needs loop devices');
+  await t.test(
+    `an image survives a power loss ${how === '1' ? 'after' : 'without'} a journal commit`,
+    { skip },
+    async (t) => {
+      const directory = mkdtempSync(join(tmpdir(), 'flotilla-power-'));
+      const [file, disk] = [join(directory, 'ext4'), join(directory, 'disk')];
+      mkdirSync(disk);
+      execFileSync('mkfs.ext4', ['-q', file, '32M'], { stdio: 'ignore' });
+      // The mounts of other tests' namespaces would keep the file system alive, so the crashed disk is read from a copy.
+      const mount = (source: string): void => void execFileSync('mount', ['-o', 'loop', source, disk]);
+      const unmount = (): void => void execFileSync('umount', ['--lazy', disk]);
+      mount(file);
+      t.teardown(() => {
+        unmount();
+        rmSync(directory, { recursive: true });
+      });
+      const node = join(directory, 'node');
+      mkdirSync(node);
+      symlinkSync(disk, join(node, 'images'));
+      const sandbox = await openSandboxBench({ directory: node });
+      try {
+        await load(node, await smallArchive(directory));
+        await sandbox.node.containers.createContainer({
+          ...(await sandbox.node.containers.runPodSandbox({ config: sandboxConfig(sandbox) })),
+          config: containerConfig(['true'], { image: { image: 'small:1' } }),
+          sandbox_config: sandboxConfig(sandbox),
+        });
+        execFileSync('perl', ['-e', cutPower, disk, how]);
+        copyFileSync(file, `${file}-crashed`);
+      } finally {
+        await sandbox.close();
+      }
+      unmount();
+      mount(`${file}-crashed`);
+      const library = openImageLibrary({ directory: disk, clock: systemClock });
+      t.match(library.list(), [{ repo_tags: ['docker.io/library/small:1'] }]);
+      const layers = readdirSync(join(disk, 'layers/machine')).map((name) =>
+        join(disk, 'layers/machine', name, 'files'),
+      );
+      const greeting = layers.map((layer) => join(layer, 'greeting')).find((path) => existsSync(path));
+      t.equal(readFileSync(greeting ?? '', 'utf8'), 'hello\n');
+    },
+  );
+}
