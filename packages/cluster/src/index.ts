@@ -32,4 +32,11 @@ export {
   readRunning,
   shellQuote,
 } from './state/running-file.ts';
-export { defaultStateBase, prepareStateDirectory, stateDirectory } from './state/state-directory.ts';
+export {
+  type StateDirectory,
+  defaultMachineState,
+  defaultStateBase,
+  prepareStateDirectory,
+  stateDirectory,
+  stateDirectoryAt,
+} from './state/state-directory.ts';

@@ -21,10 +21,13 @@ export function toolEnvironment(): NodeJS.ProcessEnv {
   return { PATH: path, LC_ALL: 'C' };
 }
 
-/** The required packages that are not installed. */
-export function missingPackages(): readonly string[] {
-  const missing = Object.keys(tools).filter((tool) => !path.split(delimiter).some((bin) => isProgram(join(bin, tool))));
-  return [...new Set(missing.map((tool) => tools[tool] ?? tool))];
+/** The required packages that are not installed. @param more further programs, each with its package */
+export function missingPackages(more: typeof tools = {}): readonly string[] {
+  const wanted = { ...tools, ...more };
+  const missing = Object.keys(wanted).filter(
+    (tool) => !path.split(delimiter).some((bin) => isProgram(join(bin, tool))),
+  );
+  return [...new Set(missing.map((tool) => wanted[tool] ?? tool))];
 }
 
 function isProgram(file: string): boolean {

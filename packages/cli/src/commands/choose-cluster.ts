@@ -1,14 +1,18 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
 import { existsSync, readdirSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
 import {
   type RunningCluster,
+  type StateDirectory,
   configFileOf,
+  defaultMachineState,
   defaultStateBase,
   loadClusterConfig,
   readRunning,
   shippedConfig,
   stateDirectory,
+  stateDirectoryAt,
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
 
@@ -70,9 +74,29 @@ export interface KubeconfigChoice extends ClusterChoice {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** The kubeconfig that was named, that of the environment, or that of the cluster that is up. */
+/**
+ * The state of this machine, if `init` or `join` has set it up: in `--state-dir`, or else in the default place, unless a
+ * local cluster is named or up.
+ */
+export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): StateDirectory | undefined {
+  if (cluster !== undefined || config !== undefined) return undefined;
+  const isDefault = stateDir === defaultStateBase;
+  const state = stateDirectoryAt(isDefault ? defaultMachineState : resolve(stateDir));
+  return existsSync(state.machine) && !(isDefault && allRunning(stateDir).length > 0) ? state : undefined;
+}
+
+/** The kubeconfig that was named, that of the environment, that of the local cluster that is up, or this server's. */
 export function chooseKubeconfig(choice: KubeconfigChoice): string {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== defaultStateBase;
   const fromEnvironment = named ? undefined : choice.env['KUBECONFIG']?.split(':').find((file) => file !== '');
-  return choice.kubeconfig ?? fromEnvironment ?? chooseRunning(choice).kubeconfig;
+  return choice.kubeconfig ?? fromEnvironment ?? machineKubeconfig(choice) ?? chooseRunning(choice).kubeconfig;
+}
+
+function machineKubeconfig(choice: ClusterChoice): string | undefined {
+  const kubeconfig = chooseMachine(choice)?.kubeconfig;
+  if (kubeconfig === undefined || existsSync(kubeconfig)) return kubeconfig;
+  throw new OperatingError(
+    'NOT_A_SERVER',
+    "a worker has no administrator's kubeconfig: run this on a server, or give --kubeconfig",
+  );
 }

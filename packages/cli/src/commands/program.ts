@@ -14,6 +14,7 @@ import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
 import { addDashboardCommand } from './dashboard-program.ts';
 import { addImageCommands } from './image-program.ts';
+import { addMachineCommands } from './machine-program.ts';
 import { addSchedulingCommands } from './scheduling-program.ts';
 import { addTokenCommands } from './token-program.ts';
 import { tellParent, upDetached } from './up-detached.ts';
@@ -35,6 +36,7 @@ export function createProgram(context: ProgramContext): Command {
     .showHelpAfterError('(use --help for usage)');
   addClusterCommands(program, context);
   addTokenCommands(program, context);
+  addMachineCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);
   addSchedulingCommands(program, context);

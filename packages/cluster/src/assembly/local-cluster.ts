@@ -12,9 +12,7 @@ import { checkPortsFree, drawPorts } from '../config/ports.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
-import { type ClusterInput, apiServersOf, apiUrl, clientEndpoints, storeTls } from '../plan/planning.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
-import { processIdentity } from '../state/process-identity.ts';
 import {
   type RunningCluster,
   type RunningProcess,
@@ -25,6 +23,7 @@ import {
 } from '../state/running-file.ts';
 import { type StateDirectory, prepareStateDirectory, replaceFile, stateDirectory } from '../state/state-directory.ts';
 import { type Assembly, type AssemblyOptions, assembleCluster, untilStarted } from './assemble.ts';
+import { runningRecord } from './running-record.ts';
 
 export interface LocalClusterOptions extends Omit<AssemblyOptions, 'onEvent'>, Pick<ClusterSpec, 'grpcEngine'> {
   readonly config: ClusterConfig;
@@ -74,7 +73,7 @@ export async function withLocalCluster(
     grpcEngine: options.grpcEngine,
   });
   const spec = specWith({ type: config.runtime === 'process' ? 'process' : 'sandbox' });
-  let record = firstRecord({ spec, state, outputs: {} }, configFile);
+  let record = runningRecord({ spec, state, outputs: {} }, configFile);
   const report = (progress: Progress): void => {
     if (progress.type === 'runtime') record = { ...record, pods: progress.summary };
     if (progress.type === 'ready') record = { ...record, ready: true };
@@ -138,24 +137,6 @@ function checkStoreTls({ config: { brain, name }, configFile }: LocalClusterOpti
     ? `the store of cluster ${name} was created with TLS, which can't be turned off: take \`tls: false\` out of ${configFile}`
     : `the store of cluster ${name} began in clear text, open to every user of this machine, and can't change: write \`tls: false\` below \`brain:\` in ${configFile} to go on with it`;
   throw new OperatingError('STORE_TLS_CHANGED', `${text}, or remove ${state.root} to start over`);
-}
-
-function firstRecord(input: ClusterInput, configFile: string): RunningCluster {
-  const { spec, state } = input;
-  return {
-    cluster: spec.name,
-    configFile,
-    pid: process.pid,
-    identity: processIdentity(process.pid) ?? '',
-    server: apiUrl(input),
-    kubeconfig: state.kubeconfig,
-    brainEndpoints: clientEndpoints(input),
-    storeCredential: storeTls(input, 'admin'),
-    apiServers: apiServersOf(spec).map(({ name, host, port }) => ({ name, endpoint: `${host}:${port}` })),
-    ready: false,
-    pods: '',
-    processes: [],
-  };
 }
 
 /** Loads code while this thread would only wait for the certificates and the trial pod, so it lets those begin first. */

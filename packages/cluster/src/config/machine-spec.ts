@@ -4,7 +4,7 @@ import { type ClusterSpec, type ServerRole, type StoreSpec, type Timings, loopba
 import type { MachineRecord } from '../state/machine-record.ts';
 
 /** All clusters of hosts have this name. It is part of the CAs' subjects. */
-export const machineClusterName = 'flotilla';
+const machineClusterName = 'flotilla';
 
 export const machinePorts = {
   api: 6443,
@@ -67,7 +67,6 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     authentication: 'certificates',
     apiServer: { certSans: [...new Set(certSans)] },
     controllers: ['*', 'rebalance-controller'],
-    grpcEngine: 'builtin',
     runtime: { ...record.runtime, keepPods: true },
     network: { podCidr, serviceCidr, dns: { address: ipAddressIn(serviceCidr, dnsService), servers: [] } },
     timings: machineTimings,

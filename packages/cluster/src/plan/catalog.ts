@@ -165,6 +165,12 @@ export const catalog: readonly CatalogEntry[] = [
     plan: bootstrap.planAdmin,
   }),
   entry({
+    kind: 'member-upkeep',
+    group: 'control-plane',
+    load: async () => (await import('../components/host/member-upkeep.ts')).memberUpkeep,
+    plan: host.planMemberUpkeep,
+  }),
+  entry({
     kind: 'join-objects',
     group: 'control-plane',
     load: async () => (await import('../components/join-objects.ts')).joinObjects,

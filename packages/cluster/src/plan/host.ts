@@ -1,17 +1,30 @@
 /** Plans what only a host has: the API load balancer on its loopback, and the care of its credential and its member. */
-import { join } from 'node:path';
 import type { LoopbackBalancerOptions } from '../components/host/loopback-balancer.ts';
+import type { MemberUpkeepOptions } from '../components/host/member-upkeep.ts';
 import type { NodeCredentialOptions } from '../components/host/node-credential.ts';
 import type { ServerListOptions } from '../components/host/server-list.ts';
-import { type PlanInput, type Planned, apiClient, apiUrl, certificate, nodeCredential } from './planning.ts';
+import type { Machine } from '../spec.ts';
+import {
+  type PlanInput,
+  type Planned,
+  apiClient,
+  apiUrl,
+  certificate,
+  memberUrl,
+  nodeCredential,
+  storeTls,
+} from './planning.ts';
+
+const ownApiServer = ({ address, server }: Machine): string | undefined =>
+  server?.apiServer && `${address}:${server.apiServer.port}`;
 
 export function planLoopbackBalancer(input: PlanInput): readonly Planned<LoopbackBalancerOptions>[] {
-  const { host, server, address } = input.machine;
+  const { host } = input.machine;
   if (!host) return [];
   const options = {
     port: host.apiPort,
     serversFile: input.state.apiServers,
-    own: server?.apiServer && `${address}:${server.apiServer.port}`,
+    own: ownApiServer(input.machine),
     authorityFile: certificate(input, 'ca').certificate,
   };
   return [{ waitsFor: ['certificates'], options }];
@@ -23,9 +36,9 @@ export function planNodeCredential(input: PlanInput): readonly Planned<NodeCrede
   const options = {
     nodeName: machine.name,
     kubeconfig: state.kubeconfigOf(nodeCredential),
-    directory: join(state.node(machine.name), 'pki'),
+    stateDirectory: state.root,
     server: apiUrl(input, { onNode: true }),
-    authorityFile: certificate(input, 'ca').certificate,
+    own: ownApiServer(machine),
   };
   return [{ options }];
 }
@@ -33,4 +46,13 @@ export function planNodeCredential(input: PlanInput): readonly Planned<NodeCrede
 export function planServerList({ machine, state }: PlanInput): readonly Planned<ServerListOptions>[] {
   const options = { kubeconfig: state.kubeconfigOf(nodeCredential), serversFile: state.apiServers };
   return machine.host ? [{ ...apiClient, options }] : [];
+}
+
+export function planMemberUpkeep(input: PlanInput): readonly Planned<MemberUpkeepOptions>[] {
+  const { spec, state, machine } = input;
+  const member = machine.server?.member;
+  if (!machine.host || !member) return [];
+  const peerUrl = memberUrl(spec, machine, member.peerPort);
+  const options = { name: member.name, peerUrl, stateDirectory: state.root, tls: storeTls(input, 'admin') };
+  return [{ waitsFor: ['admin'], options }];
 }

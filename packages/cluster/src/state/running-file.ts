@@ -11,6 +11,8 @@ export interface RunningProcess {
   readonly pid: number | undefined;
   readonly state: string;
   readonly restarts: number;
+  /** On a host: how it last ended, such as `was killed (SIGKILL)`. */
+  readonly lastExit?: string | undefined;
 }
 
 export interface RunningCluster {

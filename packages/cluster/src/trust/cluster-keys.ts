@@ -16,12 +16,14 @@ export interface KeysRequest extends ClusterInfo {
   readonly join: JoinString;
   readonly nodeName: string;
   readonly state: StateDirectory;
+  /** Holds the claim to which the token is bound. It is created if needed. */
+  readonly claimFile: string;
   readonly signal: AbortSignal;
 }
 
 /**
- * Exchanges a server token for the cluster's keys, and writes them into `state.pki`. The token is then bound to a claim
- * in that directory: as long as it stays, the call can be repeated.
+ * Exchanges a server token for the cluster's keys, and writes them into `state.pki`. The token is then bound to the
+ * claim: as long as that stays, the call can be repeated.
  * @throws OperatingError `TOKEN_REJECTED`, `NODE_NAME_TAKEN`, `KEYS_UNAVAILABLE`
  */
 export async function fetchClusterKeys({
@@ -30,11 +32,11 @@ export async function fetchClusterKeys({
   join,
   nodeName,
   state,
+  claimFile,
   signal,
 }: KeysRequest): Promise<void> {
   const file = (name: string): string => joinPath(state.pki, name);
   if (existsSync(file('ca.key')) && readFileSync(file('ca.crt'), 'utf8') === authority) return;
-  const claimFile = file('server-token.claim');
   if (!existsSync(claimFile)) await writeKeyFile(claimFile, randomBytes(32).toString('hex'));
   const post = { token: join.token, body: { node: nodeName, claim: readFileSync(claimFile, 'utf8') } };
   const { status, body } = await httpsCall({ url: server + serverTokens.path, authority, post, signal });

@@ -15,6 +15,8 @@ export interface HttpsCall {
 
 export interface HttpsResponse {
   readonly status: number;
+  /** The server's clock, from the `Date` header. */
+  readonly dateMs: number | undefined;
   /** Empty unless the response is a JSON object. */
   readonly body: Readonly<Record<string, unknown>>;
 }
@@ -45,5 +47,10 @@ export async function httpsCall({ url, authority, post, signal }: HttpsCall): Pr
   }
   const body: unknown =
     response.headers['content-type']?.startsWith('application/json') === true ? JSON.parse(text) : {};
-  return { status: response.statusCode ?? 0, body: isRecord(body) ? body : {} };
+  const { date } = response.headers;
+  return {
+    status: response.statusCode ?? 0,
+    dateMs: date === undefined ? undefined : Date.parse(date),
+    body: isRecord(body) ? body : {},
+  };
 }

@@ -63,6 +63,8 @@ function readers(
   ];
 }
 
+/** The settings that a machine needs to join: `ClusterSettings`. */
+export const flotillaConfig = { namespace: 'kube-system', name: 'flotilla-config' };
 const kubeadmConfig = { namespace: 'kube-system', name: 'kubeadm-config' };
 const kubeletConfig = { namespace: 'kube-system', name: 'kubelet-config' };
 
@@ -70,7 +72,7 @@ const rights: readonly WantedObject[] = [
   ...readers('kubeadm:bootstrap-signer-clusterinfo', clusterInfo, [user('system:anonymous')]),
   ...readers('kubeadm:nodes-kubeadm-config', kubeadmConfig, [workerTokens, allNodes]),
   ...readers('kubeadm:kubelet-config', kubeletConfig, [workerTokens, allNodes]),
-  ...readers('flotilla:config', { namespace: 'kube-system', name: 'flotilla-config' }, [workerTokens, allNodes]),
+  ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
   ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
   binding('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
   binding('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
@@ -103,6 +105,7 @@ export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly
   });
   return [
     ...rights,
+    configMap(flotillaConfig, { podCidr: settings.podCidr ?? '', serviceCidr: settings.serviceCidr }),
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
     { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },
     configMap(clusterInfo, { kubeconfig: clusterInfoKubeconfig(info) }),

@@ -1,5 +1,7 @@
 /** Loads the containerd runtime lazily, because the CRI message definitions are large. */
+import { messageOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
+import { StatusCode, isRpcError } from '@flotilla/wire';
 import type { ContainerdRuntimeOptions } from './containerd-runtime.ts';
 
 /**
@@ -9,4 +11,20 @@ import type { ContainerdRuntimeOptions } from './containerd-runtime.ts';
 export async function openContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { startContainerdRuntime } = await import('./containerd-runtime.ts');
   return startContainerdRuntime(options);
+}
+
+/** Says why containerd can't run pods; undefined if it can. Its network is not asked for, because the kubelet may configure it. */
+export async function checkContainerd(endpoint: string): Promise<string | undefined> {
+  const client = (await import('./cri-client.ts')).openCriClient(endpoint);
+  try {
+    const { status } = await client.runtime.Status({}, { timeoutMs: 5_000 });
+    const ready = status?.conditions?.find(({ type }) => type === 'RuntimeReady');
+    return ready?.status === true ? undefined : `containerd is not ready: ${ready?.message ?? ''}`;
+  } catch (error) {
+    return isRpcError(error, StatusCode.UNIMPLEMENTED)
+      ? 'containerd does not serve CRI v1: take "cri" out of disabled_plugins in /etc/containerd/config.toml, and restart it'
+      : `containerd does not answer at ${endpoint} (${messageOf(error)}): install and start it, or set --container-runtime-endpoint`;
+  } finally {
+    client.close();
+  }
 }

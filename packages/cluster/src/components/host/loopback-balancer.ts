@@ -3,13 +3,12 @@
  * that it uses. When a probe fails and another server is ready, it ends the connections to the first: a machine that
  * lost power sends no reset, and the clients' watches would hang for minutes.
  */
-import { readFileSync } from 'node:fs';
-import { Agent, get } from 'node:https';
 import { type Logger, createTaskGroup, endAll, sleep, systemRandomness } from '@flotilla/base';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import { loopback } from '../../spec.ts';
 import { readApiServers, splitHostPort } from '../../state/api-servers.ts';
 import type { Component } from '../component.ts';
+import { type ApiProbe, openApiProbe } from './api-probe.ts';
 
 export interface LoopbackBalancerOptions {
   readonly port: number;
@@ -22,18 +21,17 @@ export interface LoopbackBalancerOptions {
 
 const probePeriodMs = 1_000;
 const probeTimeoutMs = 1_500;
-const serverName = 'kubernetes.default.svc';
 
 export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
   async start({ port, serversFile, own, authorityFile }, context) {
     const [logger, clock] = [context.logger(), context.clock];
-    const agent = new Agent({ keepAlive: true, ca: readFileSync(authorityFile), servername: serverName });
+    const probe = openApiProbe(authorityFile, probeTimeoutMs);
     let current = own ?? anyOf(readApiServers(serversFile));
     const servers = (): readonly string[] =>
       [...new Set([current, own, ...readApiServers(serversFile)])].filter((server) => server !== undefined);
     const backends = () => servers().map((name) => ({ name, ...splitHostPort(name) }));
     const forwarder = await startForwarder({ listen: { host: loopback, port }, backends, clock, logger });
-    const probing = { forwarder, servers, own, logger, isReady: (server: string) => isReady(server, agent) };
+    const probing = { forwarder, servers, own, logger, probe };
     const group = createTaskGroup();
     group.run('API server probes', async (signal) => {
       while (!signal.aborted) {
@@ -41,7 +39,7 @@ export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
         await sleep(clock, probePeriodMs, signal);
       }
     });
-    const close = () => endAll([() => forwarder.close(), () => agent.destroy(), () => group.close()]);
+    const close = () => endAll([() => forwarder.close(), () => probe.close(), () => group.close()]);
     return { stopped: group.stopped, close };
   },
 };
@@ -50,18 +48,18 @@ interface Probing {
   readonly forwarder: Forwarder;
   readonly servers: () => readonly string[];
   readonly own: string | undefined;
-  readonly isReady: (server: string) => Promise<boolean>;
+  readonly probe: ApiProbe;
   readonly logger: Logger;
 }
 
 /** Leaves the servers that are not ready, if another one is. @returns the server for new connections */
 async function probeRound(current: string | undefined, probing: Probing): Promise<string | undefined> {
-  const { forwarder, servers, own, isReady, logger } = probing;
+  const { forwarder, servers, own, probe, logger } = probing;
   const used = [...new Set([own, current, ...forwarder.backendsInUse()])].filter((server) => server !== undefined);
-  const results = await Promise.all(used.map(isReady));
+  const results = await Promise.all(used.map(probe.isReady));
   const failed = used.filter((_, i) => !results[i]);
   const others = (): readonly string[] => servers().filter((server) => !used.includes(server));
-  const next = used.find((_, i) => results[i]) ?? (await firstReady(others(), isReady));
+  const next = used.find((_, i) => results[i]) ?? (await probe.firstReady(others()));
   if (next === undefined) return current;
   if (next !== current) logger.info('switched to another API server', { from: current, to: next });
   // Clients reconnect in a later turn, when the caller has made `next` the current server.
@@ -69,25 +67,7 @@ async function probeRound(current: string | undefined, probing: Probing): Promis
   return next;
 }
 
-function firstReady(servers: readonly string[], isReady: Probing['isReady']): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const probes = servers.map(async (server) => ((await isReady(server)) ? resolve(server) : undefined));
-    void Promise.all(probes).then(() => resolve(undefined));
-  });
-}
-
 /** Workers spread over the servers. */
 function anyOf(servers: readonly string[]): string | undefined {
   return servers[Math.floor(systemRandomness.next() * servers.length)];
-}
-
-/** False also for a server of another cluster, and for one without a quorum. */
-function isReady(server: string, agent: Agent): Promise<boolean> {
-  return new Promise((resolve) => {
-    const options = { ...splitHostPort(server), agent, path: '/readyz', headers: { host: serverName } };
-    const request = get(options, (response) => resolve(response.resume().statusCode === 200));
-    // `setImmediate` lets a response through that arrived while this process was stalled.
-    const timer = setTimeout(() => setImmediate(() => request.destroy()), probeTimeoutMs);
-    request.on('error', () => resolve(false)).on('close', () => clearTimeout(timer));
-  });
 }

@@ -1,0 +1,59 @@
+/** The flags of `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
+import { defaultMachineState } from '@flotilla/cluster';
+import { type Command, Option } from 'commander';
+import { withChoice } from './cluster-flags.ts';
+import type { InitFlags, RemoveFlags, SetUpFlags, StateFlags } from './machine.ts';
+import type { ProgramContext } from './program.ts';
+
+const load = () => import('./machine.ts');
+
+export function addMachineCommands(program: Command, context: ProgramContext): void {
+  withSetUp(program.command('init'))
+    .description('create a cluster on this machine, which others can join')
+    .option('--pod-cidr <cidr>', 'range of pod addresses (default: 10.244.0.0/16)')
+    .option('--service-cidr <cidr>', 'range of Service addresses (default: 10.96.0.0/12)')
+    .option('--datastore-endpoint <urls>', 'keep the cluster in this existing etcd; URLs separated by commas')
+    .option('--datastore-cafile <file>', "CA bundle that verifies the datastore's certificate")
+    .option('--datastore-certfile <file>', 'client certificate for the datastore')
+    .option('--datastore-keyfile <file>', 'private key for --datastore-certfile')
+    .action(async (flags: InitFlags) => (await load()).init(flags, context));
+  withSetUp(program.command('join <string>'))
+    .description('add this machine to a cluster, as a server or a worker; `token create` prints the string')
+    .action(async (text: string, flags: SetUpFlags) => (await load()).join(text, flags, context));
+  withMachineState(program.command('resume'))
+    .description('run a machine that has been set up, until stopped; the systemd unit runs this')
+    .action(async (flags: StateFlags) => (await load()).resume(flags, context));
+  withMachineState(program.command('leave'))
+    .description('drain this machine, remove it from its cluster, and clean it')
+    .option(
+      '--force',
+      'skip the drain, and clean the machine even if it is the last server or the cluster is unreachable',
+    )
+    .action(async (flags: StateFlags & { force?: boolean }) => (await load()).leave(flags, context));
+  const node = program.command('node').description('manage the nodes of a cluster');
+  withChoice(node.command('remove <name>'))
+    .description('remove a node whose machine is gone, and with it its member of the store, its key and its pods')
+    .option('--kubeconfig <file>', "an administrator's kubeconfig, which is enough to remove a worker")
+    .option('--force', 'do not drain a node that is still Ready')
+    .action(async (name: string, flags: RemoveFlags) => (await load()).removeNode(name, flags, context));
+}
+
+function withMachineState(command: Command): Command {
+  return command.option('--state-dir <directory>', "directory for this machine's state", defaultMachineState);
+}
+
+function withSetUp(command: Command): Command {
+  const gather = (value: string, before: readonly string[] = []) => [...before, ...value.split(',')];
+  return withMachineState(command)
+    .option(
+      '--address <address>',
+      'IPv4 address or interface at which the other machines reach this one (default: detected)',
+    )
+    .option('--node-name <name>', "name of this machine's node (default: the host name)")
+    .addOption(
+      new Option('--runtime <name>', 'what runs the pods (default: sandbox)').choices(['sandbox', 'containerd']),
+    )
+    .option('--container-runtime-endpoint <socket>', "containerd's socket", 'unix:///run/containerd/containerd.sock')
+    .option('--tls-san <name>', "further name or address in a server's API certificate; may be repeated", gather)
+    .option('--foreground', 'run until stopped instead of installing a systemd unit; the same command resumes');
+}

@@ -1,0 +1,132 @@
+/** `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
+import { resolve } from 'node:path';
+import { OperatingError, systemClock } from '@flotilla/base';
+import { defaultMachineState, stateDirectoryAt } from '@flotilla/cluster';
+import type { MachineFlags, MachineRequest } from '@flotilla/cluster/machine';
+import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
+import { ownCommand, pathWord } from '../terminal/hints.ts';
+import { type ClusterChoice, chooseKubeconfig, chooseMachine } from './choose-cluster.ts';
+import type { ProgramContext } from './program.ts';
+
+export interface StateFlags {
+  readonly stateDir: string;
+}
+
+export interface SetUpFlags extends StateFlags {
+  readonly address?: string;
+  readonly nodeName?: string;
+  readonly runtime?: 'sandbox' | 'containerd';
+  readonly containerRuntimeEndpoint: string;
+  readonly tlsSan?: readonly string[];
+  readonly foreground?: boolean;
+}
+
+export interface InitFlags extends SetUpFlags {
+  readonly podCidr?: string;
+  readonly serviceCidr?: string;
+  readonly datastoreEndpoint?: string;
+  readonly datastoreCafile?: string;
+  readonly datastoreCertfile?: string;
+  readonly datastoreKeyfile?: string;
+}
+
+export interface RemoveFlags extends ClusterChoice {
+  readonly kubeconfig?: string;
+  readonly force?: boolean;
+}
+
+/** The supervisor does not load this. */
+const load = () => import('@flotilla/cluster/machine');
+
+function machineContext({ stateDir }: StateFlags, { screen, env, signal }: ProgramContext): MachineContext {
+  const startedMs = systemClock.monotonicMs();
+  const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
+  const report = (text: string): void => screen.write(`${seconds().padStart(6)} s  ${text}\n`);
+  return { state: stateDirectoryAt(resolve(stateDir)), clock: systemClock, env, signal, report };
+}
+
+function machineFlags({
+  address,
+  nodeName,
+  runtime: type,
+  tlsSan,
+  containerRuntimeEndpoint,
+}: SetUpFlags): MachineFlags {
+  const endpoint = containerRuntimeEndpoint.replace(/^\//, 'unix:///');
+  return { address, nodeName, tlsSans: tlsSan, runtime: type === 'containerd' ? { type, endpoint } : type && { type } };
+}
+
+export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
+  const { podCidr, serviceCidr, datastoreEndpoint, datastoreCafile: authority } = flags;
+  const files = { certificate: flags.datastoreCertfile, key: flags.datastoreKeyfile };
+  if ((files.certificate ?? files.key) !== undefined && authority === undefined) {
+    throw new OperatingError('INVALID_OPTIONS', '--datastore-certfile and --datastore-keyfile need --datastore-cafile');
+  }
+  if (authority !== undefined && datastoreEndpoint === undefined) {
+    throw new OperatingError('INVALID_OPTIONS', '--datastore-cafile needs --datastore-endpoint');
+  }
+  const tls = authority === undefined ? undefined : { authority, ...files };
+  const endpoints = datastoreEndpoint?.split(',');
+  const datastore = endpoints && ({ type: 'external', endpoints, tls } as const);
+  return setUp({ type: 'init', ...machineFlags(flags), podCidr, serviceCidr, datastore }, flags, program);
+}
+
+export async function join(text: string, flags: SetUpFlags, program: ProgramContext): Promise<void> {
+  const { parseJoinString } = await load();
+  await setUp({ type: 'join', ...machineFlags(flags), join: parseJoinString(text) }, flags, program);
+}
+
+async function setUp(request: MachineRequest, flags: SetUpFlags, program: ProgramContext): Promise<void> {
+  const { foregroundService, setUpMachine, systemdService } = await load();
+  const context = machineContext(flags, program);
+  const service = flags.foreground === true ? foregroundService(context) : systemdService(context);
+  try {
+    const { record, joinString } = await setUpMachine(request, { ...context, service });
+    const { root, kubeconfig } = context.state;
+    const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
+    const indented = (...lines: readonly string[]): readonly string[] => ['', ...lines.map((line) => `    ${line}`)];
+    const lines = [
+      '',
+      `This machine is ${record.role} ${record.nodeName} of the cluster, at ${record.address}.`,
+      ...(record.role === 'server'
+        ? indented(`export KUBECONFIG=${pathWord(kubeconfig, '$PWD/')}`, 'kubectl get nodes')
+        : []),
+      ...(joinString === undefined
+        ? []
+        : [
+            '\nTo add a worker within 24 h, run as root on it:',
+            `\nflotilla join ${joinString}`,
+            '\nThree servers survive the loss of one. This prints the string for each further server:',
+            ...indented(`${ownCommand} token create --role server${stateFlag}`),
+          ]),
+    ];
+    program.screen.write(`${lines.join('\n')}\n`);
+  } catch (error) {
+    if (flags.foreground === true) await service.remove();
+    throw error;
+  }
+  await service.ended();
+}
+
+export function resume(flags: StateFlags, program: ProgramContext): Promise<void> {
+  return runMachine(machineContext(flags, program));
+}
+
+export async function leave(flags: StateFlags & { readonly force?: boolean }, program: ProgramContext): Promise<void> {
+  const { leaveCluster } = await load();
+  await leaveCluster(machineContext(flags, program), { force: flags.force ?? false });
+  program.screen.write('This machine has left its cluster.\n');
+}
+
+export async function removeNode(name: string, flags: RemoveFlags, program: ProgramContext): Promise<void> {
+  const { removeMachine, removeWorker } = await load();
+  const removal = { name, force: flags.force ?? false };
+  const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
+  const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);
+  if (machine) await removeMachine(removal, context);
+  else {
+    const { withClient } = await import('./with-client.ts');
+    await withClient(chooseKubeconfig({ ...flags, env: program.env }), (api) => removeWorker(api, removal, context));
+  }
+  program.screen.write(`node ${name} is removed\n`);
+}

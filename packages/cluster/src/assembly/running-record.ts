@@ -1,0 +1,22 @@
+/** What a supervisor first writes to `running.json`. */
+import { type ClusterInput, apiServersOf, apiUrl, clientEndpoints, storeTls } from '../plan/planning.ts';
+import { processIdentity } from '../state/process-identity.ts';
+import type { RunningCluster } from '../state/running-file.ts';
+
+export function runningRecord(input: ClusterInput, configFile: string): RunningCluster {
+  const { spec, state } = input;
+  return {
+    cluster: spec.name,
+    configFile,
+    pid: process.pid,
+    identity: processIdentity(process.pid) ?? '',
+    server: apiUrl(input),
+    kubeconfig: state.kubeconfig,
+    brainEndpoints: clientEndpoints(input),
+    storeCredential: storeTls(input, 'admin'),
+    apiServers: apiServersOf(spec).map(({ name, host, port }) => ({ name, endpoint: `${host}:${port}` })),
+    ready: false,
+    pods: '',
+    processes: [],
+  };
+}

@@ -1,0 +1,36 @@
+/** Reads the spec of this host from its state directory. */
+import { existsSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { machinePorts, machineSpec } from '../config/machine-spec.ts';
+import type { OwnMember } from '../components/host/membership/members.ts';
+import type { ClusterSpec } from '../spec.ts';
+import { readApiServers, splitHostPort } from '../state/api-servers.ts';
+import type { MachineRecord } from '../state/machine-record.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
+import { overlap, ownAddresses } from './addresses.ts';
+import { readDatastore } from './datastore.ts';
+
+/** Mirrors and credentials of registries, as k3s has them in /etc/rancher/k3s/registries.yaml. */
+const registriesFile = '/etc/flotilla/registries.yaml';
+
+export async function hostSpec(state: StateDirectory, record: MachineRecord): Promise<ClusterSpec> {
+  const addresses = (await ownAddresses()).map(({ address }) => address);
+  const outer = addresses.filter((address) => !overlap(`${address}/32`, record.settings.podCidr));
+  const spec = machineSpec(record, {
+    stateDirectory: state.root,
+    servers: readApiServers(state.apiServers).map((server) => splitHostPort(server).host),
+    ownNames: [hostname().toLowerCase(), ...outer].filter((name) => /^[a-z0-9.-]+$/.test(name)),
+    datastore: readDatastore(state),
+  });
+  return existsSync(registriesFile) ? { ...spec, images: { fallback: false, registries: registriesFile } } : spec;
+}
+
+export function ownMember({ nodeName, address }: Pick<MachineRecord, 'nodeName' | 'address'>): OwnMember {
+  return { name: nodeName, peerUrl: `https://${address}:${machinePorts.storePeers}` };
+}
+
+/** The `--initial-cluster` of a member that has data. Its data says who the others are; without any it refuses to start. */
+export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address'>): string {
+  const { name, peerUrl } = ownMember(record);
+  return `${name}=${peerUrl}`;
+}

@@ -1,0 +1,124 @@
+/** `flotilla leave`, and the undoing of a set-up that failed. Both can be repeated after any interruption. */
+import { existsSync } from 'node:fs';
+import { isReason, nodes } from '@flotilla/api';
+import { OperatingError, endAll, messageOf, timeoutSignal } from '@flotilla/base';
+import { checkRemoval, removeLearner, removeMember } from '../components/host/membership/members.ts';
+import { nodeCertificateFile } from '../components/host/node-credential.ts';
+import { certificateFiles } from '../pki/cluster-certificates.ts';
+import { type MachineRecord, readMachineRecord } from '../state/machine-record.ts';
+import { readRunning } from '../state/running-file.ts';
+import { revokeNode, revokeOwnNode } from '../trust/enrollment.ts';
+import { cleanMachine } from './clean.ts';
+import { type ClusterClients, withClients } from './clients.ts';
+import { type MachineContext, requireRecord } from './context.ts';
+import { readDatastore } from './datastore.ts';
+import { drainNode } from './drain.ts';
+import { ownMember } from './host-spec.ts';
+import { emptyDatastore } from './init.ts';
+import { privilegeProblems, refuse } from './preflight.ts';
+import { stopMachine } from './service.ts';
+
+export const serverLabel = 'node-role.kubernetes.io/control-plane';
+
+const undoTimeoutMs = 20_000;
+
+/**
+ * Drains the node, removes the machine from its cluster, and cleans it.
+ * @param force skips the drain, and cleans the machine even if the cluster can't be told or ends with it
+ * @throws OperatingError `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE`, `NOT_READY`; the machine then stays
+ */
+export async function leaveCluster(context: MachineContext, { force }: { readonly force: boolean }): Promise<void> {
+  const { state, report } = context;
+  refuse(privilegeProblems());
+  const record = requireRecord(state);
+  if (!record.isComplete) {
+    await stopMachine(context);
+    const left = await undoSetUp(context);
+    return left === undefined ? undefined : report(left);
+  }
+  try {
+    await withClients(context, record, (clients) => withdraw(clients, { record, force }, context));
+  } catch (error) {
+    context.signal.throwIfAborted();
+    const isRemoved = isReason(error, 'Unauthorized');
+    if (!isRemoved && !force) throw withForceHint(error);
+    if (!isRemoved) report(notToldText(record, error));
+  }
+  await stopMachine(context);
+  await cleanMachine(context, record);
+}
+
+function withForceHint(error: unknown): unknown {
+  if (!(error instanceof OperatingError) || error.code !== 'CLUSTER_UNREACHABLE') return error;
+  return new OperatingError(error.code, `${error.message}: --force cleans this machine without telling the cluster`);
+}
+
+function notToldText({ nodeName }: MachineRecord, error: unknown): string {
+  return `The cluster still lists this machine (${messageOf(error)}): run \`flotilla node remove ${nodeName}\` on a server.`;
+}
+
+interface Leaving {
+  readonly record: MachineRecord;
+  readonly force: boolean;
+}
+
+async function withdraw(
+  { api, store }: ClusterClients,
+  { record, force }: Leaving,
+  context: MachineContext,
+): Promise<void> {
+  const { state, signal, report } = context;
+  const { nodeName, role } = record;
+  if (role === 'server') {
+    const servers = await api.resource(nodes).list({ labelSelector: serverLabel, signal });
+    const isLast = servers.items.every(({ metadata }) => metadata.name === nodeName);
+    if (isLast && force) return;
+    const text = `${nodeName} is the last server, and the cluster ends with it: --force deletes the cluster`;
+    if (isLast) throw new OperatingError('LAST_SERVER', text);
+  }
+  if (store) await checkRemoval(store, nodeName);
+  if (!force && readRunning(state.running)) await drainNode(api, nodeName, context);
+  // The member must run until then: its own vote may be needed.
+  if (store && (await removeMember(store, nodeName))) report('left the store');
+  await stopMachine(context);
+  await (role === 'server' ? revokeNode(api, nodeName) : revokeOwnNode(api, nodeName));
+  report(`node ${nodeName} is removed from the cluster`);
+}
+
+/**
+ * Undoes an `init` or `join` that is not complete. Its supervisor must have stopped.
+ * @returns a sentence about what is left in the cluster, if anything is
+ */
+export async function undoSetUp(interrupted: MachineContext): Promise<string | undefined> {
+  const context = { ...interrupted, signal: timeoutSignal(undoTimeoutMs) };
+  const record = readMachineRecord(context.state);
+  if (!record) return undefined;
+  const undone = record.origin === 'join' ? undoJoin(record, context) : undoInit(context);
+  const left = await undone.then(
+    () => undefined,
+    (error: unknown) =>
+      record.origin === 'join' ? notToldText(record, error) : `The datastore was not emptied: ${messageOf(error)}.`,
+  );
+  await cleanMachine(context, record);
+  return left;
+}
+
+async function undoInit({ state }: MachineContext): Promise<void> {
+  const datastore = readDatastore(state);
+  if (datastore) await emptyDatastore(datastore);
+}
+
+/** The node is revoked with its own credential, so that a join under a taken name can't remove the name's owner. */
+async function undoJoin(record: MachineRecord, context: MachineContext): Promise<void> {
+  const { state } = context;
+  // Enrollment is the first change to the cluster.
+  if (!existsSync(nodeCertificateFile(state, record.nodeName))) return;
+  const hasStoreAccess = existsSync(certificateFiles(state.storePki, 'admin').certificate);
+  await endAll([
+    async () => {
+      if (hasStoreAccess)
+        await withClients(context, record, async ({ store }) => store && removeLearner(store, ownMember(record)));
+    },
+    () => withClients(context, { ...record, role: 'worker' }, ({ api }) => revokeOwnNode(api, record.nodeName)),
+  ]);
+}

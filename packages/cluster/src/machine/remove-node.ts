@@ -1,0 +1,66 @@
+/** `flotilla node remove` in a cluster of machines. */
+import { pods } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
+import { checkRemoval, listMembers, removeMember } from '../components/host/membership/members.ts';
+import { faultTolerance } from '../components/host/membership/voters.ts';
+import { revokeNode } from '../trust/enrollment.ts';
+import { type ClusterClients, withClients } from './clients.ts';
+import { type MachineContext, requireRecord } from './context.ts';
+import { drainNode, findNode, podsOn } from './drain.ts';
+import { serverLabel } from './leave.ts';
+
+export interface NodeRemoval {
+  readonly name: string;
+  /** Skips the drain of a node that is still Ready. */
+  readonly force: boolean;
+}
+
+type Removing = Pick<MachineContext, 'clock' | 'signal' | 'report'>;
+
+/** Removes another machine, from a server. @throws OperatingError `NODE_NOT_FOUND`, `REMOVAL_UNSAFE`, `NOT_READY` */
+export function removeMachine(removal: NodeRemoval, context: MachineContext): Promise<void> {
+  const record = requireRecord(context.state);
+  if (record.nodeName === removal.name) {
+    throw new OperatingError('REMOVAL_UNSAFE', `${removal.name} is this machine: \`flotilla leave\` removes it`);
+  }
+  if (record.role !== 'server')
+    throw new OperatingError('NOT_A_SERVER', 'this machine is a worker: run this on a server');
+  return withClients(context, record, (clients) => removeNode(clients, removal, context));
+}
+
+/** For a user who has only a kubeconfig, and so no access to the store. @throws OperatingError `NOT_A_SERVER` for a server */
+export async function removeWorker(api: ClusterClients['api'], removal: NodeRemoval, context: Removing): Promise<void> {
+  const node = await findNode(api, removal.name, context.signal);
+  if (node?.metadata.labels?.[serverLabel] !== undefined) {
+    throw new OperatingError(
+      'NOT_A_SERVER',
+      `${removal.name} is a server: run this on another server, which can reach the store`,
+    );
+  }
+  await removeNode({ api, store: undefined }, removal, context);
+}
+
+/** Deletes the node's pods without waiting, StatefulSets' too: the user has said that the machine is gone. */
+async function removeNode(
+  { api, store }: ClusterClients,
+  { name, force }: NodeRemoval,
+  context: Removing,
+): Promise<void> {
+  const { signal, report } = context;
+  const node = await findNode(api, name, signal);
+  const members = store ? await listMembers(store) : [];
+  if (!node && !members.some((member) => member.name === name)) {
+    // A join that was killed may have bound the name.
+    await revokeNode(api, name);
+    throw new OperatingError('NODE_NOT_FOUND', `there is no node ${name}: see \`flotilla get nodes\``);
+  }
+  if (store) await checkRemoval(store, name);
+  if (!force) await drainNode(api, name, context);
+  if (store && (await removeMember(store, name))) report(faultTolerance(await listMembers(store)));
+  await revokeNode(api, name);
+  for (const { metadata } of await podsOn(api, name, signal)) {
+    const now = { gracePeriodSeconds: 0, preconditions: { uid: metadata.uid ?? '' } };
+    await unlessNotFound(api.resource(pods).delete(metadata, now, { signal }));
+  }
+}

@@ -1,0 +1,50 @@
+/** `init` or `join` on a machine that is set up. It starts whatever the cluster's condition, and nothing is undone. */
+import { readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '@flotilla/base';
+import { adminCredential } from '../components/host/node-credential.ts';
+import { certificateFiles } from '../pki/cluster-certificates.ts';
+import { rememberApiServers } from '../state/api-servers.ts';
+import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
+import { authorityHash } from '../trust/cluster-info.ts';
+import { enrollNode } from '../trust/enrollment.ts';
+import { findServer } from './clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from './context.ts';
+import { refuse } from './preflight.ts';
+import { awaitProcesses } from './readiness.ts';
+import type { MachineRequest } from './request.ts';
+import type { MachineService } from './service.ts';
+
+type Resuming = MachineContext & { readonly service: MachineService };
+
+/** A join string adds its servers to those that the machine knows, so that it finds a cluster that has moved. */
+export async function resumeMachine(record: MachineRecord, request: MachineRequest, context: Resuming): Promise<void> {
+  const { state, service, report } = context;
+  const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
+  if (request.type === 'join') {
+    const isOurs = request.join.caHash === authorityHash(authority);
+    refuse(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
+    rememberApiServers(state.apiServers, request.join.servers);
+  }
+  const hasChanged = !isDeepStrictEqual(record, requireRecord(state));
+  if (hasChanged) writeMachineRecord(state, record);
+  report(`resuming ${record.role} ${record.nodeName}`);
+  await service.start({ restart: hasChanged });
+  try {
+    await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
+  } catch (error) {
+    if ((await service.problem()) !== undefined || context.signal.aborted) throw error;
+    report(`${messageOf(error)}; Flotilla keeps running, and its logs are ${state.log('*')}`);
+  }
+}
+
+/** Enrolls the node again if the cluster rejects its certificate: it has expired, or a restore has lost its identity. */
+async function renewIdentity(request: MachineRequest, authority: string, context: Resuming): Promise<void> {
+  const { state, signal } = context;
+  let server = '';
+  await waitUntil(context, async () => void (server = await findServer(context, requireRecord(state))));
+  const { nodeName } = requireRecord(state);
+  const token = request.type === 'join' && request.join.role === 'worker' ? request.join.token : undefined;
+  const credential = token === undefined ? adminCredential(state) : { token };
+  await enrollNode({ server: `https://${server}`, authority, credential, nodeName, state, signal });
+}

@@ -1,0 +1,139 @@
+/** The two ways to keep a host's supervisor running: in this process, or as a systemd unit. */
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
+import { packageFiles } from '../package-files.ts';
+import { readRunning } from '../state/running-file.ts';
+import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
+import { type MachineContext, waitUntil } from './context.ts';
+import { refuseIfRunning, runMachine } from './supervisor.ts';
+
+export interface MachineService {
+  /** Problems that would keep it from starting, a sentence each. */
+  problems(): readonly string[];
+  /** Starts the supervisor from the machine's record, and returns without waiting for its processes. */
+  start(options?: { /** Whether a unit that runs is restarted. */ readonly restart: boolean }): Promise<void>;
+  /** Says why the supervisor has ended, if it has. */
+  problem(): Promise<string | undefined>;
+  /** Stops the supervisor for good. Pods keep running. */
+  remove(): Promise<void>;
+  /** Settles when this process has nothing left to supervise: at once for a unit. */
+  ended(): Promise<void>;
+}
+
+/** The supervisor runs until the context's signal is aborted. */
+export function foregroundService(context: MachineContext): MachineService {
+  const removing = new AbortController();
+  let running = Promise.resolve();
+  let problem: string | undefined;
+  return {
+    problems: () => [],
+    start() {
+      refuseIfRunning(context.state);
+      running = runMachine({ ...context, signal: AbortSignal.any([context.signal, removing.signal]) });
+      running.catch((error: unknown) => (problem = messageOf(error)));
+      return Promise.resolve();
+    },
+    problem: () => Promise.resolve(problem),
+    async remove() {
+      removing.abort();
+      await Promise.allSettled([running]);
+    },
+    ended: () => running,
+  };
+}
+
+const unitName = 'flotilla.service';
+const unitFile = `/etc/systemd/system/${unitName}`;
+
+export function systemdService(context: MachineContext): MachineService {
+  const { state, report } = context;
+  return {
+    problems() {
+      if (!hasSystemd())
+        return ['systemd does not run this machine: add --foreground, and let your init system run that'];
+      const isForeign = existsSync(unitFile) && !hasUnit(state);
+      return isForeign ? [`${unitFile} runs another state directory: \`flotilla leave\` that one first`] : [];
+    },
+    async start({ restart } = { restart: false }) {
+      if (!hasUnit(state)) refuseIfRunning(state);
+      replaceFile(unitFile, unitText(state), { mode: 0o644, flush: true });
+      await systemctl('daemon-reload');
+      await systemctl('enable', unitName);
+      await systemctl(restart ? 'restart' : 'start', unitName);
+      report(`${unitName} is enabled and started`);
+    },
+    async problem() {
+      const subState = await systemctl('show', '--value', '--property=SubState', unitName);
+      if (!['auto-restart', 'failed'].includes(subState)) return undefined;
+      const journal = ['journalctl', '--identifier=flotilla', '--lines=1', '--output=cat'];
+      return `${unitName} has failed: ${(await runProgram(journal, { env: toolEnvironment() })).stdout.trim()}`;
+    },
+    remove: () => stopMachine(context),
+    ended: () => Promise.resolve(),
+  };
+}
+
+/** Stops the supervisor of a state directory, however it was started, and removes its unit. */
+export async function stopMachine({ state, clock }: Pick<MachineContext, 'state' | 'clock'>): Promise<void> {
+  if (hasUnit(state)) {
+    await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), unitName);
+    rmSync(unitFile);
+    if (hasSystemd()) await systemctl('daemon-reload');
+  }
+  const pid = readRunning(state.running)?.pid;
+  if (pid === undefined) return;
+  try {
+    process.kill(pid, 'SIGTERM');
+  } catch (error) {
+    if (codeOf(error) !== 'ESRCH') throw error;
+  }
+  const stillRuns = () =>
+    Promise.resolve(readRunning(state.running) && `the supervisor (process ${pid}) has not stopped`);
+  await waitUntil({ clock, signal: new AbortController().signal }, stillRuns);
+}
+
+/** The check of sd_booted(3). */
+const hasSystemd = (): boolean => existsSync('/run/systemd/system');
+
+function hasUnit({ root }: StateDirectory): boolean {
+  return existsSync(unitFile) && readFileSync(unitFile, 'utf8').includes(` --state-dir ${argument(root)}\n`);
+}
+
+async function systemctl(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await runProgram(['systemctl', ...args], { env: toolEnvironment() });
+  if (code !== 0) throw new OperatingError('SYSTEMD_FAILED', `systemctl ${args.join(' ')} failed: ${stderr.trim()}`);
+  return stdout.trim();
+}
+
+/** Quotes as systemd.syntax(7) says, and escapes specifiers. */
+const quoted = (text: string): string => JSON.stringify(text).replaceAll('%', '%%');
+const argument = (text: string): string => quoted(text).replaceAll('$', '$$$$');
+
+export function unitText({ root }: Pick<StateDirectory, 'root'>): string {
+  return `# Written by \`flotilla init\` or \`flotilla join\`. Change it with \`systemctl edit flotilla\`.
+[Unit]
+Description=Flotilla
+Wants=network-online.target
+After=network-online.target containerd.service
+RequiresMountsFor=${quoted(root)}
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+SyslogIdentifier=flotilla
+EnvironmentFile=-/etc/default/flotilla
+ExecStart=${quoted(process.execPath)} ${argument(packageFiles.command)} resume --state-dir ${argument(root)}
+Restart=always
+RestartSec=1
+# The supervisor stops its own processes in order. Pods keep running.
+KillMode=process
+Delegate=yes
+TasksMax=infinity
+LimitNOFILE=1048576
+
+[Install]
+WantedBy=multi-user.target
+`;
+}

@@ -1,0 +1,202 @@
+/**
+ * `flotilla init` and `flotilla join`: check the machine, write its record, start its supervisor, and wait until it works.
+ *
+ * The record is written before anything else, and marked complete after everything else. So a command that fails or is
+ * interrupted knows what to undo, and one that was killed is resumed by the same command or undone by `leave`.
+ */
+import { chmodSync, existsSync, rmSync } from 'node:fs';
+import { nodes } from '@flotilla/api';
+import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
+import { learnersDue, listMembers, markCandidate } from '../components/host/membership/members.ts';
+import { faultTolerance } from '../components/host/membership/voters.ts';
+import { checkPodNetwork } from '../node/pod-network.ts';
+import { type MachineRecord, readMachineRecord, writeMachineRecord } from '../state/machine-record.ts';
+import { prepareStateDirectory } from '../state/state-directory.ts';
+import { createJoinString } from '../trust/tokens.ts';
+import { withClients } from './clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from './context.ts';
+import { saveDatastore } from './datastore.ts';
+import { resumedCluster } from './host-spec.ts';
+import { checkInit } from './init.ts';
+import { checkJoin, claimFile, obtainCredentials, withLearner } from './join.ts';
+import { serverLabel, undoSetUp } from './leave.ts';
+import * as preflight from './preflight.ts';
+import { awaitNode, awaitProcesses } from './readiness.ts';
+import {
+  type InitRequest,
+  type JoinRequest,
+  type MachineRequest,
+  nodeNameOf,
+  resumedRecord,
+  roleOf,
+} from './request.ts';
+import { resumeMachine } from './resume.ts';
+import { type MachineService, stopMachine } from './service.ts';
+
+export interface SetUpOptions extends MachineContext {
+  readonly service: MachineService;
+}
+
+export interface SetUpResult {
+  readonly record: MachineRecord;
+  /** After `init`: the string with which a worker joins. */
+  readonly joinString: string | undefined;
+}
+
+/**
+ * Makes this machine part of a cluster, or resumes one that is. The supervisor keeps running afterwards.
+ * @throws OperatingError whose message names the cause; the machine is then as it was before
+ */
+export async function setUpMachine(request: MachineRequest, options: SetUpOptions): Promise<SetUpResult> {
+  const { state, service } = options;
+  preflight.refuse(preflight.privilegeProblems());
+  const known = readMachineRecord(state);
+  preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
+  if (known?.isComplete === true) await resumeMachine(await resumedRecord(known, request), request, options);
+  else await setUp(request, known, options);
+  const record = requireRecord(state);
+  return { record, joinString: request.type === 'init' ? await workerJoinString(record, options) : undefined };
+}
+
+async function setUp(request: MachineRequest, known: MachineRecord | undefined, options: SetUpOptions): Promise<void> {
+  const { state, service, signal, report } = options;
+  const earlier = known && (await takeOver(known, request, options));
+  await checkMachine(request, earlier, options);
+  const steps =
+    request.type === 'init' ? await initSteps(request, earlier, options) : await joinSteps(request, earlier, options);
+  signal.throwIfAborted();
+  try {
+    // Its owner has just chosen it, and it holds nothing of ours.
+    if (!earlier && existsSync(state.root)) chmodSync(state.root, 0o700);
+    prepareStateDirectory(state);
+    writeMachineRecord(state, steps.record);
+    await syncDirectory(state.root);
+    await steps.start();
+    await complete(options);
+  } catch (cause) {
+    report(signal.aborted ? 'interrupted; undoing all changes' : 'failed; undoing all changes');
+    await service.remove();
+    const left = await undoSetUp(options);
+    const reason = signal.aborted ? `${request.type} was interrupted` : messageOf(cause);
+    throw new OperatingError('SET_UP_FAILED', `${reason}\n${left ?? 'All changes were undone.'}`, { cause });
+  }
+  await awaitPromotions(options);
+}
+
+/** Stops what an attempt that was killed has left running. */
+async function takeOver(known: MachineRecord, request: MachineRequest, options: SetUpOptions): Promise<MachineRecord> {
+  if (known.origin !== request.type) {
+    preflight.refuse([
+      `\`flotilla ${known.origin}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
+    ]);
+  }
+  const record = await resumedRecord(known, request);
+  options.report(`resuming the ${known.origin} that did not finish`);
+  await stopMachine(options);
+  return record;
+}
+
+async function checkMachine(
+  request: MachineRequest,
+  earlier: MachineRecord | undefined,
+  { state, clock }: SetUpOptions,
+): Promise<void> {
+  const foundsStore = request.type === 'init' && !request.datastore;
+  const ports = [...preflight.portsOf(roleOf(request)), ...(foundsStore ? preflight.memberPorts : [])];
+  preflight.refuse([
+    ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(nodeNameOf(request))]),
+    ...preflight.clockProblems(clock.wallMs()),
+    // The VXLAN device of an earlier attempt may still have its port.
+    ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
+    ...(await preflight.runtimeProblems(request.runtime ?? earlier?.runtime ?? { type: 'sandbox' })),
+  ]);
+}
+
+/** A command that has passed its checks. */
+interface Steps {
+  readonly record: MachineRecord;
+  /** Runs once the record is written. Resolves when the supervisor has been started. */
+  start(): Promise<void>;
+}
+
+async function initSteps(
+  request: InitRequest,
+  earlier: MachineRecord | undefined,
+  options: SetUpOptions,
+): Promise<Steps> {
+  return {
+    record: earlier ?? (await checkInit(request, options)),
+    start() {
+      if (request.datastore) saveDatastore(options.state, request.datastore);
+      return options.service.start();
+    },
+  };
+}
+
+async function joinSteps(
+  request: JoinRequest,
+  earlier: MachineRecord | undefined,
+  options: SetUpOptions,
+): Promise<Steps> {
+  const { state, service } = options;
+  const checked = await checkJoin(request, options, earlier);
+  return {
+    record: checked.record,
+    async start() {
+      const record = await obtainCredentials(request, checked, options);
+      writeMachineRecord(state, record);
+      if (record.role === 'worker') return await service.start();
+      await withLearner(record, options, async () => {
+        await service.start();
+        await awaitProcesses(options, ({ component }) => component === 'brain');
+      });
+    },
+  };
+}
+
+async function complete(options: SetUpOptions): Promise<void> {
+  const { state, signal } = options;
+  await awaitProcesses(options);
+  const record = requireRecord(state);
+  await awaitNode(record, options);
+  if (record.origin === 'join') options.report(await checkPodNetwork({ state, nodeName: record.nodeName, signal }));
+  if (record.role === 'server') {
+    const body = { metadata: { labels: { [serverLabel]: '' } } };
+    const label = { type: 'application/merge-patch+json', body } as const;
+    await withClients(options, record, ({ api }) =>
+      api.resource(nodes).patch({ name: record.nodeName }, label, { signal }),
+    );
+  }
+  signal.throwIfAborted();
+  writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });
+  await syncDirectory(state.root);
+  rmSync(claimFile, { force: true });
+}
+
+/** The machine is part of the cluster by now, and promotes its member without this command. */
+async function awaitPromotions(options: SetUpOptions): Promise<void> {
+  const { state, report } = options;
+  const record = requireRecord(state);
+  if (record.role !== 'server') return;
+  const whatIsDue = (): Promise<string | undefined> =>
+    withClients(options, record, async ({ store }) => {
+      if (!store) return undefined;
+      const members = await listMembers(store);
+      const own = members.find(({ name }) => name === record.nodeName);
+      if (own?.isLearner === true) await markCandidate(store, own);
+      if ((await learnersDue(store, members)).length > 0) return 'the learners have not been promoted';
+      report(faultTolerance(members));
+      return undefined;
+    });
+  await waitUntil(options, whatIsDue, 30_000).catch((error: unknown) => report(messageOf(error)));
+}
+
+/** Undefined, with the reason reported, if a resumed cluster does not serve yet. */
+function workerJoinString(record: MachineRecord, options: SetUpOptions): Promise<string | undefined> {
+  return withClients(options, record, ({ api }) => createJoinString({ api, role: 'worker' })).catch(
+    (error: unknown) => {
+      options.report(`no token was created (${messageOf(error)}); \`flotilla token create\` makes one`);
+      return undefined;
+    },
+  );
+}

@@ -1,0 +1,10 @@
+/** Three servers and a worker on test hosts. Each module leaves the cluster as it found it, except the last. */
+import t from 'tap';
+import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { testAssembly } from './assembly.ts';
+import { startMachineCluster } from './machines.ts';
+
+void t.test('three servers and a worker', { skip: hostsMissing() }, async (t) => {
+  const cluster = await startMachineCluster(await openHosts(t));
+  await testAssembly(t, cluster);
+});
