@@ -98,7 +98,7 @@ async function openMachines(t: Test) {
   const enter = (name: Machine) => enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, name) });
 
   /** @returns what ends the kubelet */
-  const startKubelet = (name: Machine, routes = 'auto') => {
+  const startKubelet = (name: Machine, more: Readonly<Record<string, string | boolean>> = { 'end-pods-when-killed': true }) => {
     const kubeconfig = kubeconfigOf({
       clusterName: 'test',
       server: 'https://192.0.2.1:6443',
@@ -113,7 +113,6 @@ async function openMachines(t: Test) {
       'hostname-override': name,
       'node-ip': `${addresses[name]},2001:db8:${addresses[name].slice(0, 3)}::${name[1]}`,
       'pod-cidr': `10.244.${name[1]}.0/24,fd00:10:244:${name[1]}::/64`,
-      'pod-routes': routes,
       'cni-conf-dir': join(directory, `cni-${name}`),
       'root-dir': join(directory, name),
       'image-dir': join(directory, 'images'),
@@ -122,6 +121,7 @@ async function openMachines(t: Test) {
       'tls-private-key-file': key,
       'client-ca-file': cert,
       'log-level': 'error',
+      ...more,
     }).map(([flag, value]) => `--${flag}=${value}`);
     const words = ['setpriv', '--pdeathsig', 'KILL', process.execPath, flotillaCommand, 'kubelet', ...flags];
     const child = spawn('nsenter', [...enter(name), ...words], { stdio: ['ignore', 'ignore', 'inherit'] });
@@ -148,7 +148,7 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
   const traces = `ip -oneline -4 address; nft list tables
     { ip -brief link; ip route; ip -6 route | grep fd00; } | cut -d ' ' -f 1`;
   const untouched = { n1: await on('n1', traces), n2: await on('n2', traces) };
-  const end = { n1: startKubelet('n1'), n2: startKubelet('n2'), n3: startKubelet('n3', 'vxlan') };
+  const end = { n1: startKubelet('n1', {}), n2: startKubelet('n2'), n3: startKubelet('n3', { 'pod-routes': 'vxlan', 'end-pods-when-killed': true }) };
   const readiness = async (name: Machine) => {
     const node = (await admin.resource(nodes).list()).items.find(({ metadata }) => metadata.name === name);
     return node?.status?.conditions?.find(({ type }) => type === 'Ready');
@@ -190,10 +190,15 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
   t.match(await on('n1', 'ip route show 10.244.3.0/24'), 'dev flotilla-vxlan');
   t.equal(await on('n1', `curl -s --interface ${addresses.n1} 10.244.3.100`), '10.244.1.0', 'a machine reaches pods');
 
+  await end.n1('SIGTERM');
+  const served = await on('n3', `curl -s --max-time 60 ${servers[0]?.ips[0]}`);
+  t.not(served, '', 'pods and their routes outlive the kubelet');
+  end.n1 = startKubelet('n1', { 'stop-pods-on-exit': true });
+
   await end.n2('SIGKILL');
   await t.resolves(
     until(async () => (await on('n2', traces)) === untouched.n2),
-    'a killed kubelet leaves no address, link, route or rule',
+    'with --end-pods-when-killed, a killed kubelet leaves no address, link, route or rule',
   );
   await admin.resource(nodes).delete({ name: 'n2' });
   const ways = String.raw`{ ip route; ip neighbour show nud permanent; bridge fdb; } | grep -E '10\.244\.2\.|dst 192\.0\.2\.12'`;
@@ -206,11 +211,15 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
 
   await end.n3('SIGKILL');
   t.ok(leases().includes('10.244.3.100'));
-  startKubelet('n3', 'none');
+  startKubelet('n3', { 'pod-routes': 'none', 'end-pods-when-killed': true });
   await t.resolves(
     until(() => Promise.resolve(!leases().includes('10.244.3.100'))),
     'the next kubelet gives the addresses of ended pods back to the plugins',
   );
+  await admin.resource(pods).delete({ namespace: 'default', name: 'succeeded-n1' });
+  await runPod('n1', 'Succeeded', ['sh', '-c', client, 'sh', servers[0]?.ips[0] ?? '']);
+  const { status } = await admin.resource(pods).get({ namespace: 'default', name: 'running-n1' });
+  t.match(status, { phase: 'Running', containerStatuses: [{ restartCount: 0 }] }, 'the next kubelet adopts them');
   await end.n1('SIGTERM');
   await until(async () => (await on('n1', traces)) === untouched.n1);
 });

@@ -274,7 +274,7 @@ export const kubeletOptions = {
   'end-pods-when-killed': {
     kind: 'boolean',
     default: false,
-    help: 'Stop all pods when the kubelet is killed (process runtime); otherwise the next kubelet adopts them',
+    help: 'Stop all pods when the kubelet is killed (not on containerd); otherwise the next kubelet adopts them',
   },
   'shutdown-grace-period': {
     kind: 'string',

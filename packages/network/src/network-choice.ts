@@ -15,6 +15,8 @@ export interface NetworkFlags {
   readonly 'cni-conf-dir': string;
   readonly 'cni-bin-dir': readonly string[];
   readonly 'sandbox-namespaces': number | undefined;
+  readonly 'stop-pods-on-exit': boolean;
+  readonly 'end-pods-when-killed': boolean;
 }
 
 export interface NetworkChoice {
@@ -67,7 +69,7 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
       clusterRanges,
       isManaged,
       privatePorts,
-      endWithKubelet: usesMachine && !isManaged,
+      endWithKubelet: usesMachine && (flags['stop-pods-on-exit'] || flags['end-pods-when-killed']),
     },
   };
 }

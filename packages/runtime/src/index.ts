@@ -4,6 +4,7 @@ export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
 export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
+export { endStandaloneSandbox, openStandaloneSandbox } from './sandbox/standalone.ts';
 export type { EgressDatagram, TransparentDatagrams } from './namespaces/transparent-sockets.ts';
 export { remedyFor, type SandboxUnavailable, tryClusterNamespaces, trySandbox } from './sandbox/trial.ts';
 export { openEgress } from './namespaces/egress.ts';

@@ -6,7 +6,7 @@
  * pipe closes and init exits. Only the cgroup then needs cleaning up (`cluster-cgroup.ts`). To outlive their owner, the
  * namespaces get a keeper that holds the pipes instead (`kept-namespaces.ts`).
  *
- * A kubelet on its own machine owns the namespaces of its pods and stays outside them. The kubelets of a local cluster
+ * A kubelet on its own machine has namespaces of its own, and stays outside them. The kubelets of a local cluster
  * share namespaces that their supervisor owns (`node-networks.ts`). Each runs in its node's network namespace, and its
  * pods survive if it is killed.
  */
@@ -131,10 +131,9 @@ export async function openClusterNamespaces({
   child.unref();
   for (const stream of child.stdio) if (stream instanceof Socket) stream.unref();
   const cgroup = await makeClusterCgroup(identity, cgroupParent);
-  const namespaces = attachNamespaces(identity);
+  const namespaces = attachNamespaces(identity, { hasMachineNetwork });
   return {
     ...namespaces,
-    ...(hasMachineNetwork && { hasMachineNetwork, access: ownNetwork }),
     cgroup: cgroup?.cgroup ?? [],
     lifelines: [child.stdin, ...(cgroup ? [cgroup.lifeline] : [])],
     async close() {
@@ -147,8 +146,8 @@ export async function openClusterNamespaces({
   };
 }
 
-/** Attaches to running namespaces that have their own network. Closing the result leaves them running. */
-export function attachNamespaces(identity: ProcessIdentity): OwnedNamespaces {
+/** Attaches to running namespaces. Closing the result leaves them running. */
+export function attachNamespaces(identity: ProcessIdentity, { hasMachineNetwork = false }: NamespacesOptions): OwnedNamespaces {
   const network = `/proc/${identity.pid}/ns/net`;
   const sockets = createSocketFactory(enterNamespaces({ identity, network }));
   return {
@@ -156,8 +155,8 @@ export function attachNamespaces(identity: ProcessIdentity): OwnedNamespaces {
     cgroup: findClusterCgroup(identity),
     network,
     run: (script, args) => runInNamespaces({ identity, network }, { script, args }),
-    hasMachineNetwork: false,
-    access: sockets,
+    hasMachineNetwork,
+    access: hasMachineNetwork ? ownNetwork : sockets,
     listen: sockets.listen,
     listenDatagrams: sockets.listenDatagrams,
     lifelines: [],

@@ -27,6 +27,7 @@ export interface KeptNamespaces {
 interface KeptRecord {
   readonly namespaces: ProcessIdentity;
   readonly keeper: ProcessIdentity;
+  readonly hasMachineNetwork: boolean;
   readonly layout: string;
 }
 
@@ -43,6 +44,7 @@ const endPollMs = 10;
  * @returns the same namespaces, whose `close` leaves them running
  */
 export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, file: string): Promise<OwnedNamespaces> {
+  const { hasMachineNetwork } = namespaces;
   const keeper = spawn('sh', ['-c', keeperScript, 'flotilla-keeper', file], {
     cwd: '/',
     env: toolEnvironment(),
@@ -54,17 +56,18 @@ export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, fil
   writeJson(file, {
     namespaces: namespaces.identity,
     keeper: identifyChild(keeper.pid ?? 0),
+    hasMachineNetwork,
     layout,
   } satisfies KeptRecord);
   for (const lifeline of namespaces.lifelines) lifeline.destroy();
-  return attachNamespaces(namespaces.identity);
+  return attachNamespaces(namespaces.identity, { hasMachineNetwork });
 }
 
 /** Attaches to the namespaces recorded in `file`. Returns undefined if they no longer exist. */
 export function findKeptNamespaces(file: string): KeptNamespaces | undefined {
   const record = readJson(file, isKeptRecord);
   if (!record || !isRunning(record.keeper) || !isRunning(record.namespaces)) return undefined;
-  return { namespaces: attachNamespaces(record.namespaces), layout: record.layout };
+  return { namespaces: attachNamespaces(record.namespaces, record), layout: record.layout };
 }
 
 /**

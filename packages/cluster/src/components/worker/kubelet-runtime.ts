@@ -1,16 +1,16 @@
 /** Creates the runtime that `--runtime` names. */
 import { join } from 'node:path';
-import { OperatingError, type Logger, endAfter, endAll, systemClock } from '@flotilla/base';
+import { OperatingError, type Logger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import type { NetworkChoice, NodeIpv6 } from '@flotilla/network';
 import type { RegistrySettings } from '@flotilla/oci';
 import {
+  endStandaloneSandbox,
   joinClusterNamespaces,
-  openClusterNamespaces,
   openContainerdRuntime,
   openProcessRuntime,
   openSandboxRuntime,
-  tryClusterNamespaces,
+  openStandaloneSandbox,
 } from '@flotilla/runtime';
 
 export interface RuntimeChoice {
@@ -29,9 +29,7 @@ export interface RuntimeChoice {
   readonly network: NetworkChoice;
   /** `Infinity` for no limit. */
   readonly podMaxPids: number;
-  /**
-   * Only the process runtime uses this option. Sandbox pods end with their namespaces, and containerd manages its own pods.
-   */
+  /** Kills the pods if this process is killed. Has no effect on containerd, or with `namespacesPid`. */
   readonly endsWhenKilled: boolean;
   /** Init process of the cluster namespaces in which this kubelet runs. Default: the sandbox runtime creates its own. */
   readonly namespacesPid: number | undefined;
@@ -50,7 +48,7 @@ export const defaultSandboxCidr = '10.244.0.0/24';
 export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   const { name, rootDirectory, clusterId, nodeName, nodeAddress, logger } = choice;
   const { podCidr = defaultSandboxCidr, namespacesPid, ipv6, imageDirectory, registries, registryProxy } = choice;
-  const directory = join(rootDirectory, 'runtime');
+  const directory = runtimeDirectoryIn(rootDirectory);
   const common = {
     directory,
     owner: { clusterId, nodeName },
@@ -84,22 +82,25 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
       nodeAddress,
     });
   }
-  const trial = await tryClusterNamespaces();
-  if (!trial.works) {
-    const message = `--runtime=sandbox: a trial pod did not start: ${trial.reason}; ${trial.remedy}`;
-    throw new OperatingError('SANDBOX_UNAVAILABLE', message);
-  }
   const { usesMachine, cni } = choice.network;
-  // The trial pod stays out of the machine's network.
-  if (usesMachine) await trial.namespaces.close();
-  else
+  if (!usesMachine) {
     logger.warn(
       'pods reach only each other; for more, run the kubelet as root with the address of the machine as --node-ip',
     );
-  const namespaces = usesMachine ? await openClusterNamespaces({ hasMachineNetwork: true }) : trial.namespaces;
-  const network = { namespaces, podCidr, ...(usesMachine && { nodeAddress, cni }) };
-  const runtime = await openSandboxRuntime({ ...common, ...more, ...network }).catch((error: unknown) =>
-    endAfter(error, [() => namespaces.close()]),
-  );
-  return { ...runtime, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
+  }
+  const network = { hasMachineNetwork: usesMachine, podCidr, ...(usesMachine && { nodeAddress, cni }) };
+  return openStandaloneSandbox({ ...common, ...more, ...network, endsWhenKilled: choice.endsWhenKilled });
+}
+
+/**
+ * Kills the sandbox pods that a stopped kubelet has left running.
+ * @param rootDirectory the kubelet's `--root-dir`
+ * @throws OperatingError `NAMESPACES_FAILED`
+ */
+export function endPods(rootDirectory: string): Promise<void> {
+  return endStandaloneSandbox(runtimeDirectoryIn(rootDirectory), systemClock);
+}
+
+function runtimeDirectoryIn(rootDirectory: string): string {
+  return join(rootDirectory, 'runtime');
 }

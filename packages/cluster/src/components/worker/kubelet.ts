@@ -115,8 +115,8 @@ export const kubelet: Daemon<typeof table> = {
         reserved,
         shutdownPeriods: periods,
         nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
-        // If this process owns the namespaces, its pods die with it anyway, so they are stopped gracefully first.
-        stopPodsOnClose: (sandbox && flags['sandbox-namespaces'] === undefined) || flags['stop-pods-on-exit'],
+        // Pods that die with this process anyway are stopped gracefully first.
+        stopPodsOnClose: flags['stop-pods-on-exit'] || (sandbox && flags['end-pods-when-killed']),
         logger: log,
       }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
       const close = (): Promise<void> => endAll([() => running.close(), () => runtime.close()]);
