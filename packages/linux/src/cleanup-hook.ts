@@ -7,6 +7,7 @@ import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { markHandled } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
+import { type ServiceOptions, outsideService } from './service-cgroup.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface CleanupHook {
@@ -17,10 +18,11 @@ export interface CleanupHook {
 }
 
 /** Runs a shell script when this process exits, even by `kill -9`, with `args` as $1, $2 and so on. */
-export function registerCleanupHook(script: string, args: readonly string[]): CleanupHook {
+export function registerCleanupHook(script: string, args: readonly string[], service: ServiceOptions = {}): CleanupHook {
   // A service manager sends SIGTERM to all processes of a service at once.
   const child = spawn('sh', ['-c', `trap '' HUP INT TERM\nread -r line\n${script}`, 'sh', ...args], {
     env: toolEnvironment(),
+    ...outsideService(service),
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });

@@ -42,6 +42,7 @@ export {
   readBootId,
 } from './process-table.ts';
 export { removeTree } from './remove-tree.ts';
+export { type ServiceOptions, outsideService } from './service-cgroup.ts';
 export { exitCodeOfSignal, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';

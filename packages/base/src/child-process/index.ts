@@ -83,7 +83,7 @@ export interface ProgramResult {
   readonly stderr: string;
 }
 
-export interface RunOptions extends Pick<CommandOptions, 'env'> {
+export interface RunOptions extends Pick<CommandOptions, 'env' | 'cgroupFiles'> {
   /** Default: none. */
   readonly input?: string;
   /** The program is killed after this long. Default: no limit. */
@@ -96,10 +96,10 @@ const outputMaxBytes = 64 << 20;
 /** Runs a program to completion, whatever its exit code. Rejects with Node's error if it cannot be started. */
 export async function runProgram(
   [file = '', ...args]: readonly string[],
-  { env, input, timeoutMs }: RunOptions = {},
+  { input, timeoutMs, ...options }: RunOptions = {},
 ): Promise<ProgramResult> {
   const stdin = input === undefined ? 'ignore' : 'pipe';
-  const child = spawn(file, args, { env, stdio: [stdin, 'pipe', 'pipe'] });
+  const child = spawn(file, args, { ...options, stdio: [stdin, 'pipe', 'pipe'] });
   await once(child, 'spawn');
   const streams = [child.stdout, child.stderr];
   const kill = (): void => {

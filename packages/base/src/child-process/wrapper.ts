@@ -5,7 +5,11 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { OperatingError, codeOf } from '../errors.ts';
 import { readScript } from './script.ts';
 
-export type CommandOptions = Pick<SpawnOptions, 'env' | 'uid' | 'gid' | 'stdio'> & { readonly cwd?: string };
+export type CommandOptions = Pick<SpawnOptions, 'env' | 'uid' | 'gid' | 'stdio'> & {
+  readonly cwd?: string;
+  /** The child joins these cgroups before its program runs: the path of `cgroup.procs` or `tasks` in each hierarchy. */
+  readonly cgroupFiles?: readonly string[];
+};
 
 export interface Command<Options extends CommandOptions> {
   readonly file: string;
@@ -29,7 +33,7 @@ export function needsWrapper({ uid, gid }: CommandOptions): boolean {
 export function wrap<Options extends CommandOptions>(command: Command<Options>, statusFd?: number): Command<Options> {
   const { file, args, options } = command;
   if (!needsWrapper(options)) return command;
-  const { env = process.env, cwd = '.', uid, gid, stdio } = options;
+  const { env = process.env, cwd = '.', uid, gid, stdio, cgroupFiles = [] } = options;
   const found = lookUpProgram(file, { path: env['PATH'] ?? '/bin:/usr/bin', cwd });
   // These paths make Node fail as it would for the program. Spawning the program itself would leak if it appeared meanwhile.
   if (found !== 'found') return { file: found === 'EACCES' ? '/' : join(descriptorDirectory, 'none'), args, options };
@@ -38,6 +42,7 @@ export function wrap<Options extends CommandOptions>(command: Command<Options>, 
     fd > 2 && (one ?? 'ignore') !== 'ignore' ? [fd] : [],
   );
   const descriptors = [descriptorDirectory, [0, 1, 2, ...kept.filter((fd) => fd !== statusFd)].join(' ')];
+  const cgroups = cgroupFiles.join('\n');
   const variables = Object.entries(env).filter(([, value]) => value !== undefined);
   // The interpreter must not act on PERL5OPT, BASH_ENV, LD_PRELOAD or the locale, so the variables travel under other names. Our own
   // also keep theirs: the process runtime finds a container's processes by one of them.
@@ -51,7 +56,7 @@ export function wrap<Options extends CommandOptions>(command: Command<Options>, 
     const numbers = [statusFd, uid, gid].map((number) => String(number ?? ''));
     return {
       file: path,
-      args: ['-e', perlScript, '--', ...descriptors, ...numbers, file, ...args],
+      args: ['-e', perlScript, '--', ...descriptors, cgroups, ...numbers, file, ...args],
       options: { ...options, env: wrapperEnv, uid: undefined, gid: undefined },
     };
   }
@@ -61,7 +66,7 @@ export function wrap<Options extends CommandOptions>(command: Command<Options>, 
   const shell = name === 'bash' ? '--norc' : 'ash';
   return {
     file: path,
-    args: [shell, '-c', shellScript, 'sh', ...descriptors, envProgram, references, file, ...args],
+    args: [shell, '-c', shellScript, 'sh', ...descriptors, cgroups, envProgram, references, file, ...args],
     options: { ...options, env: wrapperEnv },
   };
 }

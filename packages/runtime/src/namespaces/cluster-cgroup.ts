@@ -23,8 +23,7 @@ import {
   registerCleanupHook,
   removeCgroup,
   sharedTaskLimit,
-  writeCgroupFile,
-} from '@flotilla/linux';
+  writeCgroupFile, type ServiceOptions } from '@flotilla/linux';
 
 export interface ClusterCgroup {
   readonly cgroup: Cgroup;
@@ -45,14 +44,14 @@ export function holderCgroupOf(cluster: Cgroup): Cgroup {
 /** Returns undefined if no cgroup is delegated to this user. */
 export async function makeClusterCgroup(
   namespaces: ProcessIdentity,
-  parent = delegatedCgroup(),
+  options: ServiceOptions & { readonly cgroupParent?: Cgroup | undefined },
 ): Promise<ClusterCgroup | undefined> {
+  const { cgroupParent: parent = delegatedCgroup() } = options;
   if (parent.length === 0) return undefined;
   const cgroup = childCgroup(parent, `flotilla-${randomBytes(8).toString('hex')}`);
   const cleanup = registerCleanupHook(
     removal,
-    cgroup.map(({ path }) => path),
-  );
+    cgroup.map(({ path }) => path), options);
   try {
     removeAbandoned(parent);
     populate(cgroup, namespaces.pid);

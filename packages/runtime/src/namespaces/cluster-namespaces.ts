@@ -27,12 +27,11 @@ import {
   newUserNamespaceArgs,
   type ProcessIdentity,
   sharedTaskLimit,
-  toolEnvironment,
-} from '@flotilla/linux';
+  toolEnvironment, type ServiceOptions, outsideService } from '@flotilla/linux';
 import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
 
 /** The cluster namespaces as a node's runtime sees them. */
-export interface ClusterNamespaces {
+export interface ClusterNamespaces extends ServiceOptions {
   /** The process whose namespaces these are. */
   readonly identity: ProcessIdentity;
   /** Path of the node's network namespace. */
@@ -81,7 +80,7 @@ echo ready
 cat
 exit`;
 
-export interface NamespacesOptions {
+export interface NamespacesOptions extends ServiceOptions {
   /** Uses the host network; for root only. Default: a new network namespace. */
   readonly hasMachineNetwork?: boolean;
   /** The parent of the cluster's cgroup. Default: `delegatedCgroup()`. */
@@ -92,10 +91,8 @@ export interface NamespacesOptions {
  * Creates the cluster namespaces. `tryClusterNamespaces` also explains a failure and suggests a remedy.
  * @throws OperatingError `NAMESPACES_FAILED`
  */
-export async function openClusterNamespaces({
-  hasMachineNetwork = false,
-  cgroupParent,
-}: NamespacesOptions = {}): Promise<OwnedNamespaces> {
+export async function openClusterNamespaces(options: NamespacesOptions = {}): Promise<OwnedNamespaces> {
+  const { hasMachineNetwork = false } = options;
   const unshared = [
     ...newUserNamespaceArgs(),
     ...(hasMachineNetwork ? [] : ['--net']),
@@ -110,6 +107,7 @@ export async function openClusterNamespaces({
   // Mounts propagate from the host into the namespaces, never the other way.
   const child = spawn('prlimit', [...limit, ...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
+    ...outsideService(options),
     // A signal to the owner's process group, such as Ctrl-C, must not reach the init process.
     detached: true,
     stdio: ['pipe', 'pipe', 'pipe'],
@@ -130,8 +128,8 @@ export async function openClusterNamespaces({
   const identity = identifyChild(child.pid);
   child.unref();
   for (const stream of child.stdio) if (stream instanceof Socket) stream.unref();
-  const cgroup = await makeClusterCgroup(identity, cgroupParent);
-  const namespaces = attachNamespaces(identity, { hasMachineNetwork });
+  const cgroup = await makeClusterCgroup(identity, options);
+  const namespaces = attachNamespaces(identity, options);
   return {
     ...namespaces,
     cgroup: cgroup?.cgroup ?? [],
@@ -147,15 +145,16 @@ export async function openClusterNamespaces({
 }
 
 /** Attaches to running namespaces. Closing the result leaves them running. */
-export function attachNamespaces(identity: ProcessIdentity, { hasMachineNetwork = false }: NamespacesOptions): OwnedNamespaces {
+export function attachNamespaces(identity: ProcessIdentity, { hasMachineNetwork = false, leavesService }: NamespacesOptions): OwnedNamespaces {
   const network = `/proc/${identity.pid}/ns/net`;
   const sockets = createSocketFactory(enterNamespaces({ identity, network }));
   return {
     identity,
     cgroup: findClusterCgroup(identity),
     network,
-    run: (script, args) => runInNamespaces({ identity, network }, { script, args }),
+    run: (script, args) => runInNamespaces({ identity, network, leavesService }, { script, args }),
     hasMachineNetwork,
+    leavesService,
     access: hasMachineNetwork ? ownNetwork : sockets,
     listen: sockets.listen,
     listenDatagrams: sockets.listenDatagrams,
@@ -233,11 +232,11 @@ interface Script {
   readonly args: readonly string[];
 }
 
-async function runInNamespaces(place: Place, { script, args }: Script): Promise<void> {
+async function runInNamespaces(place: Place & ServiceOptions, { script, args }: Script): Promise<void> {
   if (!isRunning(place.identity))
     throw new OperatingError('NAMESPACE_COMMAND_FAILED', 'the cluster namespaces no longer exist');
   const argv = ['nsenter', ...enterNamespaces(place), 'sh', '-c', script, 'sh', ...args];
-  const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
+  const { code, stderr } = await runProgram(argv, { env: toolEnvironment(), ...outsideService(place) });
   if (code !== 0)
     throw new OperatingError('NAMESPACE_COMMAND_FAILED', stderr.trim() || `a command exited with code ${code}`);
 }

@@ -14,8 +14,7 @@ import {
   readJson,
   signalGroup,
   toolEnvironment,
-  writeJson,
-} from '@flotilla/linux';
+  writeJson, type ServiceOptions, outsideService } from '@flotilla/linux';
 import { attachNamespaces, type OwnedNamespaces } from './cluster-namespaces.ts';
 
 export interface KeptNamespaces {
@@ -44,10 +43,10 @@ const endPollMs = 10;
  * @returns the same namespaces, whose `close` leaves them running
  */
 export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, file: string): Promise<OwnedNamespaces> {
-  const { hasMachineNetwork } = namespaces;
   const keeper = spawn('sh', ['-c', keeperScript, 'flotilla-keeper', file], {
     cwd: '/',
     env: toolEnvironment(),
+    ...outsideService(namespaces),
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', ...namespaces.lifelines],
   });
@@ -56,18 +55,19 @@ export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, fil
   writeJson(file, {
     namespaces: namespaces.identity,
     keeper: identifyChild(keeper.pid ?? 0),
-    hasMachineNetwork,
+    hasMachineNetwork: namespaces.hasMachineNetwork,
     layout,
   } satisfies KeptRecord);
   for (const lifeline of namespaces.lifelines) lifeline.destroy();
-  return attachNamespaces(namespaces.identity, { hasMachineNetwork });
+  return attachNamespaces(namespaces.identity, namespaces);
 }
 
 /** Attaches to the namespaces recorded in `file`. Returns undefined if they no longer exist. */
-export function findKeptNamespaces(file: string): KeptNamespaces | undefined {
+export function findKeptNamespaces(file: string, { leavesService }: ServiceOptions = {}): KeptNamespaces | undefined {
   const record = readJson(file, isKeptRecord);
   if (!record || !isRunning(record.keeper) || !isRunning(record.namespaces)) return undefined;
-  return { namespaces: attachNamespaces(record.namespaces, record), layout: record.layout };
+  const { namespaces, hasMachineNetwork, layout } = record;
+  return { namespaces: attachNamespaces(namespaces, { hasMachineNetwork, leavesService }), layout };
 }
 
 /**

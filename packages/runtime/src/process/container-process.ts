@@ -26,17 +26,16 @@ import {
   identifyChild,
   isRunning,
   killMarked,
-  parseSignal,
-} from '@flotilla/linux';
+  parseSignal, type ServiceOptions, outsideService } from '@flotilla/linux';
 import { type ChildDescriptors, ContainerStdio, type NodeStdio } from '../stdio/container-stdio.ts';
 import { type PipedCommand, spawnPiped } from '../stdio/piped-command.ts';
 import type { ContainerCgroup } from './container-cgroup.ts';
 import type { ContainerExit, ContainerPhase, ContainerRecord, SandboxRecord } from './container-record.ts';
 import { markerVariable } from './environment.ts';
-import type { Command, ContainerContext, Isolation } from './isolation.ts';
+import type { Command, ContainerContext, Isolation, Program } from './isolation.ts';
 import { recordedExitCode, spawnWaiter } from './waiter.ts';
 
-export interface ContainerDependencies {
+export interface ContainerDependencies extends ServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly stdio: NodeStdio;
@@ -116,11 +115,11 @@ export class ContainerProcess {
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER`, `PIPE_FAILED`
    */
   exec(command: Command, { hasStdin }: { readonly hasStdin: boolean }): Promise<PipedCommand> {
-    const { isolation, cgroup, stdio } = this.#dependencies;
+    const { isolation, stdio } = this.#dependencies;
     return spawnPiped(
       (descriptors) => {
         const program = isolation.programForExec(this.#context, command, this.leader);
-        const { file, args, launch } = cgroup?.enter(program) ?? program;
+        const { file, args, launch } = this.#place(program);
         return spawn(file, args, { ...launch, detached: true, stdio: descriptors });
       },
       { pipes: stdio.pipes, hasStdin },
@@ -273,11 +272,17 @@ export class ContainerProcess {
     return pid === 'TARGET' && id !== undefined ? { target: this.#dependencies.leaderOf(id) } : {};
   }
 
+  /** Makes a program leave the kubelet's service, and then join the container's cgroup. */
+  #place(program: Program): Program {
+    const placed = { ...program, launch: { ...program.launch, ...outsideService(this.#dependencies) } };
+    return this.#dependencies.cgroup?.enter(placed) ?? placed;
+  }
+
   async #spawn(descriptors: ChildDescriptors, startedAtMs: number): Promise<void> {
     const { isolation, cgroup, directory } = this.#dependencies;
     const program = isolation.firstProgram({ ...this.#context, ...this.#target }, cgroup);
     cgroup?.limit(this.#record.config.linux?.resources ?? {});
-    const { child, started } = spawnWaiter(cgroup?.enter(program) ?? program, descriptors, directory);
+    const { child, started } = spawnWaiter(this.#place(program), descriptors, directory);
     const { pid } = child;
     const exited = new Promise<ContainerExit>((resolveExit) => {
       child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));

@@ -104,4 +104,5 @@ export interface Launch {
   readonly env: NodeJS.ProcessEnv;
   readonly uid?: number;
   readonly gid?: number;
+  readonly cgroupFiles?: readonly string[];
 }

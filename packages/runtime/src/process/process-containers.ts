@@ -42,8 +42,7 @@ import {
   killMarked,
   readJson,
   removeTree,
-  writeJson,
-} from '@flotilla/linux';
+  writeJson, type ServiceOptions } from '@flotilla/linux';
 import type { NodeStdio } from '../stdio/container-stdio.ts';
 import { LogClient } from '../stdio/log-client.ts';
 import { PipePool } from '../stdio/pipes.ts';
@@ -63,7 +62,7 @@ import { execSync } from './exec-sync.ts';
 import { type Isolation, processFinder } from './isolation.ts';
 import { type PolledLimits, pollLimits } from './polled-limits.ts';
 
-export interface ProcessContainersOptions {
+export interface ProcessContainersOptions extends ServiceOptions {
   readonly directory: string;
   readonly isolation: Isolation;
   /** Maximum number of processes and threads of a pod. */
@@ -409,6 +408,7 @@ export class ProcessContainers implements RuntimeService {
       clock,
       logger,
       stdio: this.#stdio,
+      leavesService: this.#options.leavesService,
       directory: this.#containerStore.directoryOf(record.id),
       marker: this.#markerOf(record.id),
       isolation,

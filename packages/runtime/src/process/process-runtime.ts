@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory } from '@flotilla/linux';
+import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory, type ServiceOptions } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { defaultPodMaxPids } from '../pod-cgroup.ts';
@@ -18,7 +18,7 @@ import { processNotices } from './process-notices.ts';
 import { processStats } from './process-stats.ts';
 import { processStreaming } from './process-streaming.ts';
 
-export interface ProcessRuntimeOptions {
+export interface ProcessRuntimeOptions extends ServiceOptions {
   /** The runtime's state directory. Logs are kept elsewhere. */
   readonly directory: string;
   /** The node that owns the containers. */

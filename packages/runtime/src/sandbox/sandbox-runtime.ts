@@ -82,6 +82,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     const links = await openLinks(options, namespaces.hasMachineNetwork ? nodeAddress : firstAddress);
     containers = new ProcessContainers({
       ...options,
+      leavesService: namespaces.leavesService,
       podMaxPids,
       isolation: sandboxIsolation({
         podMaxPids,

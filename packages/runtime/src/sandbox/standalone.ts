@@ -5,13 +5,13 @@
 import { resolve } from 'node:path';
 import { type Clock, OperatingError, endAfter, endAll } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { claimDirectory, lockDirectory } from '@flotilla/linux';
+import { claimDirectory, lockDirectory, type ServiceOptions } from '@flotilla/linux';
 import { type OwnedNamespaces, openClusterNamespaces } from '../namespaces/cluster-namespaces.ts';
 import { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from '../namespaces/kept-namespaces.ts';
 import { type SandboxRuntimeOptions, openSandboxRuntime } from './sandbox-runtime.ts';
 import { tryClusterNamespaces } from './trial.ts';
 
-export interface StandaloneOptions extends Omit<SandboxRuntimeOptions, 'namespaces'> {
+export interface StandaloneOptions extends Omit<SandboxRuntimeOptions, 'namespaces'>, ServiceOptions {
   /** Attaches the pods to the host network; for root only. */
   readonly hasMachineNetwork: boolean;
   /** The namespaces and their pods end with this process, however it ends. */
@@ -53,7 +53,7 @@ export function endStandaloneSandbox(directory: string, clock: Clock): Promise<v
 }
 
 function findAdoptable(options: StandaloneOptions): OwnedNamespaces | undefined {
-  const kept = findKeptNamespaces(recordIn(options.directory));
+  const kept = findKeptNamespaces(recordIn(options.directory), options);
   if (!kept || (kept.layout === layoutOf(options) && !options.endsWhenKilled)) return kept?.namespaces;
   options.logger.warn('restarting all pods, because the node options have changed', {
     before: kept.layout,
@@ -63,7 +63,7 @@ function findAdoptable(options: StandaloneOptions): OwnedNamespaces | undefined 
 }
 
 async function replaceNamespaces(options: StandaloneOptions): Promise<OwnedNamespaces> {
-  const { directory, hasMachineNetwork, endsWhenKilled, clock } = options;
+  const { directory, hasMachineNetwork, endsWhenKilled, leavesService, clock } = options;
   await endStandaloneSandbox(directory, clock);
   const trial = await tryClusterNamespaces();
   if (!trial.works) {
@@ -72,7 +72,7 @@ async function replaceNamespaces(options: StandaloneOptions): Promise<OwnedNames
   }
   // The trial pod stays out of the machine's network.
   await trial.namespaces.close();
-  const namespaces = await openClusterNamespaces({ hasMachineNetwork });
+  const namespaces = await openClusterNamespaces({ hasMachineNetwork, leavesService });
   if (endsWhenKilled) return namespaces;
   return keepNamespaces({ namespaces, layout: layoutOf(options) }, recordIn(directory)).catch((error: unknown) =>
     endAfter(error, [() => namespaces.close()]),

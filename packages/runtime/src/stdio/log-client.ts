@@ -10,12 +10,13 @@ import { fileURLToPath } from 'node:url';
 import { type Clock, type Logger, assert, codeOf, messageOf, sleep } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { LogStream } from '@flotilla/cri';
+import { type ServiceOptions, outsideService } from '@flotilla/linux';
 import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts';
 
 /** Receives a container's output as it comes, partial lines included. */
 export type OutputFollower = (stream: LogStream, bytes: Buffer) => void;
 
-export interface LogClientOptions {
+export interface LogClientOptions extends ServiceOptions {
   /** The runtime's state directory, which holds the socket. */
   readonly directory: string;
   readonly clock: Clock;
@@ -120,7 +121,7 @@ export class LogClient {
     const { signal } = this.#closed;
     while (!signal.aborted) {
       try {
-        await this.#serve((await connectIfRunning(directory)) ?? (await startLogProcess(directory)));
+        await this.#serve((await connectIfRunning(directory)) ?? (await startLogProcess(this.#options)));
         if (!signal.aborted) logger.warn('the log process exited; restarting it');
         await sleep(clock, restartDelayMs, signal);
       } catch (error) {
@@ -178,10 +179,11 @@ async function connectIfRunning(directory: string): Promise<Socket | undefined> 
   }
 }
 
-async function startLogProcess(directory: string): Promise<Socket> {
-  const child = spawn(process.execPath, [...nodeFlags, programPath, resolve(directory, socketName)], {
+async function startLogProcess(options: LogClientOptions): Promise<Socket> {
+  const child = spawn(process.execPath, [...nodeFlags, programPath, resolve(options.directory, socketName)], {
     // Some builds of Node need this to find their libraries.
     env: { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] },
+    ...outsideService(options),
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
   });

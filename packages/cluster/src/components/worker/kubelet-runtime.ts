@@ -31,6 +31,8 @@ export interface RuntimeChoice {
   readonly podMaxPids: number;
   /** Kills the pods if this process is killed. Has no effect on containerd, or with `namespacesPid`. */
   readonly endsWhenKilled: boolean;
+  /** Keeps the pods out of the cgroup of the kubelet's systemd service. */
+  readonly leavesService: boolean;
   /** Init process of the cluster namespaces in which this kubelet runs. Default: the sandbox runtime creates its own. */
   readonly namespacesPid: number | undefined;
   /** Only the sandbox runtime uses `privatePaths`, `imageDirectory` and `registryProxy`. */
@@ -53,6 +55,7 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
     directory,
     owner: { clusterId, nodeName },
     podMaxPids: choice.podMaxPids,
+    leavesService: choice.leavesService,
     clock: systemClock,
     logger,
   };

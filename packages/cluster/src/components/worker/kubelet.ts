@@ -74,6 +74,7 @@ export const kubelet: Daemon<typeof table> = {
         network,
         podMaxPids: flags['pod-max-pids'] > 0 ? flags['pod-max-pids'] : Infinity,
         endsWhenKilled: flags['end-pods-when-killed'],
+        leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
         namespacesPid: flags['sandbox-namespaces'],
         privatePaths: privatePathsOf(flags),
         imageDirectory: flags['image-dir'],
