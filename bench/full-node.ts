@@ -1,5 +1,10 @@
-/** The cost of 110 pods to an idle kubelet: CPU time and memory of the kubelet's process, in a cluster with one node of the sandbox runtime. */
+/**
+ * The cost of 110 idle pods on a node of the sandbox runtime: CPU time and memory of the kubelet, and the memory of all our processes on the
+ * node. Those are the kubelet, the proxy, the log process and the containers' waiters.
+ */
+import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { descendantsOf } from '@flotilla/linux';
 import { type Cluster, runCommand, startCluster } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from './benchmark.ts';
@@ -13,6 +18,7 @@ const fullMeasuredMs = 60_000;
 const cpuGoal = { of: 'median', is: 'at most', bound: 2 } as const;
 /** 90 MB, in MiB. */
 const memoryGoal = { of: 'median', is: 'at most', bound: 90e6 / 2 ** 20 } as const;
+const nodeMemoryGoal = { of: 'median', is: 'at most', bound: 150e6 / 2 ** 20 } as const;
 
 export const benchmark: Benchmark = {
   runs: 3,
@@ -37,12 +43,27 @@ export const benchmark: Benchmark = {
         samples.add({ name: `${name}: CPU`, side: 'flotilla', unit: '% of a core', goal: cpuGoal }, cpuPercent);
         samples.add({ name: `${name}: RSS`, side: 'flotilla', unit: 'MiB', goal: memoryGoal }, rssMiB);
         samples.add({ name: `${name}: PSS`, side: 'flotilla', unit: 'MiB' }, pssMiB);
+        const helpers = descendantsOf(pid).filter((one) => !isPodProgram(one));
+        const nodeMiB = pssOf([pid, cluster.pidOf('node-1-proxy'), ...helpers]);
+        samples.add({ name: `${helpers.length} helper processes: PSS`, side: 'flotilla', unit: 'MiB' }, pssOf(helpers));
+        samples.add(
+          { name: 'all processes of the node: PSS', side: 'flotilla', unit: 'MiB', goal: nodeMemoryGoal },
+          nodeMiB,
+        );
         say(`${cpuPercent.toFixed(1)} % of a core, ${Math.round(rssMiB)} MiB resident`);
       }
     });
     return samples.rows();
   },
 };
+
+function isPodProgram(pid: number): boolean {
+  return readFileSync(`/proc/${pid}/comm`, 'utf8') === 'sleep\n';
+}
+
+function pssOf(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + memoryOf(pid).pssMiB, 0);
+}
 
 async function fill({ kubeconfig }: Cluster, podCount: number): Promise<void> {
   const labels = { app: 'idle' };

@@ -48,7 +48,10 @@ function openService(t: Test, nodeName: string, own: Flags) {
   };
   const server = { clusterName: 'test', server: api.url, authority: api.authority, tlsServerName: 'localhost' };
   const common = {
-    kubeconfig: file('kubeconfig', JSON.stringify(kubeconfigOf({ ...server, user: 'admin', credential: { token: tokens.admin } }))),
+    kubeconfig: file(
+      'kubeconfig',
+      JSON.stringify(kubeconfigOf({ ...server, user: 'admin', credential: { token: tokens.admin } })),
+    ),
     'hostname-override': nodeName,
     'root-dir': join(directory, 'root'),
     'image-dir': join(directory, 'images'),
@@ -121,11 +124,18 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
       readinessProbe: { periodSeconds: 1, exec: { command: ['sh', '-c', `test -e ${volume}/gate > /dev/stdout`] } },
     };
     const volumes = [{ name: 'shared', hostPath: { path: shared } }];
-    const spec = { nodeName, restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers: [container], volumes, ...more };
+    const spec = {
+      nodeName,
+      restartPolicy: 'Never',
+      terminationGracePeriodSeconds: 0,
+      containers: [container],
+      volumes,
+      ...more,
+    };
     const metadata = { namespace: 'default', name: `${name}-${nodeName}` };
     return admin.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec } as unknown as Pod);
   };
-  const containerOf = async ({ metadata: { name = '' } }: Pod) =>
+  const containerOf = async ({ metadata: { name } }: Pod) =>
     (await admin.resource(pods).get({ namespace: 'default', name })).status?.containerStatuses?.[0];
 
   let stop = start();
@@ -150,7 +160,10 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
 
   await stop();
   const isEmpty = (name: string): boolean => removeCgroup(childCgroup(slice, name));
-  await t.resolves(until(() => childCgroupNames(slice).every(isEmpty)), '--stop-pods-on-exit leaves no process');
+  await t.resolves(
+    until(() => childCgroupNames(slice).every(isEmpty)),
+    '--stop-pods-on-exit leaves no process',
+  );
 }
 
 await t.test('sandbox pods outlive the kubelet and its cgroup', { skip: asRoot || whereAllowed.skip }, (t) =>
@@ -161,9 +174,13 @@ await t.test('process pods outlive the kubelet and its cgroup', { skip: asRoot }
   restart(t, 'process', { runtime: 'process' }),
 );
 
-await t.test('containerd pods outlive the kubelet and its cgroup', { skip: asRoot || withContainerd.skip }, async (t) => {
-  const containerd = await startContainerd();
-  t.teardown(() => containerd.close());
-  const endpoint = { 'container-runtime-endpoint': containerd.endpoint };
-  await restart(t, 'containerd', { runtime: 'containerd', image: testImage, ...endpoint });
-});
+await t.test(
+  'containerd pods outlive the kubelet and its cgroup',
+  { skip: asRoot || withContainerd.skip },
+  async (t) => {
+    const containerd = await startContainerd();
+    t.teardown(() => containerd.close());
+    const endpoint = { 'container-runtime-endpoint': containerd.endpoint };
+    await restart(t, 'containerd', { runtime: 'containerd', image: testImage, ...endpoint });
+  },
+);

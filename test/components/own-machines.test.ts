@@ -98,7 +98,10 @@ async function openMachines(t: Test) {
   const enter = (name: Machine) => enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, name) });
 
   /** @returns what ends the kubelet */
-  const startKubelet = (name: Machine, more: Readonly<Record<string, string | boolean>> = { 'end-pods-when-killed': true }) => {
+  const startKubelet = (
+    name: Machine,
+    more: Readonly<Record<string, string | boolean>> = { 'end-pods-when-killed': true },
+  ) => {
     const kubeconfig = kubeconfigOf({
       clusterName: 'test',
       server: 'https://192.0.2.1:6443',
@@ -148,7 +151,11 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
   const traces = `ip -oneline -4 address; nft list tables
     { ip -brief link; ip route; ip -6 route | grep fd00; } | cut -d ' ' -f 1`;
   const untouched = { n1: await on('n1', traces), n2: await on('n2', traces) };
-  const end = { n1: startKubelet('n1', {}), n2: startKubelet('n2'), n3: startKubelet('n3', { 'pod-routes': 'vxlan', 'end-pods-when-killed': true }) };
+  const end = {
+    n1: startKubelet('n1', {}),
+    n2: startKubelet('n2'),
+    n3: startKubelet('n3', { 'pod-routes': 'vxlan', 'end-pods-when-killed': true }),
+  };
   const readiness = async (name: Machine) => {
     const node = (await admin.resource(nodes).list()).items.find(({ metadata }) => metadata.name === name);
     return node?.status?.conditions?.find(({ type }) => type === 'Ready');

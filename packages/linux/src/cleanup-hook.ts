@@ -18,7 +18,11 @@ export interface CleanupHook {
 }
 
 /** Runs a shell script when this process exits, even by `kill -9`, with `args` as $1, $2 and so on. */
-export function registerCleanupHook(script: string, args: readonly string[], service: ServiceOptions = {}): CleanupHook {
+export function registerCleanupHook(
+  script: string,
+  args: readonly string[],
+  service: ServiceOptions = {},
+): CleanupHook {
   // A service manager sends SIGTERM to all processes of a service at once.
   const child = spawn('sh', ['-c', `trap '' HUP INT TERM\nread -r line\n${script}`, 'sh', ...args], {
     env: toolEnvironment(),

@@ -23,7 +23,9 @@ import {
   registerCleanupHook,
   removeCgroup,
   sharedTaskLimit,
-  writeCgroupFile, type ServiceOptions } from '@flotilla/linux';
+  writeCgroupFile,
+  type ServiceOptions,
+} from '@flotilla/linux';
 
 export interface ClusterCgroup {
   readonly cgroup: Cgroup;
@@ -51,7 +53,9 @@ export async function makeClusterCgroup(
   const cgroup = childCgroup(parent, `flotilla-${randomBytes(8).toString('hex')}`);
   const cleanup = registerCleanupHook(
     removal,
-    cgroup.map(({ path }) => path), options);
+    cgroup.map(({ path }) => path),
+    options,
+  );
   try {
     removeAbandoned(parent);
     populate(cgroup, namespaces.pid);

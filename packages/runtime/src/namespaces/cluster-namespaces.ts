@@ -27,7 +27,10 @@ import {
   newUserNamespaceArgs,
   type ProcessIdentity,
   sharedTaskLimit,
-  toolEnvironment, type ServiceOptions, outsideService } from '@flotilla/linux';
+  toolEnvironment,
+  type ServiceOptions,
+  outsideService,
+} from '@flotilla/linux';
 import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
 
 /** The cluster namespaces as a node's runtime sees them. */
@@ -145,7 +148,10 @@ export async function openClusterNamespaces(options: NamespacesOptions = {}): Pr
 }
 
 /** Attaches to running namespaces. Closing the result leaves them running. */
-export function attachNamespaces(identity: ProcessIdentity, { hasMachineNetwork = false, leavesService }: NamespacesOptions): OwnedNamespaces {
+export function attachNamespaces(
+  identity: ProcessIdentity,
+  { hasMachineNetwork = false, leavesService }: NamespacesOptions,
+): OwnedNamespaces {
   const network = `/proc/${identity.pid}/ns/net`;
   const sockets = createSocketFactory(enterNamespaces({ identity, network }));
   return {

@@ -14,7 +14,10 @@ import {
   readJson,
   signalGroup,
   toolEnvironment,
-  writeJson, type ServiceOptions, outsideService } from '@flotilla/linux';
+  writeJson,
+  type ServiceOptions,
+  outsideService,
+} from '@flotilla/linux';
 import { attachNamespaces, type OwnedNamespaces } from './cluster-namespaces.ts';
 
 export interface KeptNamespaces {

@@ -26,7 +26,10 @@ import {
   identifyChild,
   isRunning,
   killMarked,
-  parseSignal, type ServiceOptions, outsideService } from '@flotilla/linux';
+  parseSignal,
+  type ServiceOptions,
+  outsideService,
+} from '@flotilla/linux';
 import { type ChildDescriptors, ContainerStdio, type NodeStdio } from '../stdio/container-stdio.ts';
 import { type PipedCommand, spawnPiped } from '../stdio/piped-command.ts';
 import type { ContainerCgroup } from './container-cgroup.ts';

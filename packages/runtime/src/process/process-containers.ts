@@ -42,7 +42,9 @@ import {
   killMarked,
   readJson,
   removeTree,
-  writeJson, type ServiceOptions } from '@flotilla/linux';
+  writeJson,
+  type ServiceOptions,
+} from '@flotilla/linux';
 import type { NodeStdio } from '../stdio/container-stdio.ts';
 import { LogClient } from '../stdio/log-client.ts';
 import { PipePool } from '../stdio/pipes.ts';

@@ -6,7 +6,13 @@
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { claimDirectory, type DirectoryOwner, isRootOfMachine, lockDirectory, type ServiceOptions } from '@flotilla/linux';
+import {
+  claimDirectory,
+  type DirectoryOwner,
+  isRootOfMachine,
+  lockDirectory,
+  type ServiceOptions,
+} from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { defaultPodMaxPids } from '../pod-cgroup.ts';
