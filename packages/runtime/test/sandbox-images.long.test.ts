@@ -236,6 +236,24 @@ await check('an image can have no more rights than the pod gives it', async (tes
   );
 });
 
+await check('no library of an image is loaded before its own program', async (test) => {
+  const bench = await openFor(test);
+  // The host's dynamic loader would complain about this library. BusyBox is linked statically.
+  await bench.bring('preload', { layers: [[...base, { name: 'etc/ld.so.preload', text: '/evil.so' }]] });
+  const linux = { security_context: { run_as_user: { value: 101 } } };
+  const id = await bench.start('preload:1', { ...shell('echo ran >&2; exec sleep 3600'), linux });
+  test.equal(await until(() => logTexts(join(bench.logDirectory, 'pod/main/0.log'))[0]), 'ran');
+  const cmd = ['sh', '-c', 'echo ran >&2'];
+  const { stderr } = await bench.node.containers.execSync({ container_id: id, cmd, timeout: 0 });
+  test.equal(Buffer.from(stderr).toString(), 'ran\n');
+});
+
+await check('an image whose /proc is a symlink does not start', async (test) => {
+  const bench = await openFor(test);
+  await bench.bring('astray', { layers: [[...base, { name: 'proc', type: 'symlink', linkname: '/tmp' }]] });
+  await test.rejects(bench.start('astray:1', shell('true')), /\/proc must not be a symlink/);
+});
+
 await t.test('a device that a container brings or makes is of no use to it', withAll, async (test) => {
   const bench = await openFor(test);
   const device: LayerEntry = { name: 'null', type: 'character-device', devmajor: 1, devminor: 3, mode: 0o666 };

@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 import { OperatingError, sleep, type Clock } from '@flotilla/base';
 import type { ExecSyncResponse } from '@flotilla/cri';
-import { sendSignal } from '@flotilla/linux';
+import { descendantsOf, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 
 /** CRI's limit for each stream, in bytes. The rest is dropped. */
@@ -27,7 +27,8 @@ export async function execSync(
   let failure: OperatingError | undefined;
   const kill = (reason: OperatingError): void => {
     failure ??= reason;
-    if (pid !== undefined) sendSignal(-pid, 'SIGKILL');
+    // In the sandbox the command is a child that leads a process group of its own.
+    if (pid !== undefined) for (const one of [pid, ...descendantsOf(pid)]) sendSignal(-one, 'SIGKILL');
   };
   const timeOut = (): void =>
     kill(new OperatingError('EXEC_TIMEOUT', `command ${JSON.stringify(cmd)} timed out after ${timeoutMs / 1000}s`));

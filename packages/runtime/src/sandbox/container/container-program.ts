@@ -7,10 +7,12 @@ import type { Command, ContainerContext, Program } from '../../process/isolation
 import { terminalType } from '../../process/terminal.ts';
 import { waiter } from '../../process/waiter.ts';
 import { type Step, initArguments } from '../init/init.ts';
-import { dropPrivileges, firstSteps, userOf } from '../init/process-steps.ts';
+import { type Users, dropPrivileges, firstSteps, userOf } from '../init/process-steps.ts';
 import { sharesIpc } from '../pod/pod-ipc.ts';
 import { type RootOptions, followsMachine, prepareRoot } from './container-root.ts';
-import { type RootContext, defaultPath } from './machine-root.ts';
+import { imageOf } from './image-root.ts';
+import { openTerminal } from './kernel-mounts.ts';
+import { type RootContext, defaultPath, standardPath } from './machine-root.ts';
 
 /**
  * The first child is init of the new PID namespace. `unshare --fork` would wait for it too, but loses the exit code of
@@ -37,13 +39,13 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ['set_hostname', pod.config.hostname],
     ...root.begin,
     // The process that relays the terminal stays outside a new PID namespace, so that the program is its init.
-    ...(tty && !sharesProcesses ? [['unshare_pids'] as const, onTerminal('root', config, options)] : []),
+    ...(tty && !sharesProcesses ? ([['unshare_pids'], ['continue_on_terminal']] as const) : []),
     ...root.finish,
     ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
-    ...(tty && sharesProcesses ? [onTerminal('', config, options)] : []),
+    ...(tty && sharesProcesses ? [['continue_on_terminal'] as const] : []),
     ...(tty ? [] : [['start_session'] as const]),
     ...dropPrivileges(config, options),
-    execute(config, [...config.command, ...config.args]),
+    execute(context, [...config.command, ...config.args]),
   ];
   // Only the init process of a new PID namespace needs a parent that waits for it.
   const parent = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh'];
@@ -68,8 +70,6 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
   };
 }
 
-type Users = Pick<RootOptions, 'hasOtherUsers'>;
-
 export interface ExecOptions extends Users {
   readonly cluster: ProcessIdentity;
   /** The pid of the container's init process. */
@@ -92,9 +92,10 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
   const steps: Step[] = [
     ...firstSteps(config),
     ['join_namespaces', ...userNamespaceToEnter(cluster.pid), ...kinds.map((kind) => `/proc/${first}/ns/${kind}`)],
-    tty ? onTerminal('', config, options) : ['continue_in_child'],
+    ...(tty ? [openTerminal('', config, options)] : []),
+    [tty ? 'continue_on_terminal' : 'continue_in_child'],
     ...dropPrivileges(config, options),
-    execute(config, argv),
+    execute(context, argv),
   ];
   return {
     file: `/proc/${cluster.pid}/root${readOnlyPerl}`,
@@ -109,13 +110,13 @@ function hasOwnUserNamespace(config: ContainerConfig, { hasOtherUsers }: Users):
   return !hasOtherUsers && (uid !== 0 || gid !== 0);
 }
 
-function onTerminal(root: string, config: ContainerConfig, { hasOtherUsers }: Users): Step {
-  return ['continue_on_terminal', `${root}/dev/pts/ptmx`, hasOtherUsers ? userOf(config).uid : ''];
+function execute(context: ContainerContext, argv: readonly string[]): Step {
+  return ['execute', context.config.working_dir || '/', searchPathOf(context), ...argv];
 }
 
-function execute(config: ContainerConfig, argv: readonly string[]): Step {
-  const path = config.envs.findLast(({ key }) => key === 'PATH')?.value ?? defaultPath;
-  return ['execute', config.working_dir || '/', path, ...argv];
+function searchPathOf(context: ContainerContext): string {
+  const own = context.config.envs.findLast(({ key }) => key === 'PATH');
+  return own?.value ?? (imageOf(context) ? standardPath : defaultPath);
 }
 
 /**
@@ -127,10 +128,11 @@ function environment(context: ContainerContext, tty: boolean): NodeJS.ProcessEnv
   return { ...toolEnvironment(), [markerVariable]: context.marker, ...Object.fromEntries(carriers) };
 }
 
-function variablesOf({ config, marker, pod }: ContainerContext, tty: boolean): string[] {
+function variablesOf(context: ContainerContext, tty: boolean): string[] {
+  const { config, marker, pod } = context;
   const variables = new Map([
-    ['PATH', defaultPath],
-    ...(tty ? [['TERM', terminalType] as const] : []),
+    ['PATH', searchPathOf(context)],
+    ...(tty || config.tty === true ? [['TERM', terminalType] as const] : []),
     ['HOME', userOf(config).uid === 0 ? '/root' : '/'],
     ['HOSTNAME', pod.config.hostname],
     ...config.envs.map(({ key, value }) => [key, value] as const),

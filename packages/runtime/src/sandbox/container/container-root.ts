@@ -5,15 +5,14 @@ import { OperatingError, formatResolverFile } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
+import type { Users } from '../init/process-steps.ts';
 import { mountCgroups } from './cgroup-files.ts';
 import { imageOf, mountImage } from './image-root.ts';
 import { mountImageVolume } from './image-volumes.ts';
-import { mountDev, mountProcAndSys } from './kernel-mounts.ts';
+import { mountConsole, mountDev, mountProcAndSys } from './kernel-mounts.ts';
 import { type RootContext, mountMachineRoot } from './machine-root.ts';
 
-export interface RootOptions {
-  /** True if more than one uid is mapped. */
-  readonly hasOtherUsers: boolean;
+export interface RootOptions extends Users {
   /** The controllers for which the container has a cgroup of its own. */
   readonly controllers: readonly string[];
 }
@@ -43,6 +42,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
       ...config.mounts.flatMap(mountImageVolume),
       ...(image ? [mountImage(directory, image)] : mountMachineRoot(directory, context)),
       ...mountDev(context, options),
+      ...(config.tty === true ? mountConsole(join(directory, 'root'), config, options) : []),
     ],
     finish: [
       ...mountProcAndSys(context),
@@ -88,6 +88,6 @@ function mountVolume(mount: Mount): Step {
 
 /** A container's root may create device nodes but must not open them: nothing else protects the host's disks. */
 function volumeOptions(source: string, { readonly }: Mount): string {
-  if (readonly) return 'ro,nosuid,nodev';
+  if (readonly) return 'ro,nodev';
   return source.startsWith('/dev/') && !source.startsWith('/dev/shm/') ? '' : 'nodev';
 }

@@ -1,13 +1,15 @@
 /** A container's /dev, /proc and /sys, with containerd's mount options and Kubernetes' masks. */
 import { existsSync, statSync } from 'node:fs';
+import type { ContainerConfig } from '@flotilla/cri';
 import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
+import { type Users, userOf } from '../init/process-steps.ts';
 import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
 const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
 const links = {
-  core: '/proc/kcore',
+  ...(existsSync('/proc/kcore') && { core: '/proc/kcore' }),
   fd: '/proc/self/fd',
   ptmx: 'pts/ptmx',
   stdin: '/proc/self/fd/0',
@@ -22,7 +24,7 @@ export const kernelOptions = 'nosuid,nodev,noexec';
  * No device cgroup protects the host's disks, so nodes that a container creates must not work. The usual devices are the
  * host's own nodes, mounted read-only so that their owner and mode can't be changed.
  */
-export function mountDev({ pod }: ContainerContext, { hasOtherUsers }: { readonly hasOtherUsers: boolean }): Step[] {
+export function mountDev({ pod }: ContainerContext, { hasOtherUsers }: Users): Step[] {
   const terminals = `nosuid,noexec,newinstance,ptmxmode=0666,mode=0620${hasOtherUsers ? `,gid=${ttyGroup}` : ''}`;
   return [
     ['mount_new', 'tmpfs', '/dev', 'tmpfs', 'nosuid,nodev,strictatime,mode=755,size=64m'],
@@ -34,6 +36,16 @@ export function mountDev({ pod }: ContainerContext, { hasOtherUsers }: { readonl
       ? ['mount_bind', sharedMemoryOf(pod.id), '/dev/shm', '']
       : ['mount_new', 'shm', '/dev/shm', 'tmpfs', sharedMemoryOptions],
   ];
+}
+
+/** @param root the path of the container's root when the step runs */
+export function openTerminal(root: string, config: ContainerConfig, { hasOtherUsers }: Users): Step {
+  return ['open_terminal', `${root}/dev/pts`, hasOtherUsers ? userOf(config).uid : ''];
+}
+
+/** The first terminal of a new devpts is the container's. */
+export function mountConsole(root: string, config: ContainerConfig, users: Users): Step[] {
+  return [openTerminal(root, config, users), ['mount_bind', `${root}/dev/pts/0`, '/dev/console', '']];
 }
 
 /** /proc shows the PID namespace of the process that mounts it. */

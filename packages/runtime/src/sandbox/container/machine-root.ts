@@ -22,8 +22,10 @@ import { mask } from './kernel-mounts.ts';
 
 /** The directory in which containers find the running Node binary, unless it is on their PATH anyway. */
 const nodeDirectory = '/node';
-/** The PATH of containers that set none. */
-export const defaultPath = `/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${nodeDirectory}`;
+/** The PATH of an image that sets none. */
+export const standardPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+/** The default PATH of a container without an image. */
+export const defaultPath = `${standardPath}:${nodeDirectory}`;
 
 const programDirectories = ['/usr', '/opt'];
 /** Symlinks into /usr, or real directories on some systems. */

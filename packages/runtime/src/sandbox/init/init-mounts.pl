@@ -18,9 +18,7 @@ sub must_mount { &try_mount or die 'failed to mount ' . (readlink $_[0] // $_[0]
 # Adds flags to a mount. It keeps those that it has, which a user namespace could not clear anyway.
 sub restrict {
   my ($target, $options) = @_;
-  my $statfs = "\0" x 120;
-  syscall(constant('statfs'), $target, $statfs) == 0 or die "statfs: $!\n";
-  my $flags = unpack 'x80 Q', $statfs;
+  my $flags = unpack 'x80 Q', statfs_of($target);
   my @kept = map { $flags >> $_ & 1 ? qw(ro nosuid nodev noexec)[$_] : () } 0 .. 3;
   must_mount('', $target, '', join ',', 'remount', 'bind', @kept, $options || ());
 }

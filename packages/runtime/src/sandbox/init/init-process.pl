@@ -11,6 +11,12 @@ sub constant { $constant{ $_[0] } + 0 }
 sub try_call { my ($name, @arguments) = @_; syscall(constant($name), @arguments) != -1 }
 sub call { &try_call or die "$_[0]: $!\n" }
 
+sub statfs_of {
+  my ($path, $result) = ($_[0], "\0" x 120);
+  syscall(constant('statfs'), $path, $result) == 0 or die "statfs: $!\n";
+  $result;
+}
+
 sub write_file {
   my ($path, $text) = @_;
   open(my $file, '>', $path) or return;
@@ -50,7 +56,7 @@ sub exit_as_child { exit($? & 127 ? 128 + ($? & 127) : $? >> 8) }
 
 # Only a child enters the PID namespace that was joined.
 sub continue_in_child {
-  my $child = fork_child() or return;
+  my $child = fork_child() or return start_session();
   waitpid $child, 0;
   exit_as_child();
 }

@@ -4,7 +4,12 @@ import { capabilitiesOf, capabilityMask } from './capabilities.ts';
 import type { Step } from './init.ts';
 import { canLoadFilter, defaultFilter } from './seccomp.ts';
 
-export interface User {
+export interface Users {
+  /** True if more than one uid is mapped. Otherwise a process has its user before it drops its privileges. */
+  readonly hasOtherUsers: boolean;
+}
+
+interface User {
   readonly uid: number;
   readonly gid: number;
   readonly groups: readonly number[];
@@ -22,13 +27,10 @@ export function firstSteps({ linux }: ContainerConfig): Step[] {
   return [...(score === undefined ? [] : [['adjust_oom_score', score] as const]), ['forbid_tracing']];
 }
 
-/**
- * @param hasOtherUsers false if the process has its user already, because only one uid is mapped
- * @throws OperatingError `INVALID_CONTAINER`
- */
+/** @throws OperatingError `INVALID_CONTAINER` */
 export function dropPrivileges(
   config: ContainerConfig,
-  { hasOtherUsers }: { readonly hasOtherUsers: boolean },
+  { hasOtherUsers }: Users,
 ): Step[] {
   const { privileged = false, seccomp, no_new_privs: noNewPrivileges = false } = config.linux?.security_context ?? {};
   const capabilities = capabilitiesOf(config);
