@@ -250,7 +250,8 @@ await t.test('Node reads the memory limit of its container, also after a resize'
   const linux = { resources: { memory_limit_in_bytes: 256 << 20 } };
   const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d'], { linux }));
   const cmd = ['node', '-p', 'process.constrainedMemory() >> 20'];
-  const seen = async () => Buffer.from((await containers.execSync({ container_id: id, cmd, timeout: 0 })).stdout).toString();
+  const seen = async () =>
+    Buffer.from((await containers.execSync({ container_id: id, cmd, timeout: 0 })).stdout).toString();
   test.equal(await seen(), '256\n');
   await containers.updateContainerResources({ container_id: id, linux: { memory_limit_in_bytes: 512 << 20 } });
   test.equal(await seen(), '512\n');

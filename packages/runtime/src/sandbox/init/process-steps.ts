@@ -28,10 +28,7 @@ export function firstSteps({ linux }: ContainerConfig): Step[] {
 }
 
 /** @throws OperatingError `INVALID_CONTAINER` */
-export function dropPrivileges(
-  config: ContainerConfig,
-  { hasOtherUsers }: Users,
-): Step[] {
+export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users): Step[] {
   const { privileged = false, seccomp, no_new_privs: noNewPrivileges = false } = config.linux?.security_context ?? {};
   const capabilities = capabilitiesOf(config);
   const mask = capabilityMask(capabilities);
