@@ -36,7 +36,7 @@ const dns = await startDns({
   address: '127.0.0.1',
   port: 0,
   clusterDomain: 'cluster.local',
-  servers: () => Promise.resolve([]),
+  servers: () => [],
   logger: silentLogger,
 });
 await dns.synced;

@@ -23,6 +23,7 @@ export {
   parseOptions,
 } from './config/options.ts';
 export { crc32, crc32FromTables } from './disk/crc32.ts';
+export { followFile } from './disk/follow-file.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';

@@ -4,7 +4,7 @@ export { environmentOf } from './assembly/launch.ts';
 export { AlreadyUpError, type LocalCluster, type Progress, withLocalCluster } from './assembly/local-cluster.ts';
 export { flagsOfConfigFile } from './components/brain-config-file.ts';
 export { type AdminClients, daemonOptions, startComponent } from './components/component.ts';
-export { forwardEgress } from './components/gateway/egress.ts';
+export { relayHostDns } from './components/gateway/host-dns.ts';
 export type { ClusterConfig } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
 export { localSpec } from './config/local-spec.ts';

@@ -1,24 +1,57 @@
-/** The pods' egress. The file starts itself again in a user and network namespace, which stands for a machine and needs no root. */
+/**
+ * The pods' egress with each provider, and their DNS. The file starts itself again in a user, mount and network
+ * namespace, which stands for a machine and needs no root. Two nodes stand for two pods.
+ */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { createManualClock, silentLogger } from '@flotilla/base';
-import { forwardEgress } from '@flotilla/cluster';
-import { createNodeNetworks, enterNetwork, nodeNetwork, openClusterNamespaces } from '@flotilla/runtime';
+import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
+import { relayHostDns } from '@flotilla/cluster';
+import { type EgressOptions, type EgressProviderName, startEgress } from '@flotilla/network';
+import {
+  type OwnedNamespaces,
+  createNodeNetworks,
+  enterNetwork,
+  gatewayOf,
+  nodeNetwork,
+  openClusterNamespaces,
+} from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 
 const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };
-const hosts = ['192.0.2.1', '2001:db8::1'];
+const hosts = ['192.0.2.1', '2001:db8::1'] as const;
 const port = 123;
-const ipv6 = { nodeAddress: 'fd00:10:243::b', podCidr: 'fd00:10:244::/64' };
+const limits = { connections: 20, udpFlows: 20 };
+const nodes = ['one', 'two'].map((name, i) => ({
+  name,
+  address: `10.243.0.1${i}`,
+  podCidr: `10.244.${i}.0/24`,
+  ipv6: { nodeAddress: `fd00:10:243::1${i}`, podCidr: `fd00:10:244:${i}::/64` },
+}));
 const network = {
-  serviceRange: '10.96.0.0/12',
-  nodes: [{ name: 'one', address: '10.243.0.11', podCidr: '10.244.0.0/24', ipv6 }],
+  nodes,
+  gateway: '10.243.0.1/24',
+  serviceCidr: '10.96.0.0/12',
   ipv6: { gateway: 'fd00:10:243::1/64', serviceCidr: 'fd00:10:96::/112' },
 };
+const clusterRanges = [network.gateway, network.serviceCidr, network.ipv6.gateway];
+
+const machineSetup = `link set lo up
+link add lan up type veth peer name peer
+link set peer up
+address add 192.0.2.1/24 dev lan
+address add 2001:db8::1/64 dev lan nodad
+route add default via 192.0.2.254
+route add throw 198.51.100.0/24
+route add unreachable 203.0.113.0/24
+route add unreachable 2001:db8:2::/64
+`;
 
 /** Arguments: host, number of sockets, sizes of the datagrams that each sends. A connected socket takes answers from its target alone. */
 const askByUdp = `
@@ -36,14 +69,26 @@ const [host, sockets, ...sizes] = process.argv.slice(1);
   }
 })();`;
 
-const askByTcp = `
-net.connect(${port}, process.argv[1]).on('error', ({ code }) => console.log(code)).pipe(process.stdout);`;
+/** Arguments: `tcp/HOST/PORT` or `udp/HOST/PORT`. Prints the answer or the error of each. */
+const probe = `
+for at; do
+  { exec 3<>/dev/$at && { [[ $at = tcp* ]] || echo >&3; } && head -n 1 <&3; } 2>&1 | sed -n '1s/.*: //; 1p'
+done`;
+
+/** Opens 30 connections and UDP flows, prints how many connections are open, and runs its arguments meanwhile. */
+const hold = `
+for i in {1..30}; do
+  exec {tcp}<>/dev/tcp/${hosts[0]}/${port + 1} && ((open++))
+  echo > /dev/udp/${hosts[0]}/${port + 1}
+done 2>/dev/null
+echo $open
+"$@"`;
 
 /** Datagrams that no ordinary socket sends: to addresses that mean the loopback, and to port 0. Numbers: IPPROTO_RAW; IPV6_CHECKSUM. */
 const sendForged = `
 use Socket qw(:DEFAULT inet_pton);
 socket(my $four, PF_INET, SOCK_RAW, 255) or die $!;
-for (['127.0.0.1', ${port}], ['0.0.0.0', ${port}], ['192.0.2.1', 0]) {
+for (['127.0.0.1', ${port}], ['0.0.0.0', ${port}], ['169.254.243.2', ${port}], ['169.254.243.3', ${port}], ['192.0.2.1', 0]) {
   my $packet = pack 'C x7 C C x6 a4 n4 a', 0x45, 64, 17, inet_aton($$_[0]), 999, $$_[1], 9, 0, 'x';
   send $four, $packet, 0, pack_sockaddr_in(0, inet_aton('192.0.2.1')) or die $!;
 }
@@ -51,7 +96,7 @@ socket(my $six, PF_INET6, SOCK_RAW, 17) or die $!;
 setsockopt($six, 41, 7, 6) or die $!;
 send $six, pack('n4 a', 999, ${port}, 9, 0, 'x'), 0, pack_sockaddr_in6(0, inet_pton(AF_INET6, '::ffff:127.0.0.1')) or die $!;`;
 
-/** Servers at all addresses of the machine, its loopback too. @returns the port of the sender of each datagram */
+/** Servers at all addresses of the machine, its loopback too. Those at the next port never answer. @returns the port of the sender of each datagram */
 async function startServers(test: Test): Promise<number[]> {
   const senders: number[] = [];
   const udp = createSocket('udp6').bind(port);
@@ -59,79 +104,177 @@ async function startServers(test: Test): Promise<number[]> {
     senders.push(from.port);
     udp.send(payload, from.port, from.address);
   });
-  const tcp = createServer((socket) => socket.end(socket.localAddress ?? '')).listen(port, '::');
-  await Promise.all([once(udp, 'listening'), once(tcp, 'listening')]);
-  test.teardown(() => void [udp.close(), tcp.close()]);
+  const tcp = createServer((socket) => socket.on('error', () => socket.destroy()).end('open\n')).listen(port, '::');
+  const silentUdp = createSocket('udp4').bind(port + 1);
+  const silentTcp = createServer((socket) => socket.on('error', () => socket.destroy()).resume()).listen(port + 1);
+  const all = [udp, tcp, silentUdp, silentTcp];
+  await Promise.all(all.map((server) => once(server, 'listening')));
+  test.teardown(() => all.forEach((server) => server.close()));
   return senders;
 }
 
-const changeMachine = (command: string): void => void execFileSync('ip', command.split(' '), { env });
+const run = async (file: string, ...args: string[]): Promise<string> =>
+  (await promisify(execFile)(file, args, { env })).stdout.trim();
 
-async function check(test: Test): Promise<void> {
-  changeMachine('link set lo up');
-  for (const host of hosts) changeMachine(`address add ${host} dev lo`);
-  const senders = await startServers(test);
-  const namespaces = await openClusterNamespaces();
-  await createNodeNetworks(namespaces, { ...network, gateway: '10.243.0.1/24', serviceCidr: network.serviceRange });
-  const clock = createManualClock();
-  const open = (): ReturnType<typeof forwardEgress> =>
-    forwardEgress(namespaces, network, { clock, logger: silentLogger });
-  let close = await open();
-  test.teardown(async () => {
-    await close();
-    await namespaces.close();
+async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await condition())) await setTimeout(20);
+}
+
+async function openNamespaces(t: Test) {
+  const namespaces: OwnedNamespaces = await openClusterNamespaces();
+  t.teardown(() => namespaces.close());
+  await createNodeNetworks(namespaces, network);
+  const enter = (node: string): string[] =>
+    enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, node) });
+  const inside = (...argv: string[]): Promise<string> => run('nsenter', ...enter('one'), ...argv);
+  const start = async (test: Test, options: Partial<EgressOptions>) => {
+    const context = { gateway: gatewayOf(namespaces), clock: systemClock, logger: silentLogger };
+    const egress = await startEgress({ ...context, clusterRanges, limits, ...options });
+    test.teardown(() => egress.close());
+    return egress;
+  };
+  return { namespaces, enter, inside, start };
+}
+
+type Namespaces = Awaited<ReturnType<typeof openNamespaces>>;
+
+const probing = (...targets: string[]): string[] => ['bash', '--norc', '-c', probe, 'bash', ...targets];
+const openPort = `tcp/${hosts[0]}/${port}`;
+
+/** The children of this process whose command line matches. */
+function childrenLike(pattern: string): number[] {
+  const { stdout } = spawnSync('pgrep', ['--parent', String(process.pid), '--full', pattern], { encoding: 'utf8' });
+  return stdout.split('\n').filter(Boolean).map(Number);
+}
+
+async function testProvider(t: Test, name: EgressProviderName, cluster: Namespaces, senders: number[]): Promise<void> {
+  const { enter, inside, start } = cluster;
+  const egress = await start(t, { candidates: [name] });
+  const askUdp = (...args: string[]): Promise<string> => inside(process.execPath, '-e', askByUdp, ...args);
+
+  await t.test('a connection succeeds or fails as on the machine', async (t) => {
+    const targets = [
+      ...hosts.flatMap((host) => [`tcp/${host}/${port}`, `tcp/${host}/5432`, `udp/${host}/5432`]),
+      ...['198.51.100.1', '203.0.113.1', '2001:db8:1::1', '2001:db8:2::1'].map((host) => `tcp/${host}/80`),
+    ];
+    const [file = '', ...args] = probing(...targets);
+    const onMachine = await run(file, ...args);
+    t.equal(new Set(onMachine.split('\n')).size, 4, onMachine);
+    t.equal(await inside(file, ...args), onMachine);
   });
-  const enter = enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, 'one') });
-  const inside = async (...words: string[]): Promise<string> =>
-    (await promisify(execFile)('nsenter', [...enter, ...words], { env })).stdout.trim();
-  const ask = (program: string, ...words: string[]): Promise<string> =>
-    inside(process.execPath, '-e', program, ...words);
 
-  for (const host of hosts) {
-    await test.test(`${host} answers by TCP, and by UDP in one flow with datagrams of any size`, async (t) => {
-      senders.length = 0;
-      t.match(await ask(askByTcp, host), host);
-      t.equal(await ask(askByUdp, host, '1', '0', '100', '65507'), 'true\ntrue\ntrue');
-      t.equal(new Set(senders).size, 1);
-    });
+  // slirp4netns lets this connection time out.
+  if (name === 'built-in') {
+    writeFileSync('/proc/sys/net/ipv4/neigh/lan/retrans_time_ms', '50');
+    t.equal(await inside(...probing('tcp/192.0.2.9/80')), 'No route to host', 'a host on the LAN is down');
   }
 
-  await test.test('silent flows end, and there are never more than a thousand', async (t) => {
-    // Each flow has one timer.
-    t.equal(clock.pending, 2);
-    await clock.advance(120_000);
-    t.equal(clock.pending, 0);
-    t.notMatch(await ask(askByUdp, '192.0.2.1', '1010', '8'), 'false');
-    t.equal(clock.pending, 1000);
-    await clock.advance(120_000);
+  await t.test('one flow carries datagrams of any size', async (t) => {
+    for (const host of hosts) {
+      senders.length = 0;
+      t.equal(await askUdp(host, '1', '0', '100', '65507'), 'true\ntrue\ntrue');
+      t.equal(new Set(senders).size, 1);
+    }
   });
 
-  await test.test('forged datagrams do not reach the loopback of the machine', async (t) => {
-    await close();
-    changeMachine('-6 route add local default dev lo');
-    close = await open();
+  await t.test('forged datagrams do not reach the loopback of the machine', async (t) => {
     senders.length = 0;
     await inside('perl', '-e', sendForged);
-    for (const host of hosts) await ask(askByUdp, host, '1', '8');
-    t.same({ heard: senders.length, flows: clock.pending }, { heard: 2, flows: 2 });
+    for (const host of hosts) await inside(...probing(`udp/${host}/${port}`));
+    t.equal(senders.length, 2);
   });
 
-  await test.test('the next owner of a namespaces has the routes of IPv6 that the machine has then', async (t) => {
-    await close();
-    t.equal(clock.pending, 0);
-    changeMachine('-6 route delete local default dev lo');
-    close = await open();
-    t.equal(await ask(askByTcp, '2001:db8:1::1'), 'ENETUNREACH');
-    for (const host of hosts) t.equal(await ask(askByUdp, host, '1', '8'), 'true');
+  await t.test('a pod at its limits leaves another one its egress', async (t) => {
+    const onSecond = (...argv: string[]): Promise<string> => run('nsenter', ...enter('two'), ...argv);
+    const other = ['nsenter', ...enter('one'), ...probing(openPort, `udp/${hosts[0]}/${port}`)];
+    t.equal(await onSecond('bash', '--norc', '-c', hold, 'bash', ...other), `${limits.connections}\nopen`);
+    const flows = await run('ss', '--no-header', '--udp', '--all', '--ipv4');
+    t.ok(flows.split('\n').length < 30, flows);
+    await until(async () => (await onSecond(...probing(openPort))) === 'open');
+  });
+
+  const command = name === 'built-in' ? 'IPv4 packets' : name;
+  await t.test('it is restarted when it dies, and ends when it is closed', async (t) => {
+    const [pid] = childrenLike(command);
+    if (pid === undefined) throw new Error('the provider does not run');
+    process.kill(pid, 'SIGKILL');
+    await until(() => childrenLike(command).some((other) => other !== pid));
+    await until(async () => (await inside(...probing(openPort))) === 'open');
+    await egress.close();
+    t.same(childrenLike(command), []);
   });
 }
 
+/** Answers every question with one address, or not at all. */
+async function startNameServer(t: Test, host: string, answer?: string): Promise<void> {
+  const socket = createSocket('udp4').bind(53, host);
+  socket.on('message', (question, from) => {
+    if (answer === undefined) return;
+    const head = Buffer.from(question).fill(Buffer.from('818000010001', 'hex'), 2, 8);
+    const record = Buffer.from('c00c000100010000012c0004', 'hex');
+    socket.send([head, record, Buffer.from(answer.split('.').map(Number))], from.port, from.address);
+  });
+  await once(socket, 'listening');
+  t.teardown(() => socket.close());
+}
+
+async function testDns(t: Test, { namespaces, inside }: Namespaces): Promise<void> {
+  const directory = t.testdir({ hosts: '', 'resolv.conf': 'nameserver 127.0.0.52\nnameserver 127.0.0.53\n' });
+  for (const file of ['hosts', 'resolv.conf']) await run('mount', '--bind', join(directory, file), `/etc/${file}`);
+  await startNameServer(t, '127.0.0.52');
+  await startNameServer(t, '127.0.0.53', '192.0.2.53');
+  await startNameServer(t, '127.0.0.54', '192.0.2.54');
+  const resolverFile = join(directory, 'of-nodes');
+  t.teardown(await relayHostDns(namespaces, { resolverFile, clock: systemClock, logger: silentLogger }));
+  const dig = (...args: string[]): Promise<string> => inside('dig', '+short', '+noedns', '@10.243.0.1', ...args);
+
+  t.equal(await dig('example.com'), '192.0.2.53', 'a resolver on the loopback answers when the first one is silent');
+  writeFileSync('/etc/resolv.conf', 'search corp.example\nnameserver 127.0.0.51\nnameserver 127.0.0.54\n');
+  t.equal(await dig('example.com'), '192.0.2.54', 'new name servers count at once, whatever was cached');
+  writeFileSync('/etc/hosts', '192.0.2.7 db DB.example.com # ours\n2001:db8::7 db\n');
+  t.equal(await dig('db.example.com', 'db', 'AAAA', '+tcp'), '192.0.2.7\n2001:db8::7', 'the hosts file comes first');
+  await until(() => readFileSync(resolverFile, 'utf8') === 'search corp.example\nnameserver 10.243.0.1\n');
+}
+
+const isInstalled = (program: string): boolean =>
+  spawnSync('sh', ['-c', `command -v ${program}`], { env }).status === 0;
+const needs = (program: string) => ({ skip: !isInstalled(program) && `needs ${program}` });
+
+async function check(t: Test): Promise<void> {
+  execFileSync('ip', ['-batch', '-'], { env, input: machineSetup });
+  const senders = await startServers(t);
+  // All providers use the same namespaces, as the owners of kept ones do.
+  const cluster = await openNamespaces(t);
+  const { inside, start } = cluster;
+
+  await t.test('slirp4netns', needs('slirp4netns'), (t) => testProvider(t, 'slirp4netns', cluster, senders));
+  await t.test('the built-in proxy', (t) => testProvider(t, 'built-in', cluster, senders));
+
+  await t.test('pasta is used only if it refuses a closed port', needs('pasta'), async (t) => {
+    const { provider } = await start(t, { candidates: ['pasta', 'built-in'] });
+    t.equal(await inside(...probing(openPort, `tcp/${hosts[0]}/5432`)), 'open\nConnection refused', provider);
+    t.equal(childrenLike('pas(ta|st)').length, provider === 'pasta' ? 1 : 0);
+  });
+
+  await t.test('the built-in proxy ends silent flows, and the oldest of a pod that has too many', async (t) => {
+    const clock = createManualClock();
+    await start(t, { candidates: ['built-in'], clock });
+    t.notMatch(await inside(process.execPath, '-e', askByUdp, hosts[0], '30', '8'), 'false');
+    // Each flow has one timer.
+    t.equal(clock.pending, limits.udpFlows);
+    await clock.advance(120_000);
+    t.equal(clock.pending, 0);
+  });
+
+  await t.test('pods resolve what the machine resolves', needs('dig'), (t) => testDns(t, cluster));
+}
+
 const name = 'pods reach what their machine reaches';
-const machine = ['--user', '--map-root-user', '--net'];
+const machine = ['--user', '--map-root-user', '--net', '--mount'];
 if (process.argv[2] === 'inside') await t.test(name, check);
 else {
   const trial = 'nft list ruleset && perl -e 1 && test -e /proc/net/ipv6_route';
-  const { status } = spawnSync('unshare', [...machine, '-mpf', '--mount-proc', 'sh', '-c', trial], { env });
+  const { status } = spawnSync('unshare', [...machine, '-pf', '--mount-proc', 'sh', '-c', trial], { env });
   const skip = status !== 0 && 'needs user namespaces, IPv6, nftables and Perl';
   await t.spawn('unshare', [...machine, process.execPath, fileURLToPath(import.meta.url), 'inside'], { name, skip });
 }

@@ -8,11 +8,11 @@ import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Running, createTaskGroup, systemClock } from '@flotilla/base';
 import { followCluster } from './cluster/records.ts';
 import { createZone } from './cluster/zone.ts';
-import { createForwarder } from './upstream/forwarder.ts';
+import { type ForwarderOptions, createForwarder } from './upstream/forwarder.ts';
 import { listen } from './server/listeners.ts';
 import { createResponder } from './server/responder.ts';
 
-export interface DnsOptions {
+export interface DnsOptions extends Pick<ForwarderOptions, 'servers' | 'serverPort' | 'hosts'> {
   /** The server does not close it. */
   readonly client: ApiClient;
   readonly address: string;
@@ -20,10 +20,6 @@ export interface DnsOptions {
   readonly port: number;
   /** E.g. `cluster.local`. */
   readonly clusterDomain: string;
-  /** The upstream servers for all other names, in the order in which they are queried. */
-  readonly servers: () => Promise<readonly string[]>;
-  /** The port of those servers. Default: 53. */
-  readonly serverPort?: number;
   readonly logger: Logger;
   readonly clock?: Clock;
 }

@@ -8,7 +8,7 @@ import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet';
 import t, { type Test } from 'tap';
 import { endpointSlices, namespaces, services } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
-import { createManualClock, silentLogger } from '@flotilla/base';
+import { type ManualClock, createManualClock, silentLogger } from '@flotilla/base';
 import { type Dns, startDns } from '@flotilla/dns';
 
 interface Outside {
@@ -29,6 +29,7 @@ async function startOutside(t: Test): Promise<Outside> {
     const { id, questions = [] } = dnsPacket.decode(message);
     const [{ name, type } = { name: '', type: 'A' as const }] = questions;
     asked.push(`${name} ${type}`);
+    if (name.startsWith('silent.')) return;
     const flags = responseCodes.get(name.split('.')[0] ?? '') ?? 0;
     const answers = type === 'A' && flags === 0 ? [{ type, name, ttl: 300, data: '192.0.2.1' }] : [];
     const cut = name.startsWith('cut.') ? dnsPacket.TRUNCATED_RESPONSE : 0;
@@ -46,20 +47,22 @@ interface Bench {
   readonly dns: Dns;
   readonly resolver: Resolver;
   readonly outside: Outside;
+  readonly clock: ManualClock;
 }
 
 async function open(t: Test, servers = ['127.0.0.1']): Promise<Bench> {
   const client = createMemoryServer().client();
   const outside = await startOutside(t);
+  // No pause of this process makes an answer from outside come too late.
+  const clock = createManualClock();
   const dns = await startDns({
     client,
     address: '127.0.0.1',
     port: 0,
     clusterDomain: 'cluster.local',
-    servers: () => Promise.resolve(servers),
+    servers: () => servers,
     serverPort: outside.port,
-    // No pause of this process makes an answer from outside come too late.
-    clock: createManualClock(),
+    clock,
     logger: silentLogger,
   });
   t.teardown(() => dns.close());
@@ -69,7 +72,7 @@ async function open(t: Test, servers = ['127.0.0.1']): Promise<Bench> {
   await dns.synced;
   const resolver = new Resolver({ timeout: 2000, tries: 3 });
   resolver.setServers([`127.0.0.1:${dns.port}`]);
-  return { client, dns, resolver, outside };
+  return { client, dns, resolver, outside, clock };
 }
 
 const questionFor = (name: string): Packet => ({ type: 'query', id: 9, questions: [{ type: 'A', name }] });
@@ -204,7 +207,7 @@ t.test('a server that has not heard of the cluster yet does not deny its names',
   const server = createMemoryServer();
   server.intercept = () => Promise.reject(new Error('the API server is down'));
   const place = { address: '127.0.0.1', port: 0, clusterDomain: 'cluster.local' };
-  const servers = () => Promise.resolve([]);
+  const servers = () => [];
   const dns = await startDns({ ...place, client: server.client(), servers, logger: silentLogger });
   t.teardown(() => dns.close());
   t.match(await askByDatagram(dns, questionFor('web.shop.svc.cluster.local')), { rcode: 'SERVFAIL' });
@@ -255,6 +258,25 @@ t.test('a client that asks much faster than it reads loses its connection', asyn
   const socket = connect(dns.port, '127.0.0.1').on('error', () => socket.destroy());
   await new Promise((resolve) => socket.end(Buffer.concat(questions)).resume().once('close', resolve));
   t.ok(socket.bytesRead < questions.length * 60_000, `${socket.bytesRead} bytes`);
+});
+
+t.test('a client whose questions get no answer does not keep others from asking', async (t) => {
+  const { dns, resolver, outside, clock } = await open(t);
+  const socket = createSocket('udp4').bind(0, '127.0.0.1');
+  t.teardown(() => socket.close());
+  const failed = once(socket, 'message') as Promise<[Buffer]>;
+  for (let i = 0; i <= 200; i++) {
+    socket.send(dnsPacket.encode(questionFor(`silent.${i}.example.com`)), dns.port, '127.0.0.1');
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  t.match(dnsPacket.decode((await failed)[0]), { rcode: 'SERVFAIL', questions: [{ name: 'silent.200.example.com' }] });
+  t.ok(outside.asked.length <= 200);
+  // Only Linux has further loopback addresses.
+  if (process.platform === 'linux') {
+    resolver.setLocalAddress('127.0.0.2');
+    t.strictSame(await resolver.resolve4('example.com'), ['192.0.2.1']);
+  }
+  await clock.advance(5000);
 });
 
 t.test('a question that is padded to a great length is not kept', async (t) => {

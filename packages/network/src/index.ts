@@ -1,9 +1,11 @@
-/** The pod network: CNI plugins, routes and VXLAN between nodes. */
+/** The pod network: CNI plugins, routes and VXLAN between nodes, egress, and forwarders. */
 export { type Cni, type CniSettings, cniConfigFile, openCni } from './cni.ts';
 export { probeNamespace, removeMachineNetwork, writeCniConfig } from './managed-network.ts';
 export { answersProbe, placeOnly, watchPeers } from './peer-health.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
 export { type NodeIpv6, planRoutes } from './route-plan.ts';
+export { type EgressOptions, type EgressProviderName, startEgress } from './egress/egress.ts';
+export { defaultEgressLimits } from './egress/provider.ts';
 export { startConnectProxy } from './connect-proxy.ts';
 export { type Backend, type Forwarder, type ListenAddress, startForwarder } from './forwarder.ts';

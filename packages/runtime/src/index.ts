@@ -5,12 +5,16 @@ export { openProcessRuntime } from './process/process-runtime.ts';
 export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
 export { endStandaloneSandbox, openStandaloneSandbox } from './sandbox/standalone.ts';
-export type { EgressDatagram, TransparentDatagrams } from './namespaces/transparent-sockets.ts';
 export { remedyFor, type SandboxUnavailable, tryClusterNamespaces, trySandbox } from './sandbox/trial.ts';
-export { openEgress } from './namespaces/egress.ts';
-export { createNodeNetworks, type NodeNetworksOptions, serviceRangeRoutes } from './namespaces/node-networks.ts';
+export {
+  createNodeNetworks,
+  type NodeNetworksOptions,
+  routeLoadBalancers,
+  serviceRangeRoutes,
+} from './namespaces/node-networks.ts';
 export {
   enterNetwork,
+  gatewayOf,
   joinClusterNamespaces,
   nodeNetwork,
   openClusterNamespaces,

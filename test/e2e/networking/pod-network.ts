@@ -13,7 +13,7 @@ import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
 /** An address of this machine that is none of its loopback. */
-function machineAddress(): string | undefined {
+export function machineAddress(): string | undefined {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
 }
@@ -52,6 +52,31 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
     t.teardown(() => server.close());
     const { port } = server.address() as AddressInfo;
     t.equal(await outputOf(cluster, 'egress', `curl -s http://${host}:${port}/`), 'from outside');
+  });
+
+  await t.test('a closed port of this machine refuses a pod', needsAddress, async (t) => {
+    t.match(await outputOf(cluster, 'waiter', `bash -c '</dev/tcp/${host}/1' && echo open`), /Connection refused\n$/);
+  });
+
+  await t.test('a pod reaches a load balancer at its external IP, and keeps its own loopback', async (t) => {
+    const { hostname } = new URL(await serviceUrl(cluster));
+    const script = `for at in ${hostname}:8080 ${hostname}:81 127.0.0.1:8080; do curl -s $at; echo $?; done`;
+    t.match(await outputOf(cluster, 'customer', script), /^hello from web-[\w-]+\n0\n7\n7\n$/);
+    const overrides = JSON.stringify({ spec: { hostNetwork: true } });
+    const command = ['curl', '-s', `${hostname}:8080`];
+    await cluster.kubectl(
+      'run',
+      'agent',
+      '--image=none',
+      '--restart=Never',
+      `--overrides=${overrides}`,
+      '--command',
+      '--',
+      ...command,
+    );
+    await until('a pod on the network of its node has its answer', async () =>
+      (await cluster.kubectl('logs', 'agent')).stdout.startsWith('hello from web-'),
+    );
   });
 
   await t.test('a pod reaches this machine by UDP', needsAddress, async (t) => {
@@ -137,6 +162,6 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
 
   await t.test('a load balancer answers on this machine, and `up` says what pods have', async (t) => {
     t.match(await fetchText(await serviceUrl(cluster)), /^hello from web-/);
-    t.match(cluster.printed(), /pods have a network, files and processes of their own\n/);
+    t.match(cluster.printed(), /pods have a network, files and processes of their own(\n|; they can't ping)/);
   });
 }

@@ -20,12 +20,12 @@ const needsApi = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
 
 export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<NamespacesOptions>[] {
   if (!machine.gateway || spec.runtime?.type !== 'sandbox') return [];
-  const { serviceCidr, ipv6, dns } = spec.network;
+  const { serviceCidr, loadBalancerCidr, ipv6, dns } = spec.network;
   const nodes = spec.machines.flatMap(({ name, address, worker }) =>
     worker?.podCidr ? { name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) } : [],
   );
   const network = { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) };
-  const options = { network, stateDirectory: spec.stateDirectory, keepPods: spec.runtime.keepPods };
+  const options = { network, loadBalancerCidr, stateDirectory: spec.stateDirectory, keepPods: spec.runtime.keepPods };
   return [{ ...finishesItsStart, options }];
 }
 

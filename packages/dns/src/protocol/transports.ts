@@ -3,6 +3,12 @@ import type { Socket } from 'node:net';
 
 export type Protocol = 'udp' | 'tcp';
 
+/** The sender of a question. */
+export interface Client {
+  readonly protocol: Protocol;
+  readonly address: string;
+}
+
 export function withLength(message: Buffer): Buffer {
   const framed = Buffer.allocUnsafe(message.length + 2);
   framed.writeUInt16BE(message.length, 0);

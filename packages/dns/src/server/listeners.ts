@@ -3,7 +3,7 @@ import { type Socket as DatagramSocket, type SocketOptions, createSocket } from 
 import { once } from 'node:events';
 import { type Server, type Socket, createServer } from 'node:net';
 import { type EndStep, type Logger, codeOf, limitConnections, messageOf } from '@flotilla/base';
-import { type Protocol, readMessages, withLength } from '../protocol/transports.ts';
+import { type Client, readMessages, withLength } from '../protocol/transports.ts';
 import type { Responder } from './responder.ts';
 
 export interface ListenOptions {
@@ -28,12 +28,21 @@ const unsentMaxBytes = 128 * 1024;
 const idleMs = 10_000;
 
 /** Rejects with Node's own errors, e.g. code `EACCES`. */
-export async function listen({ address, port: wanted, responder, logger }: ListenOptions): Promise<Listeners> {
+export async function listen(options: ListenOptions): Promise<Listeners> {
+  const sockets = await takePort(options.port, options.address);
+  return { port: portOf(sockets.server), close: serve(sockets, options) };
+}
+
+/** Answers the questions that arrive at bound sockets, until they are closed by the result. */
+export function serve(
+  { server, datagrams }: Sockets,
+  { responder, logger }: Pick<ListenOptions, 'responder' | 'logger'>,
+): EndStep {
   /** An unexpected form of a question must not end the server. */
   const fail = (error: unknown): void => logger.warn('failed to answer a query', { reason: messageOf(error) });
-  const answer = (message: Buffer, protocol: Protocol, send: (reply: Buffer | undefined) => void): void => {
+  const answer = (message: Buffer, client: Client, send: (reply: Buffer | undefined) => void): void => {
     try {
-      const reply = responder.respond(message, protocol);
+      const reply = responder.respond(message, client);
       // Most answers are known at once. They are sent without waiting for another turn of the event loop.
       if (reply instanceof Promise) reply.then(send).catch(fail);
       else send(reply);
@@ -41,16 +50,18 @@ export async function listen({ address, port: wanted, responder, logger }: Liste
       fail(error);
     }
   };
-  const { server, datagrams, port } = await takePort(wanted, address);
   datagrams.on('error', (error) => logger.warn('UDP socket error', { reason: messageOf(error) }));
   let closed = false;
   datagrams.on('message', (message, from) => {
-    answer(message, 'udp', (reply) => {
+    // A raw socket can send from port 0. Node throws when it is told to answer there.
+    if (from.port === 0) return;
+    answer(message, { protocol: 'udp', address: from.address }, (reply) => {
       if (reply && !closed) datagrams.send(reply, from.port, from.address);
     });
   });
   const clients = limitConnections(server, { name: 'DNS', maxPerClient: connectionsPerClientMax, logger });
   server.on('connection', (client: Socket) => {
+    client.allowHalfOpen = true;
     client.setTimeout(idleMs, () => client.destroy());
     client.on('error', () => client.destroy());
     let unanswered = 0;
@@ -62,7 +73,7 @@ export async function listen({ address, port: wanted, responder, logger }: Liste
     readMessages(client, (message) => {
       if (client.destroyed) return;
       unanswered++;
-      answer(message, 'tcp', (reply) => {
+      answer(message, { protocol: 'tcp', address: client.remoteAddress ?? '' }, (reply) => {
         unanswered--;
         if (client.writableLength > unsentMaxBytes) client.destroy();
         if (reply && client.writable) client.write(withLength(reply));
@@ -70,21 +81,17 @@ export async function listen({ address, port: wanted, responder, logger }: Liste
       });
     });
   });
-  return {
-    port,
-    async close() {
-      closed = true;
-      clients.destroyAll();
-      datagrams.close();
-      await closeServer(server);
-    },
+  return async () => {
+    closed = true;
+    clients.destroyAll();
+    datagrams.close();
+    await closeServer(server);
   };
 }
 
-interface Sockets {
+export interface Sockets {
   readonly server: Server;
   readonly datagrams: DatagramSocket;
-  readonly port: number;
 }
 
 /** Takes one port for both protocols. For port 0 the kernel picks one that is free for TCP, and another program may have it for UDP. */
@@ -92,7 +99,7 @@ async function takePort(wanted: number, address: string): Promise<Sockets> {
   const server = await listenTcp(wanted, address);
   const port = portOf(server);
   try {
-    return { server, port, datagrams: await bindUdp(port, address) };
+    return { server, datagrams: await bindUdp(port, address) };
   } catch (error) {
     await closeServer(server);
     if (wanted === 0 && codeOf(error) === 'EADDRINUSE') return takePort(wanted, address);
@@ -101,7 +108,7 @@ async function takePort(wanted: number, address: string): Promise<Sockets> {
 }
 
 async function listenTcp(port: number, host: string): Promise<Server> {
-  const server = createServer({ noDelay: true, allowHalfOpen: true }).listen({ port, host });
+  const server = createServer({ noDelay: true }).listen({ port, host });
   await once(server, 'listening');
   return server;
 }

@@ -5,7 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { type Zone, ttl } from '../cluster/zone.ts';
 import { responseCodeBits } from '../protocol/message.ts';
-import { type Protocol, truncatedToFit } from '../protocol/transports.ts';
+import { type Client, type Protocol, truncatedToFit } from '../protocol/transports.ts';
 import type { Forwarder } from '../upstream/forwarder.ts';
 import { createAnswerCache } from './answer-cache.ts';
 
@@ -13,7 +13,7 @@ import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet
 
 export interface Responder {
   /** @returns undefined for a message that gets no answer; a promise where another server must be asked first. */
-  respond(message: Buffer, protocol: Protocol): Buffer | undefined | Promise<Buffer | undefined>;
+  respond(message: Buffer, client: Client): Buffer | undefined | Promise<Buffer | undefined>;
 }
 
 export const responseCodes = {
@@ -41,10 +41,11 @@ const aliasesMax = 8;
 export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () => boolean): Responder {
   const known = { udp: createAnswerCache(() => zone.changes), tcp: createAnswerCache(() => zone.changes) };
   return {
-    respond(message, protocol) {
+    respond(message, client) {
+      const { protocol } = client;
       const before = known[protocol].find(message);
       if (before) return before;
-      if (message.length < headerBytes || (message.readUInt8(2) & answerBit) !== 0) return undefined;
+      if (!isQuery(message)) return undefined;
       if ((message.readUInt8(2) & operationBits) !== 0) return bare(message, responseCodes.notImplemented);
       let query: DecodedPacket;
       try {
@@ -87,7 +88,7 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
         case 'alias':
           return follow(found.target);
         case 'elsewhere':
-          return forwarder.forward(message, protocol).then((answer) => answer ?? bare(message, responseCodes.failed));
+          return forwarder.forward(message, client).then((answer) => answer ?? failureFor(message));
       }
 
       /** Follows an alias to its addresses, because the resolvers of many programs do not ask for the second name. */
@@ -106,7 +107,7 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
         // The code is that of the last name in the chain (RFC 6604).
         if (own.type === 'unknown') return reply(responseCodes.unknownName, { answers, authorities: [zone.authority] });
         if (own.type !== 'elsewhere') return reply(responseCodes.success, { answers });
-        const outside = await lookUp(forwarder, { type, name: target });
+        const outside = await lookUp(forwarder, { type, name: target }, client);
         const code = (outside?.flags ?? responseCodes.failed) & responseCodeBits;
         if (code !== responseCodes.success && code !== responseCodes.unknownName) return reply(responseCodes.failed);
         return reply(code, { answers: [...answers, ...(outside?.answers ?? [])] });
@@ -115,12 +116,25 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
   };
 }
 
+export function isQuery(message: Buffer): boolean {
+  return message.length >= headerBytes && (message.readUInt8(2) & answerBit) === 0;
+}
+
+/** SERVFAIL. Resolvers ignore an answer that does not repeat their question, so it is the query with other flags. */
+export function failureFor(query: Buffer): Buffer {
+  return Buffer.concat([bare(query, responseCodes.failed).subarray(0, 4), query.subarray(4)]);
+}
+
 /** Asks over UDP first, because some name servers and networks have no TCP. @returns undefined when nobody answers */
-async function lookUp(forwarder: Forwarder, question: Question): Promise<DecodedPacket | undefined> {
+async function lookUp(
+  forwarder: Forwarder,
+  question: Question,
+  { address }: Client,
+): Promise<DecodedPacket | undefined> {
   const flags = dnsPacket.RECURSION_DESIRED;
   const asked = dnsPacket.encode({ type: 'query', id: randomInt(65_536), flags, questions: [question] });
   const askBy = async (protocol: Protocol): Promise<DecodedPacket | undefined> => {
-    const answer = await forwarder.forward(asked, protocol);
+    const answer = await forwarder.forward(asked, { protocol, address });
     return answer && dnsPacket.decode(answer);
   };
   const first = await askBy('udp');

@@ -1,21 +1,27 @@
 /**
- * Forwards questions for names outside of the cluster. Equal questions share one answer, both while it is pending and
- * while it is cached.
+ * Resolves names outside of the cluster: from the hosts file, or else by the upstream servers. Equal questions share one
+ * answer, both while it is pending and while it is cached.
  */
-import type { Clock, Logger } from '@flotilla/base';
+import { type Clock, type Logger, ipFamilyOf } from '@flotilla/base';
+import dnsPacket, { type Question } from 'dns-packet';
 import { ageAnswer, isSmallEnoughToKeep, lifetimeSeconds, questionKey } from '../protocol/message.ts';
-import type { Protocol } from '../protocol/transports.ts';
-import { askServer } from './upstream.ts';
+import { type Client, truncatedToFit } from '../protocol/transports.ts';
+import { createFailover } from './failover.ts';
 
 export interface Forwarder {
-  /** Undefined when nobody answers. */
-  forward(question: Buffer, protocol: Protocol): Promise<Buffer | undefined>;
+  /** Undefined when nobody answers, and for a malformed question. */
+  forward(question: Buffer, client: Client): Promise<Buffer | undefined>;
 }
 
 export interface ForwarderOptions {
   /** The addresses of the servers to ask, in order, as they are now. */
-  readonly servers: () => Promise<readonly string[]>;
+  readonly servers: () => readonly string[];
+  /** The port of those servers. Default: 53. */
   readonly serverPort?: number;
+  /** Lower-case name → addresses, as they are now. These names are not forwarded. Default: none. */
+  readonly hosts?: () => ReadonlyMap<string, readonly string[]>;
+  /** Maximum number of pending queries of one client. Further ones fail at once. Default: 200. */
+  readonly waitingPerClientMax?: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -30,18 +36,16 @@ const answersMax = 10_000;
 /** Maximum number of pending queries. Further ones fail at once. */
 const waitingMax = 1_000;
 
-export function createForwarder({ servers, serverPort = 53, clock, logger }: ForwarderOptions): Forwarder {
+export function createForwarder(options: ForwarderOptions): Forwarder {
+  const { waitingPerClientMax = 200, clock } = options;
+  const ask = createFailover(options);
   const kept = new Map<string, Kept>();
-  const waiting = new Map<string, Promise<Buffer | undefined>>();
+  const waiting = new Map<string, { readonly client: string; readonly answer: Promise<Buffer | undefined> }>();
 
-  const ask = async (question: Buffer, protocol: Protocol): Promise<Buffer | undefined> => {
-    for (const host of await servers()) {
-      const answer = await askServer(question, { host, port: serverPort, protocol, clock });
-      if (answer) return answer;
-      logger.debug('upstream name server did not respond', { server: host });
-    }
-    return undefined;
-  };
+  const isBusy = (address: string): boolean =>
+    waiting.size >= waitingMax ||
+    (waiting.size >= waitingPerClientMax &&
+      [...waiting.values()].filter(({ client }) => client === address).length >= waitingPerClientMax);
   const keep = (key: string, answer: Buffer): void => {
     const seconds = lifetimeSeconds(answer);
     if (seconds === 0) return;
@@ -52,18 +56,24 @@ export function createForwarder({ servers, serverPort = 53, clock, logger }: For
   };
 
   return {
-    async forward(question, protocol) {
-      const key = `${protocol} ${questionKey(question)}`;
+    async forward(question, { protocol, address }) {
+      const asked = questionOf(question);
+      if (!asked) return undefined;
+      const addresses = options.hosts?.().get(asked.name.toLowerCase());
+      if (addresses && (asked.type === 'A' || asked.type === 'AAAA')) return hostsAnswer(question, asked, addresses);
+      const servers = options.servers();
+      // In another network a name may have another answer.
+      const key = `${servers.join()} ${protocol} ${questionKey(question)}`;
       const known = kept.get(key);
       const nowMs = clock.monotonicMs();
       if (known && known.endsMs > nowMs) {
         return ageAnswer(known.answer, { question, seconds: Math.floor((nowMs - known.receivedMs) / 1000) });
       }
       kept.delete(key);
-      const shared = waiting.get(key);
-      if (!shared && waiting.size >= waitingMax) return undefined;
-      const asking = shared ?? ask(question, protocol);
-      if (!shared) waiting.set(key, asking);
+      const shared = waiting.get(key)?.answer;
+      if (!shared && isBusy(address)) return undefined;
+      const asking = shared ?? ask(question, { servers, protocol });
+      if (!shared) waiting.set(key, { client: address, answer: asking });
       try {
         const answer = await asking;
         if (answer && !shared && isSmallEnoughToKeep({ question, answer })) keep(key, answer);
@@ -73,4 +83,22 @@ export function createForwarder({ servers, serverPort = 53, clock, logger }: For
       }
     },
   };
+}
+
+function questionOf(message: Buffer): Question | undefined {
+  try {
+    return dnsPacket.decode(message).questions?.[0];
+  } catch {
+    // The message is malformed.
+    return undefined;
+  }
+}
+
+/** The TTL is 0, so that a change of the file shows at once. */
+function hostsAnswer(message: Buffer, question: Question, addresses: readonly string[]): Buffer {
+  const answers = addresses
+    .map((data) => ({ type: ipFamilyOf(data) === 'IPv4' ? 'A' : 'AAAA', name: question.name, ttl: 0, data }) as const)
+    .filter(({ type }) => type === question.type);
+  const flags = dnsPacket.AUTHORITATIVE_ANSWER | dnsPacket.RECURSION_DESIRED | dnsPacket.RECURSION_AVAILABLE;
+  return truncatedToFit({ type: 'response', id: message.readUInt16BE(0), flags, questions: [question], answers }, 512);
 }

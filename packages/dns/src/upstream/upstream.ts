@@ -1,7 +1,7 @@
 /** Sends one query to one upstream name server. */
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
-import { type Clock, dialTcp } from '@flotilla/base';
+import { dialTcp } from '@flotilla/base';
 import { lifetimes, questionText, responseCodeBits } from '../protocol/message.ts';
 import { type Protocol, readMessages, withLength } from '../protocol/transports.ts';
 
@@ -9,25 +9,25 @@ export interface ServerPlace {
   readonly host: string;
   readonly port: number;
   readonly protocol: Protocol;
-  readonly clock: Clock;
 }
 
-const timeoutMs = 2_000;
 const refused = 5;
 const failed = 2;
 
 /**
- * Undefined when the server does not answer, or can't. The forwarded question gets its own id and port: a forger must
+ * Undefined when the server can't answer, or has not before the signal is aborted. The forwarded question gets its own id and port: a forger must
  * guess both.
  */
-export async function askServer(question: Buffer, { clock, ...place }: ServerPlace): Promise<Buffer | undefined> {
+export async function askServer(
+  question: Buffer,
+  place: ServerPlace,
+  signal: AbortSignal,
+): Promise<Buffer | undefined> {
   const sent = Buffer.from(question);
   sent.writeUInt16BE(randomInt(65_536), 0);
-  const over = new AbortController();
-  const timer = clock.after(timeoutMs, () => over.abort(), { unref: true });
   try {
     const ask = place.protocol === 'udp' ? askDatagram : askStream;
-    const answer = await ask(sent, place, over.signal);
+    const answer = await ask(sent, place, signal);
     if (!answer) return undefined;
     const code = answer.readUInt8(3) & responseCodeBits;
     // An answer whose records cannot be read throws here, and counts as none.
@@ -36,8 +36,6 @@ export async function askServer(question: Buffer, { clock, ...place }: ServerPla
   } catch {
     // Refused, unreachable, unreadable or too late: the next server may be better.
     return undefined;
-  } finally {
-    timer.cancel();
   }
 }
 

@@ -10,7 +10,7 @@ nameserver 192.0.2.53
 nameserver 2001:db8::53
 options ndots:2 rotate
 `);
-const dns = { clusterDns: ['10.96.0.10'], clusterDomain: 'cluster.local', node };
+const dns = { clusterDns: ['10.96.0.10'], clusterDomain: 'cluster.local', node: () => node };
 
 function resolverOf(spec: Partial<PodSpec>, of = dns): string {
   const pod: Pod = {

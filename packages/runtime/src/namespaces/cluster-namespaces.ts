@@ -31,6 +31,7 @@ import {
   type ServiceOptions,
   outsideService,
 } from '@flotilla/linux';
+import type { EgressOptions } from '@flotilla/network';
 import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
 
 /** The cluster namespaces as a node's runtime sees them. */
@@ -245,4 +246,15 @@ async function runInNamespaces(place: Place & ServiceOptions, { script, args }: 
   const { code, stderr } = await runProgram(argv, { env: toolEnvironment(), ...outsideService(place) });
   if (code !== 0)
     throw new OperatingError('NAMESPACE_COMMAND_FAILED', stderr.trim() || `a command exited with code ${code}`);
+}
+
+/** The namespaces as egress needs them. */
+export function gatewayOf(namespaces: ClusterNamespaces): EgressOptions['gateway'] {
+  const { identity, network, access } = namespaces;
+  return {
+    network,
+    enterUser: enterUser(identity.pid),
+    run: (script, args) => namespaces.run(script, args),
+    dial: access.dial,
+  };
 }

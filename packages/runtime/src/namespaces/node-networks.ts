@@ -63,6 +63,20 @@ export function createNodeNetworks(namespaces: OwnedNamespaces, options: NodeNet
   return namespaces.run(script, [batch(own), ...programs]);
 }
 
+const loadBalancerScript = readScript(new URL('./load-balancer-routes.sh', import.meta.url));
+
+/** Sends the traffic of new pods for a CIDR in 127.0.0.0/8 to their node's proxy. Needs nftables. */
+export function routeLoadBalancers(
+  namespaces: OwnedNamespaces,
+  nodes: readonly NetworkNode[],
+  cidr: string,
+): Promise<void> {
+  return namespaces.run(loadBalancerScript, [
+    cidr,
+    ...nodes.flatMap(({ name, address }) => [nodeNetworkName(name), address]),
+  ]);
+}
+
 /** Arguments: `ip` commands; the names of the nodes' network namespaces. */
 const onEachNode = `set -e
 commands=$1

@@ -7,7 +7,7 @@ import { hostname } from 'node:os';
 import { ingressClasses, serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
-import { type Backend, type ListenAddress, startForwarder } from '@flotilla/network';
+import { type Backend, type ListenAddress, defaultEgressLimits, startForwarder } from '@flotilla/network';
 import { type Component, type ComponentContext, type Shared, adminApi, provided } from '../component.ts';
 import { forceApply } from './default-objects.ts';
 
@@ -19,11 +19,13 @@ export interface ApiLoadBalancerOptions {
 /** It also listens inside the cluster namespaces, if there are any. */
 export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
   async start({ listen, backends }, { clock, logger, shared }) {
-    const forward = (at: ListenAddress | Server) => startForwarder({ listen: at, backends, clock, logger: logger() });
+    const forward = (at: ListenAddress | Server, maxPerClient?: number) =>
+      startForwarder({ listen: at, backends, maxPerClient, clock, logger: logger() });
     const outside = await forward(listen);
     if (!shared.clusterNetwork) return outside;
-    const inside = await forward(shared.clusterNetwork.apiListener).catch((error: unknown) =>
-      endAfter(error, [() => outside.close()]),
+    // The API servers see all pods at one address, so only here can one be told from the others.
+    const inside = await forward(shared.clusterNetwork.apiListener, defaultEgressLimits().connections).catch(
+      (error: unknown) => endAfter(error, [() => outside.close()]),
     );
     return { close: () => endAll([() => inside.close(), () => outside.close()]) };
   },

@@ -3,18 +3,8 @@
  * component connects the two: a listener inside for the API, a proxy through which API servers reach kubelets, one
  * through which kubelets reach image registries, and the pods' egress.
  */
-import {
-  type Clock,
-  type EndStep,
-  type Logger,
-  OperatingError,
-  codeOf,
-  endAfter,
-  endAll,
-  formatResolverFile,
-  messageOf,
-} from '@flotilla/base';
-import { startConnectProxy } from '@flotilla/network';
+import { type Clock, type EndStep, type Logger, OperatingError, endAfter, endAll, messageOf } from '@flotilla/base';
+import { startConnectProxy, startEgress } from '@flotilla/network';
 import { dialForPull } from '@flotilla/oci';
 import {
   type NodeNetworksOptions,
@@ -23,18 +13,27 @@ import {
   endKeptNamespaces,
   enterNetwork,
   findKeptNamespaces,
+  gatewayOf,
   keepNamespaces,
   nodeNetwork,
+  routeLoadBalancers,
   serviceRangeRoutes,
   tryClusterNamespaces,
 } from '@flotilla/runtime';
-import { gateway, gatewayCidr } from '../../spec.ts';
+import { type NetworkSpec, gateway, gatewayCidr } from '../../spec.ts';
 import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../state/state-directory.ts';
 import { type Component, SandboxUnavailableError } from '../component.ts';
-import { type SandboxNetwork, forwardEgress, hostResolver, relayDns } from './egress.ts';
+import { relayHostDns } from './host-dns.ts';
+
+/** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
+interface SandboxNetwork extends Pick<NetworkSpec, 'ipv6' | 'dns'> {
+  readonly serviceRange: string;
+  readonly nodes: NodeNetworksOptions['nodes'];
+}
 
 export interface NamespacesOptions {
   readonly network: SandboxNetwork;
+  readonly loadBalancerCidr: string | undefined;
   readonly stateDirectory: string;
   /** Whether the namespaces outlive this process, and those of an earlier process are adopted. */
   readonly keepPods: boolean;
@@ -49,6 +48,9 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
     const endings: EndStep[] = [() => namespaces.close()];
     try {
       const { identity, access } = namespaces;
+      // These run programs, while the socket helper starts for the listeners.
+      const connecting = connectPods(namespaces, options, { clock, logger });
+      endings.unshift(async () => (await connecting).close?.());
       const apiListener = await namespaces.listen(gateway);
       const toKubelets = await startConnectProxy({
         socketPath: state.egressSocket,
@@ -59,11 +61,8 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialForPull, logger });
       endings.unshift(() => toRegistries.close());
       replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
-      endings.unshift(await relayDns(namespaces, gateway.host, logger));
-      const resolver = { ...(await hostResolver()), servers: [gateway.host] };
-      replaceFile(state.resolver, formatResolverFile(resolver), { mode: 0o644 });
-      const { close, limitation } = await tryEgress(namespaces, network, { clock, logger });
-      if (close) endings.unshift(close);
+      endings.unshift(await relayHostDns(namespaces, { resolverFile: state.resolver, clock, logger }));
+      const { limitation } = await connecting;
       const enterNode = (name: string) => enterNetwork({ identity, network: nodeNetwork(identity.pid, name) });
       const output = {
         pid: identity.pid,
@@ -121,19 +120,31 @@ function nodeNetworksOf({ nodes, serviceRange: serviceCidr, ipv6 }: SandboxNetwo
   return { nodes, gateway: gatewayCidr, serviceCidr, ipv6 };
 }
 
-/** A cluster without egress is still of use, so its absence is reported and not thrown. */
-async function tryEgress(
+/** Connects pods to the outside and to load balancers. A cluster is of use without that, so a failure is only reported. */
+async function connectPods(
   namespaces: OwnedNamespaces,
-  network: SandboxNetwork,
-  context: { readonly clock: Clock; readonly logger: Logger },
+  { network, loadBalancerCidr }: NamespacesOptions,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<{ readonly close?: EndStep; readonly limitation?: string }> {
-  try {
-    return { close: await forwardEgress(namespaces, network, context) };
-  } catch (error) {
-    if (codeOf(error) !== 'EGRESS_FAILED') throw error;
-    const limitation = `they reach nothing outside of the cluster (${messageOf(error)}): install the packages nftables and perl`;
-    return { limitation };
+  const [egress] = await Promise.all([
+    startEgress({ gateway: gatewayOf(namespaces), clusterRanges: rangesOf(network), clock, logger }).catch(messageOf),
+    loadBalancerCidr &&
+      routeLoadBalancers(namespaces, network.nodes, loadBalancerCidr).catch((error: unknown) =>
+        logger.warn("pods can't reach load balancers at their external IPs", { reason: messageOf(error) }),
+      ),
+  ]);
+  if (typeof egress === 'string') {
+    return {
+      limitation: `they reach nothing outside of the cluster (${egress}): install the packages nftables and slirp4netns`,
+    };
   }
+  const limitation = "they can't ping hosts outside of the cluster: for that, install slirp4netns";
+  return { close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
+}
+
+function rangesOf({ serviceRange, nodes, ipv6 }: SandboxNetwork): readonly string[] {
+  const pods = nodes.flatMap((node) => [node.podCidr, ...(node.ipv6 ? [node.ipv6.podCidr] : [])]);
+  return [gatewayCidr, serviceRange, ...pods, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
 }
 
 /** As JSON, which is valid YAML. */

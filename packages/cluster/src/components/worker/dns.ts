@@ -1,6 +1,5 @@
-import { readFile } from 'node:fs/promises';
-import { type OptionTable, parseResolverFile } from '@flotilla/base';
-import { dnsOptions, startDns } from '@flotilla/dns';
+import type { OptionTable } from '@flotilla/base';
+import { dnsOptions, hostResolver, startDns } from '@flotilla/dns';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
 
@@ -17,11 +16,7 @@ export const dns: Daemon<typeof table> = {
         address,
         port: flags.port,
         clusterDomain: flags['cluster-domain'],
-        // The file changes when a laptop joins another network. The server must not forward queries to itself.
-        async servers() {
-          const { servers } = parseResolverFile(await readFile(flags['resolv-conf'], 'utf8'));
-          return servers.filter((upstream) => upstream !== address);
-        },
+        ...hostResolver({ resolvConf: flags['resolv-conf'], ownAddress: flags.port === 53 ? address : undefined }),
         logger: logger(logLevelOf(flags['log-level'])),
       });
       return { stopped: server.stopped, ready: server.synced, close: () => server.close() };

@@ -6,9 +6,10 @@ import {
   OperatingError,
   type OptionTable,
   type OptionValues,
-  codeOf,
+  type ResolverSettings,
   endAfter,
   endAll,
+  followFile,
   messageOf,
   parseIpRange,
   parseResolverFile,
@@ -97,7 +98,7 @@ export const kubelet: Daemon<typeof table> = {
         dns: {
           clusterDns: flags['cluster-dns'],
           clusterDomain: flags['cluster-domain'],
-          node: parseResolverFile(await readResolver(flags['resolv-conf'])),
+          node: await followResolver(flags['resolv-conf']),
         },
         server: {
           host: flags.address,
@@ -179,14 +180,13 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
 }
 
 /** The default file may be missing. A file that the user named must exist. */
-async function readResolver(file: string): Promise<string> {
-  if (file === '') return '';
-  try {
-    return await readFile(file, 'utf8');
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT' && file === kubeletOptions['resolv-conf'].default) return '';
-    throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${messageOf(error)}`);
+async function followResolver(file: string): Promise<() => ResolverSettings> {
+  if (file !== '' && file !== kubeletOptions['resolv-conf'].default) {
+    await readFile(file).catch((error: unknown) => {
+      throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${messageOf(error)}`);
+    });
   }
+  return followFile(file, parseResolverFile);
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` */

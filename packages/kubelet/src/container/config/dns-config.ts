@@ -7,8 +7,8 @@ export interface NodeDns {
   readonly clusterDns: readonly string[];
   /** E.g. `cluster.local`. */
   readonly clusterDomain: string;
-  /** The node's own resolver settings. */
-  readonly node: DNSConfig;
+  /** The node's own resolver settings, as they are now. */
+  readonly node: () => DNSConfig;
 }
 
 const clusterOptions = ['ndots:5'];
@@ -21,8 +21,8 @@ export function dnsConfigOf({ metadata, spec }: Pod, { clusterDns, clusterDomain
     dnsPolicy === 'None'
       ? { servers: [], searches: [], options: [] }
       : usesClusterDns && clusterDns.length > 0
-        ? { servers: clusterDns, searches: [...domains, ...node.searches], options: clusterOptions }
-        : node;
+        ? { servers: clusterDns, searches: [...domains, ...node().searches], options: clusterOptions }
+        : node();
   const own = (dnsConfig.options ?? []).map(({ name = '', value }) =>
     value === undefined ? name : `${name}:${value}`,
   );

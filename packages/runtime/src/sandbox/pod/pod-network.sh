@@ -7,7 +7,11 @@ trap '[ $? = 0 ] || ip netns delete "$id"' EXIT
 ip netns add "$id"
 ip link add "$link" up type veth peer name eth0 netns "$id"
 ip route add "$address/32" dev "$link" src "$node"
+# In a local cluster, load balancers have loopback addresses: see load-balancer-routes.sh.
+balancers=
+if [ -e /run/load-balancer-range ]; then read -r balancers < /run/load-balancer-range; fi
 nsenter --net="/run/netns/$id" sh -ec '
+if [ -n "$3" ]; then echo 1 > /proc/sys/net/ipv4/conf/eth0/route_localnet; fi
 echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
 ip -batch - <<END
 link set lo up
@@ -15,7 +19,8 @@ link set eth0 up
 address add $1/32 dev eth0
 route add $2 dev eth0
 route add default via $2
-END' sh "$address" "$node"
+${3:+route replace $3 via $2 src $1 table local}
+END' sh "$address" "$node" "$balancers"
 if [ -z "$address6" ]; then exit; fi
 ip -batch - <<END
 address add $node6/128 dev $link nodad

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type ServerResponse, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Registry } from 'prom-client';
-import { limitConnections } from './limit-connections.ts';
+import { limitConnections } from '../net/limit-connections.ts';
 
 export interface HealthServer {
   readonly port: number;

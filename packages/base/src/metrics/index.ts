@@ -3,5 +3,5 @@
  * need not load the library. Each running component has a registry of its own, so that several fit in one process.
  */
 export { Counter, Gauge, Histogram, Registry } from 'prom-client';
-export { type HealthServer, startHealthServer } from './net/health-server.ts';
-export { addProcessMetrics } from './observability/process-metrics.ts';
+export { type HealthServer, startHealthServer } from './health-server.ts';
+export { addProcessMetrics } from './process-metrics.ts';

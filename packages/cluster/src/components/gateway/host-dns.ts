@@ -1,0 +1,49 @@
+/** Lets the cluster namespaces resolve what this machine resolves, also after its settings have changed. */
+import { unwatchFile, watchFile } from 'node:fs';
+import {
+  type Clock,
+  type EndStep,
+  type Logger,
+  followFile,
+  formatResolverFile,
+  messageOf,
+  parseResolverFile,
+} from '@flotilla/base';
+import { hostResolver, startDnsRelay } from '@flotilla/dns';
+import type { OwnedNamespaces } from '@flotilla/runtime';
+import { gateway } from '../../spec.ts';
+import { replaceFile } from '../../state/state-directory.ts';
+
+const resolvConf = '/etc/resolv.conf';
+/** The file is polled: it is often a symlink, whose target is replaced. */
+const pollMs = 2000;
+
+export interface HostDnsOptions {
+  /** The nodes' resolv.conf. It gets the gateway as its name server, and the machine's search domains and options. */
+  readonly resolverFile: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export async function relayHostDns(namespaces: OwnedNamespaces, options: HostDnsOptions): Promise<EndStep> {
+  const { resolverFile, clock, logger } = options;
+  const settings = followFile(resolvConf, parseResolverFile);
+  const write = (): void =>
+    replaceFile(resolverFile, formatResolverFile({ ...settings(), servers: [gateway.host] }), { mode: 0o644 });
+  const update = (): void => {
+    try {
+      write();
+    } catch (error) {
+      logger.warn("failed to update the nodes' resolv.conf", { reason: messageOf(error) });
+    }
+  };
+  write();
+  const place = { host: gateway.host, port: 53 };
+  const sockets = { datagrams: await namespaces.listenDatagrams(place), server: await namespaces.listen(place) };
+  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf }), clock, logger });
+  watchFile(resolvConf, { interval: pollMs, persistent: false }, update);
+  return () => {
+    unwatchFile(resolvConf, update);
+    return close();
+  };
+}

@@ -1,0 +1,110 @@
+/**
+ * Egress for the pods of a local cluster: they reach what the machine reaches, except its loopback. IPv4 goes through
+ * slirp4netns or pasta where one is installed and works, and through the built-in proxy otherwise. IPv6 always goes
+ * through the proxy. A provider that exits is restarted. See docs/decisions/egress.md.
+ */
+import {
+  type IpFamily,
+  OperatingError,
+  createBackoff,
+  createTaskGroup,
+  endAfter,
+  ipFamilyOf,
+  messageOf,
+  sleep,
+  systemRandomness,
+} from '@flotilla/base';
+import { startBuiltInProxy } from './built-in-proxy.ts';
+import {
+  type EgressLimits,
+  type Provider,
+  type ProviderContext,
+  type RunningProvider,
+  defaultEgressLimits,
+} from './provider.ts';
+import { startPasta, startSlirp } from './tap-helpers.ts';
+
+const providers = { slirp4netns: startSlirp, pasta: startPasta, 'built-in': startBuiltInProxy } as const;
+
+export type EgressProviderName = keyof typeof providers;
+
+export interface EgressOptions extends Pick<ProviderContext, 'gateway' | 'clock' | 'logger'> {
+  /** The cluster's own CIDRs. If one is IPv6, that family gets egress too. */
+  readonly clusterRanges: readonly string[];
+  /** The providers to try for IPv4, in order. Default: all. */
+  readonly candidates?: readonly EgressProviderName[];
+  /** Default: derived from the descriptor limit. */
+  readonly limits?: EgressLimits;
+}
+
+export interface Egress {
+  /** The provider for IPv4. */
+  readonly provider: EgressProviderName;
+  close(): Promise<void>;
+}
+
+/**
+ * On the host these ranges would mean its loopback or its links. `::/64` contains `::1` and `::ffff:127.0.0.1`, which a
+ * pod can reach with a raw socket.
+ */
+const neverForwarded = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.255', '::/64', 'fe80::/10', 'ff00::/8'];
+
+/** @throws OperatingError `EGRESS_FAILED` with the reason of the last candidate */
+export async function startEgress(options: EgressOptions): Promise<Egress> {
+  const { clusterRanges, candidates = ['slirp4netns', 'pasta', 'built-in'], limits = defaultEgressLimits() } = options;
+  const group = createTaskGroup();
+  const start = async (family: IpFamily, names: readonly EgressProviderName[]): Promise<EgressProviderName> => {
+    const internal = [...clusterRanges, ...neverForwarded].filter((range) => ipFamilyOf(range) === family);
+    const context = { ...options, family, internal, limits };
+    const { name, running } = await startFirstUsable(names, context);
+    group.run(name, (signal) => keepRunning(providers[name], running, { context, signal }));
+    return name;
+  };
+  try {
+    const provider = await start('IPv4', candidates);
+    if (clusterRanges.some((range) => ipFamilyOf(range) === 'IPv6')) await start('IPv6', ['built-in']);
+    return { provider, close: () => group.close() };
+  } catch (error) {
+    return await endAfter(error, [() => group.close()]);
+  }
+}
+
+async function startFirstUsable(
+  names: readonly EgressProviderName[],
+  context: ProviderContext,
+): Promise<{ readonly name: EgressProviderName; readonly running: RunningProvider }> {
+  let cause: unknown;
+  for (const name of names) {
+    try {
+      return { name, running: await providers[name](context) };
+    } catch (error) {
+      cause = error;
+      context.logger.info('egress provider is not usable', { provider: name, reason: messageOf(error) });
+    }
+  }
+  throw new OperatingError('EGRESS_FAILED', messageOf(cause), { cause });
+}
+
+async function keepRunning(
+  provider: Provider,
+  first: RunningProvider,
+  { context, signal }: { readonly context: ProviderContext; readonly signal: AbortSignal },
+): Promise<void> {
+  const { clock, logger } = context;
+  const backoff = createBackoff({ initialMs: 100, maxMs: 10_000 }, systemRandomness);
+  const aborted = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
+  const serve = async (running: RunningProvider): Promise<string | void> => {
+    const reason = await Promise.race([running.ended, aborted]);
+    await running.close();
+    return reason;
+  };
+  let reason = await serve(first);
+  while (!signal.aborted) {
+    logger.warn('egress stopped; restarting it', { reason });
+    await sleep(clock, backoff.nextMs(), signal);
+    if (signal.aborted) return;
+    const startedMs = clock.monotonicMs();
+    reason = await provider(context).then(serve, messageOf);
+    if (clock.monotonicMs() - startedMs > 10_000) backoff.reset();
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * slirp4netns and pasta, which translate between a tap device in the gateway's namespace and sockets on the host. Their
+ * sockets do not count against this process's descriptors; nftables limits those of each pod.
+ */
+import { once } from 'node:events';
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { networkInterfaces, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { assert, codeOf, endAfter, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { readScript } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
+import { type ProviderChild, startChild } from './child.ts';
+import type { GatewayNamespace, Provider, ProviderContext } from './provider.ts';
+
+/** Link-local, so that it hides no network of the machine. The router's address is fixed in slirp4netns. */
+const link = { cidr: '169.254.243.0/24', address: '169.254.243.100', router: '169.254.243.2' };
+const rules = readScript(new URL('./tap-rules.sh', import.meta.url));
+/** pasta drops the capabilities that it would need to open another process's namespace, and closes all but 0, 1 and 2. */
+const networkOnStdin = '/proc/self/fd/0';
+
+export const startSlirp: Provider = async (context) => {
+  const helper = await startHelper(context, 'slirp4netns', [
+    '--disable-host-loopback',
+    '--disable-dns',
+    '--enable-sandbox',
+    '--enable-seccomp',
+    '--ready-fd=1',
+    '--mtu=65520',
+    `--cidr=${link.cidr}`,
+    '--netns-type=path',
+    networkOnStdin,
+    'egress',
+  ]);
+  assert(helper.child.stdout instanceof Readable, 'stdout is a pipe');
+  await helper.unlessEnded(once(helper.child.stdout, 'data'));
+  return helper;
+};
+
+export const startPasta: Provider = async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-pasta-'));
+  const pidFile = join(directory, 'pid');
+  try {
+    const helper = await startHelper(context, 'pasta', [
+      '--foreground',
+      '--quiet',
+      '--ipv4-only',
+      '--no-dhcp',
+      '--no-map-gw',
+      '--runas=0',
+      `--pid=${pidFile}`,
+      '--tcp-ports=none',
+      '--udp-ports=none',
+      '--tcp-ns=none',
+      '--udp-ns=none',
+      '--ns-ifname=egress',
+      `--address=${link.address}`,
+      '--netmask=24',
+      `--gateway=${link.router}`,
+      '--no-netns-quit',
+      '--netns-only',
+      `--netns=${networkOnStdin}`,
+    ]);
+    const isReady = (): boolean => existsSync(pidFile) && readFileSync(pidFile).length > 0;
+    while (!isReady()) await helper.unlessEnded(sleep(systemClock, 5));
+    await checkRefuses(context.gateway).catch((error: unknown) => endAfter(error, [() => helper.close()]));
+    return helper;
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+};
+
+async function startHelper(context: ProviderContext, program: string, args: readonly string[]): Promise<ProviderChild> {
+  const { gateway, internal, limits } = context;
+  const directories = (toolEnvironment()['PATH'] ?? '').split(':');
+  if (!directories.some((directory) => existsSync(join(directory, program)))) throw new Error('it is not installed');
+  const ranges = [...internal, link.cidr].join(', ');
+  await gateway.run(rules, [link.address, link.router, ranges, String(limits.connections), String(limits.udpFlows)]);
+  const network = openSync(gateway.network, 'r');
+  try {
+    const argv = ['setpriv', '--pdeathsig=KILL', program, ...args];
+    return startChild(gateway.enterUser, argv, [network, 'pipe', 'pipe']);
+  } finally {
+    closeSync(network);
+  }
+}
+
+const trialTimeoutMs = 250;
+
+/** Old versions of pasta, such as Debian 12's, let a connection to a closed port hang. */
+async function checkRefuses({ dial }: GatewayNamespace): Promise<void> {
+  const addresses = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+  const host = addresses.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
+  if (host === undefined) throw new Error('the machine has no IPv4 address');
+  const server = createServer().listen(0, host);
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  const outcome = await dial({ host, port }, { signal: timeoutSignal(trialTimeoutMs) }).then(
+    (socket) => void socket.destroy(),
+    codeOf,
+  );
+  if (outcome !== 'ECONNREFUSED') throw new Error('it does not refuse a connection to a closed port');
+}

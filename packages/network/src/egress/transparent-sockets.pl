@@ -1,0 +1,89 @@
+# Opens the sockets of the built-in proxy. Arguments: IPv4 or IPv6, then one of
+#   tcp ARGV...            listens, and executes ARGV with the listener's descriptor as its last argument
+#   packets NUMBER GROUP   relays packets over stdin and stdout; NUMBER is that of the system call recvmsg, GROUP the
+#                          NFLOG group that gets the SYNs
+use Socket qw(:DEFAULT :addrinfo IN6ADDR_LOOPBACK);
+my $is4 = shift eq 'IPv4';
+# The numbers: the level of the socket options, IP_TRANSPARENT and IP_RECVORIGDSTADDR, or their IPv6 equivalents.
+my ($family, $loopback, $level, $transparent, $tellsTarget) = $is4
+  ? (PF_INET, pack_sockaddr_in(0, INADDR_LOOPBACK), 0, 19, 20)
+  : (PF_INET6, pack_sockaddr_in6(0, IN6ADDR_LOOPBACK), 41, 75, 74);
+sub socketAt {
+  my ($type, $address, $socket) = @_;
+  socket($socket, $family, $type, 0) && setsockopt($socket, $level, $transparent, 1) && bind($socket, $address) && $socket;
+}
+
+if (shift eq 'tcp') {
+  my $socket = socketAt(SOCK_STREAM, $loopback) or die "transparent socket: $!\n";
+  listen($socket, 511) or die "listen: $!\n";
+  # F_SETFD: clears close-on-exec.
+  fcntl($socket, 2, 0);
+  exec @ARGV, fileno($socket) or die "exec: $!\n";
+}
+
+# Writes its UDP port, then the lines "udp FLOW HOST PORT HOST PORT PAYLOAD" (source, then target) and "syn PACKET".
+# Reads the lines "udp FLOW PAYLOAD" and "ip MARK PACKET". A flow is the socket addresses of source and target, so no
+# table is needed. Flows, payloads and packets are hexadecimal. The program exits when its input ends, and thus with its
+# owner.
+my ($recvmsg, $group) = @ARGV;
+my $socket = socketAt(SOCK_DGRAM, $loopback) or die "transparent socket: $!\n";
+setsockopt($socket, $level, $tellsTarget, 1) or die "original destination: $!\n";
+# IPPROTO_RAW: packets come with their IP header.
+socket(my $raw, $family, SOCK_RAW, 255) or die "raw socket: $!\n";
+
+# AF_NETLINK and NETLINK_NETFILTER. The message is NFULNL_MSG_CONFIG: bind the group, copy whole packets, one at a time.
+socket(my $log, 16, SOCK_RAW, 12) or die "netlink socket: $!\n";
+setsockopt($log, SOL_SOCKET, SO_RCVBUF, 1 << 22);
+my $config = pack 'x2 n  S S C x3  S S N C x3  S S N', $group, 5, 1, 1, 10, 2, 2048, 2, 8, 5, 1;
+send $log, pack('L S S x8', 16 + length $config, 0x401, 5) . $config, 0;
+recv $log, my $ack, 4096, 0;
+die "NFLOG: $!\n" if $! = -unpack 'x16 l', $ack;
+
+my $size = length $loopback;
+my ($sender, $control, $payload) = map { "\0" x $_ } $size, 64, 65536;
+sub numeric { (getnameinfo($_[0], NI_NUMERICHOST | NI_NUMERICSERV))[1, 2] }
+sub takeDatagram {
+  my $iovec = pack 'P L!', $payload, length $payload;
+  my $msghdr = pack 'P L x![P] P L! P L! i x![P]', $sender, $size, $iovec, 1, $control, length $control, 0;
+  my $length = syscall $recvmsg + 0, fileno($socket), $msghdr, MSG_DONTWAIT;
+  return if $length < 0;
+  my $target = unpack "x[L! i i] a$size", $control;
+  my ($flow, $bytes) = map { unpack 'H*', $_ } $sender . $target, substr $payload, 0, $length;
+  print join(' ', 'udp', $flow, numeric($sender), numeric($target), $bytes), "\n";
+}
+sub takeSyn {
+  # Fails after an overflow. The senders retransmit.
+  defined recv $log, my $message, 65536, MSG_DONTWAIT or return;
+  for (my $at = 20; $at < unpack 'L', $message;) {
+    my ($length, $type) = unpack "x$at S S", $message;
+    # NFULA_PAYLOAD
+    print 'syn ', unpack('H*', substr $message, $at + 4, $length - 4), "\n" if $type == 9;
+    $at += ($length + 3) & ~3;
+  }
+}
+sub sendDatagram {
+  my ($flow, $bytes) = map { pack 'H*', $_ } @_;
+  my $from = socketAt(SOCK_DGRAM, substr $flow, $size) or return;
+  send $from, $bytes, MSG_DONTWAIT, substr $flow, 0, $size;
+}
+sub sendPacket {
+  my ($mark, $packet) = ($_[0] + 0, pack 'H*', $_[1]);
+  # SO_MARK
+  setsockopt($raw, SOL_SOCKET, 36, $mark);
+  my $to = unpack $is4 ? 'x16 a4' : 'x24 a16', $packet;
+  send $raw, $packet, MSG_DONTWAIT, $is4 ? pack_sockaddr_in(0, $to) : pack_sockaddr_in6(0, $to);
+}
+$| = 1;
+print((numeric(getsockname $socket))[1], "\n");
+my ($watched, $lines) = ('', '');
+vec($watched, $_, 1) = 1 for 0, fileno $socket, fileno $log;
+while (select(my $ready = $watched, undef, undef, undef) > 0) {
+  takeDatagram() if vec $ready, fileno $socket, 1;
+  takeSyn() if vec $ready, fileno $log, 1;
+  next unless vec $ready, 0, 1;
+  sysread STDIN, $lines, 65536, length $lines or exit;
+  while (($end = index $lines, "\n") >= 0) {
+    my ($kind, @fields) = split / /, substr($lines, 0, $end + 1, '') =~ s/\n//r, 3;
+    $kind eq 'udp' ? sendDatagram(@fields) : sendPacket(@fields);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * The built-in proxy's sockets in the gateway's namespace. Perl opens them, because Node has neither transparent
+ * (IP_TRANSPARENT) nor raw sockets. They are bound to the loopback, so only `tproxy-rules.sh` leads to them.
+ */
+import { once } from 'node:events';
+import { Server } from 'node:net';
+import { createInterface } from 'node:readline';
+import { assert } from '@flotilla/base';
+import { type StdioOptions, readScript } from '@flotilla/base/child-process';
+import { type ProviderChild, startChild } from './child.ts';
+import type { Endpoints } from './packets.ts';
+import type { ProviderContext, RunningProvider } from './provider.ts';
+
+export interface Datagram extends Endpoints {
+  /** Equal for all datagrams with the same source and target. */
+  readonly flow: string;
+  readonly payload: Buffer;
+}
+
+/** Packets are dropped while the send buffer is full. */
+export interface PacketRelay extends RunningProvider {
+  readonly udpPort: number;
+  /** Sets the only receivers. Earlier packets are dropped. */
+  receive(receivers: { readonly datagram: (one: Datagram) => void; readonly syn: (packet: Buffer) => void }): void;
+  /** Replies to a flow's source, from its target's address. */
+  answer(flow: string, payload: Buffer): void;
+  /** Sends an IP packet to a pod. */
+  send(packet: Buffer): void;
+  /** Passes a held SYN on to the listener. */
+  release(syn: Buffer): void;
+}
+
+const waitingMaxBytes = 4 * 1024 * 1024;
+
+const program = readScript(new URL('./transparent-sockets.pl', import.meta.url));
+
+const handOver = `
+const server = require('net').createServer().listen({ fd: Number(process.argv[1]) }, () =>
+  process.send({ port: server.address().port }, server, () => process.exit()));`;
+
+/** Architecture → syscall number of `recvmsg`. Newer architectures use Linux's generic table. */
+const recvmsgNumbers: Readonly<Record<string, number>> = { x64: 47, ia32: 372, arm: 297, ppc64: 342, s390x: 372 };
+const genericRecvmsgNumber = 212;
+
+/** A listener whose connections have the original destination as their local address. */
+export async function openTransparentListener(
+  context: ProviderContext,
+): Promise<{ readonly server: Server; readonly port: number }> {
+  const perl = startPerl(context, ['tcp', process.execPath, '-e', handOver], ['ignore', 'ignore', 'pipe', 'ipc']);
+  const handed = once(perl.child, 'message') as Promise<[{ readonly port: number }, unknown]>;
+  const [{ port }, server] = await perl.unlessEnded(handed);
+  if (server instanceof Server) return { server, port };
+  throw new Error('failed to open the egress listener');
+}
+
+export async function openPacketRelay(context: ProviderContext, logGroup: string): Promise<PacketRelay> {
+  const recvmsg = recvmsgNumbers[process.arch] ?? genericRecvmsgNumber;
+  const perl = startPerl(context, ['packets', String(recvmsg), logGroup], 'pipe');
+  const { stdin, stdout } = perl.child;
+  assert(stdin !== null && stdout !== null, 'stdin and stdout are pipes');
+  // `ended` reports that the program has exited.
+  stdin.on('error', () => stdin.destroy());
+  const lines = createInterface({ input: stdout });
+  const [port] = await perl.unlessEnded(once(lines, 'line') as Promise<[string]>);
+  const write = (head: string, bytes: Buffer): void => {
+    if (stdin.writable && stdin.writableLength < waitingMaxBytes) stdin.write(`${head} ${bytes.toString('hex')}\n`);
+  };
+  return {
+    udpPort: Number(port),
+    ended: perl.ended,
+    receive({ datagram, syn }) {
+      lines.on('line', (line) => {
+        const [kind, ...fields] = line.split(' ');
+        if (kind === 'udp') datagram(parseDatagram(fields));
+        else syn(Buffer.from(fields[0] ?? '', 'hex'));
+      });
+    },
+    answer: (flow, payload) => write(`udp ${flow}`, payload),
+    send: (packet) => write('ip 0', packet),
+    release: (syn) => write('ip 1', syn),
+    close() {
+      lines.removeAllListeners('line');
+      return perl.close();
+    },
+  };
+}
+
+function parseDatagram(fields: readonly string[]): Datagram {
+  const [flow = '', source = '', sourcePort, target = '', targetPort, payload = ''] = fields;
+  return {
+    flow,
+    source: { host: source, port: Number(sourcePort) },
+    target: { host: target, port: Number(targetPort) },
+    payload: Buffer.from(payload, 'hex'),
+  };
+}
+
+function startPerl({ gateway, family }: ProviderContext, args: readonly string[], stdio: StdioOptions): ProviderChild {
+  return startChild(
+    [...gateway.enterUser, `--net=${gateway.network}`],
+    ['perl', '-e', program, family, ...args],
+    stdio,
+  );
+}

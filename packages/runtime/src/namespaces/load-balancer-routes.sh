@@ -1,0 +1,17 @@
+# Lets pods reach load balancers, whose addresses are loopback addresses of the user's machine.
+# Arguments: the load balancers' CIDR; then, for each node, the name of its network namespace and its address.
+set -e
+range=$1
+shift
+# pod-network.sh routes this range to the node, whose proxy translates the address.
+echo "$range" > /run/load-balancer-range
+# The kernel would drop a packet that the proxy has left alone, so it goes to a closed port instead. The route gives
+# pods on the node's network a source address that can leave the node.
+while [ $# -gt 0 ]; do
+  nsenter --net="/run/netns/$1" sh -ec '
+ip route replace local "$1" dev lo src "$2" table local
+nft "add table ip load-balancers; delete table ip load-balancers
+table ip load-balancers { chain unserved { type nat hook prerouting priority -90; ip daddr $1 meta l4proto { tcp, udp } dnat to $2:1; }; }"
+' sh "$range" "$2"
+  shift 2
+done

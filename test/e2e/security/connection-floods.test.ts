@@ -1,0 +1,100 @@
+/** Floods of idle connections, from a local user and from a pod, against a cluster in one process with few descriptors. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { sized } from '@flotilla/base/test/support/test-run';
+import { trySandbox } from '@flotilla/runtime';
+import t, { type Test } from 'tap';
+import { machineAddress } from '../networking/pod-network.ts';
+import { type Cluster, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
+import { outputOf } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+
+const descriptors = 512;
+const floodSize = String(sized({ small: 150, full: 2000 }));
+const script = readFileSync(new URL('../../../test/e2e/security/hold-connections.cjs', import.meta.url), 'utf8');
+const holdConnections = (targets: readonly string[]): string[] => ['-e', script, floodSize, ...targets];
+
+/** A program that runs Node with the low limit. */
+function limitedNode(t: Test): string {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-limited-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  chmodSync(directory, 0o755);
+  const file = join(directory, 'node');
+  writeFileSync(file, `#!/bin/sh\nulimit -n ${descriptors}\nexec "${process.execPath}" "$@"\n`, { mode: 0o755 });
+  return file;
+}
+
+/** Resolves to the number of connections that the flood holds, until the test ends. */
+async function flood(t: Test, file: string, args: readonly string[]): Promise<number> {
+  const child = spawn(file, args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  const closed = once(child, 'close');
+  t.teardown(async () => {
+    child.stdin.end();
+    await closed;
+  });
+  const [line] = (await Promise.race([once(child.stdout, 'data'), closed])) as [unknown];
+  return Buffer.isBuffer(line) ? Number(line.toString()) : NaN;
+}
+
+async function assertServes(t: Test, cluster: Cluster, name: string): Promise<void> {
+  t.ok(readdirSync(`/proc/${cluster.running().pid}/fd`).length < descriptors, 'descriptors are left');
+  t.equal(await outputOf(cluster, name, 'curl -sk https://kubernetes.default/healthz'), 'ok', 'a new pod runs');
+  t.notMatch(cluster.printed(), 'EMFILE');
+}
+
+const trial = await trySandbox();
+const host = machineAddress();
+const skip = trial.works ? missingTools('kubectl', 'curl', 'nft', 'ss') : `${trial.reason}; ${trial.remedy}`;
+
+t.test('no flood of connections takes the cluster down', { skip }, async (t) => {
+  const shape = { ...smallCluster, ...longTimeouts, runtime: 'sandbox', node: limitedNode(t) } as const;
+  const cluster = await startCluster(t, shape);
+
+  await t.test('a local user floods every port of the cluster', async (t) => {
+    const { stdout } = await runCommand('ss', ['--no-header', '--tcp', '--listening', '--numeric', '--processes']);
+    const own = stdout.split('\n').filter((line) => line.includes(`pid=${cluster.running().pid},`));
+    const targets = own.map((line) => `tcp:${line.split(/\s+/)[3]}`);
+    t.ok(targets.length >= 4, targets.join(' '));
+    const api = /https:\/\/([\d.]+:\d+)/.exec(readFileSync(cluster.kubeconfig, 'utf8'))?.[1];
+    t.ok((await flood(t, process.execPath, holdConnections([...targets, `tls:${api}`]))) > 50);
+    await assertServes(t, cluster, 'after-user');
+  });
+
+  const needsAddress = { skip: host === undefined && 'this machine has only loopback addresses' };
+  await t.test('a pod floods its egress, the API, DNS and its kubelet', needsAddress, async (t) => {
+    let held = 0;
+    const server = createServer((socket) => {
+      held++;
+      socket.on('error', () => socket.destroy()).resume();
+    }).listen(0, host);
+    await once(server, 'listening');
+    t.teardown(() => void server.close());
+    const outside = `${host}:${(server.address() as AddressInfo).port}`;
+    await cluster.kubectl(
+      'run',
+      'hog',
+      '--image=none',
+      '--command',
+      '--',
+      'sh',
+      '-c',
+      'trap exit TERM; sleep 600 & wait',
+    );
+    await cluster.kubectl('wait', '--for=condition=Ready', 'pod/hog', '--timeout=120s');
+    const path = '{.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
+    const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', `jsonpath=${path}`);
+    const targets = [`tcp:${outside}`, 'tls:10.96.0.1:443', 'tcp:10.243.0.1:53', 'tcp:10.96.0.10:53', `tcp:${kubelet}`];
+    const exec = ['--kubeconfig', cluster.kubeconfig, '--cache-dir=', 'exec', '-i', 'hog', '--', 'node'];
+    t.ok((await flood(t, 'kubectl', [...exec, ...holdConnections(targets)])) > 50);
+    t.equal(held, descriptors / 16, 'the pod has its share of egress');
+    await assertServes(t, cluster, 'after-pod');
+    t.equal(
+      await outputOf(cluster, 'neighbor', `bash -c '</dev/tcp/${outside.replace(':', '/')}' && echo open`),
+      'open\n',
+    );
+  });
+});
