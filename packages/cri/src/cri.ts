@@ -74,6 +74,8 @@ export interface PodSandboxConfig {
       readonly privileged?: boolean;
     };
     readonly sysctls?: Readonly<Record<string, string>>;
+    /** The limits of all containers together. */
+    readonly resources?: LinuxContainerResources;
   };
 }
 

@@ -98,9 +98,9 @@ export function controllersOf(cgroup: Cgroup): readonly string[] {
   return cgroup.flatMap(({ controllers }) => controllers).filter((name) => usedControllers.has(name));
 }
 
-/** Creates a cgroup for processes. Idempotent. */
+/** Creates a cgroup for processes. Idempotent. A parent that is gone is not created again: nobody would remove it. */
 export function createCgroup(cgroup: Cgroup): void {
-  for (const { path } of cgroup) mkdirSync(path, { recursive: true });
+  for (const { path } of cgroup) if (!existsSync(path)) mkdirSync(path);
 }
 
 /** Creates a cgroup for other cgroups, which get its controllers. Idempotent. */

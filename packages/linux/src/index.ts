@@ -25,6 +25,7 @@ export { isInMemoryDirectory, openMemoryDirectory } from './memory-directory.ts'
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {
+  childrenOf,
   descendantsOf,
   findMarked,
   identify,

@@ -79,7 +79,8 @@ function mountNamespaceOf(pid: number): string | undefined {
   }
 }
 
-function childrenOf(pid: number): readonly number[] {
+/** The children of a process's main thread, including zombies. */
+export function childrenOf(pid: number): readonly number[] {
   return (readProcFile(`/proc/${pid}/task/${pid}/children`) ?? '').trim().split(' ').filter(Boolean).map(Number);
 }
 

@@ -21,8 +21,8 @@ const rejectedWithoutContainerd: readonly string[] = [
 /** A pod that sets one of these is rejected: none of its containers is started. */
 export const rejectedFieldsOf = {
   containerd: rejectedEverywhere,
-  sandbox: [...rejectedWithoutContainerd, 'PodSpec.hostIPC', 'PodSpec.hostPID', 'VolumeMount.mountPropagation'],
-  // Containers are host processes, so they share the host's PID and mount namespaces anyway.
+  sandbox: [...rejectedWithoutContainerd, 'VolumeMount.mountPropagation'],
+  // Containers are host processes, so they share the host's mount namespace anyway.
   process: rejectedWithoutContainerd,
 } as const;
 

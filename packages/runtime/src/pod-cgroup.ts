@@ -1,4 +1,8 @@
-/** A pod's cgroup, the parent of its containers'. It limits the pod's processes, and has the CPU weight of all containers. */
+/**
+ * A pod's cgroup, the parent of its containers'. It limits the pod's processes, and also its memory: what a container
+ * leaves in a memory-backed volume or in the pod's IPC namespace stays charged to the pod after it has exited.
+ */
+import type { PodSandboxConfig } from '@flotilla/cri';
 import { type Cgroup, childCgroup, childCgroupNames, readCgroupFile, writeCgroupFile } from '@flotilla/linux';
 
 /** The maximum number of processes and threads of a pod, unless the node sets another. */
@@ -6,16 +10,36 @@ export const defaultPodMaxPids = 4096;
 export const maxCpuShares = 262_144;
 export const maxCpuWeight = 10_000;
 
+/** Room for the sandbox's own processes, so that a container meets its own limit before the pod's. */
+const overheadBytes = 16 << 20;
+const memoryFiles = ['memory.max', 'memory.limit_in_bytes'];
+/** No limit is `max` on v2, and a number near 2^63 on v1. */
+const isLimit = Number.isSafeInteger;
+
 /** @param maxPids `Infinity` for no limit */
-export function limitPodPids(pod: Cgroup, maxPids: number): void {
+export function limitPod(pod: Cgroup, { linux }: PodSandboxConfig, maxPids: number): void {
   writeCgroupFile(pod, 'pids.max', Number.isFinite(maxPids) ? maxPids : 'max');
+  const bytes = (linux?.resources?.memory_limit_in_bytes || Infinity) + overheadBytes;
+  if (isLimit(bytes)) for (const file of memoryFiles) writeCgroupFile(pod, file, bytes);
 }
 
-/** Weights count only among siblings, so a pod needs those of its containers to compete with other pods. */
-export function sumCpuWeights(pod: Cgroup): void {
+/**
+ * Called when a container has started or was resized. The pod gets the CPU weight of all its containers, because
+ * weights count only among siblings, and enough memory for their limits.
+ */
+export function fitPodToContainers(pod: Cgroup): void {
   const containers = childCgroupNames(pod).map((name) => childCgroup(pod, name));
+  const sumOf = (file: string): number =>
+    containers
+      .map((container) => Number(readCgroupFile(container, file)))
+      .filter((value) => isLimit(value))
+      .reduce((total, value) => total + value, 0);
   for (const [file, max] of Object.entries({ 'cpu.shares': maxCpuShares, 'cpu.weight': maxCpuWeight })) {
-    const sum = containers.reduce((total, container) => total + Number(readCgroupFile(container, file)), 0);
-    if (sum > 0) writeCgroupFile(pod, file, Math.min(max, sum));
+    const weight = sumOf(file);
+    if (weight > 0) writeCgroupFile(pod, file, Math.min(max, weight));
+  }
+  for (const file of memoryFiles) {
+    const bytes = sumOf(file) + overheadBytes;
+    if (bytes > Number(readCgroupFile(pod, file))) writeCgroupFile(pod, file, bytes);
   }
 }

@@ -22,6 +22,8 @@ export interface Teardown {
 }
 
 export interface ClusterShape {
+  /** Runs `flotilla up` without a config, so the fields that a config holds have no effect. Default: false. */
+  readonly isDefault?: boolean;
   readonly processes?: 'separate' | 'one';
   readonly brains?: number;
   /** Whether the store speaks TLS. Default: true. */
@@ -184,8 +186,9 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-e2e-'));
   const user = shape.keepsRoot === true ? {} : unprivilegedUser(flotillaCommand);
   const configFile = join(directory, 'e2e.yaml');
-  const runningFile = join(directory, '.flotilla', 'e2e', 'running.json');
-  const kubeconfig = join(directory, '.flotilla', 'e2e', 'kubeconfig');
+  const configFlags = shape.isDefault === true ? [] : ['--config', configFile];
+  const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : 'e2e');
+  const [runningFile, kubeconfig] = [join(state, 'running.json'), join(state, 'kubeconfig')];
   writeFileSync(configFile, stringify(configOf(shape, await claimLoopbackRange(t))), { mode: 0o644 });
   give(directory, user);
 
@@ -207,7 +210,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const start = async (): Promise<void> => {
     shape.onSpawn?.();
     const apply = shape.apply === undefined ? [] : ['--apply', shape.apply];
-    const child = spawn(shape.node ?? process.execPath, [flotillaCommand, 'up', '--config', configFile, ...apply], {
+    const child = spawn(shape.node ?? process.execPath, [flotillaCommand, 'up', ...configFlags, ...apply], {
       ...user,
       cwd: directory,
       env: { ...env, ...shape.env },

@@ -2,7 +2,7 @@
  * Keeps the node alive when it runs out of memory, disk or processes: it sets a condition, frees unused resources, and
  * then evicts pods one by one until enough is free. A pod that exceeds its own storage limits is evicted at any time.
  */
-import { deepEqual, tolerates, qosClassOf, type Pod } from '@flotilla/api';
+import { deepEqual, isFinished, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
 import { messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import { isCritical } from '../pod/pod-source.ts';
@@ -95,7 +95,9 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     const beganMs = clock.monotonicMs();
     if (beganMs < measureLimitsAtMs) return false;
     const broken: Eviction[] = [];
-    for (const { pod, containers } of active.filter((one) => hasStorageLimit(one.pod) && !isCritical(one.pod))) {
+    // A container that writes and exits between two checks must not escape them.
+    for (const pod of options.pods().filter((one) => hasStorageLimit(one) && !isCritical(one) && !isFinished(one))) {
+      const containers = active.find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
       const message = brokenLimit(pod, await podDiskOf(disk, pod, containers));
       if (message !== undefined) broken.push({ pod, message, graceSeconds: hardGraceSeconds, isDisruption: false });
     }

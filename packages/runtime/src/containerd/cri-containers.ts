@@ -12,7 +12,7 @@ import type {
 } from '@flotilla/cri';
 import { removeCgroup } from '@flotilla/linux';
 import { StatusCode, isRpcError } from '@flotilla/wire';
-import { limitPodPids, sumCpuWeights } from '../pod-cgroup.ts';
+import { fitPodToContainers, limitPod } from '../pod-cgroup.ts';
 import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
@@ -74,9 +74,9 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       removeCgroup(podCgroupOf(metadata));
   };
 
-  const weighPodOf = (containerId: string): void => {
+  const fitPodOf = (containerId: string): void => {
     const pod = watch.podOf(containerId);
-    if (pod) sumCpuWeights(podCgroupOf(pod.metadata));
+    if (pod) fitPodToContainers(podCgroupOf(pod.metadata));
   };
 
   const service: RuntimeService = {
@@ -100,7 +100,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         'SANDBOX_FAILED',
       );
       const sandbox = await running.catch((error: unknown) => endAfter(error, [() => void removeCgroup(cgroup)]));
-      limitPodPids(cgroup, podMaxPids);
+      limitPod(cgroup, config, podMaxPids);
       return sandbox;
     },
     stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => stopSandbox(id)),
@@ -147,7 +147,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       } finally {
         await pins.release(id);
       }
-      weighPodOf(id);
+      fitPodOf(id);
     },
     async stopContainer({ container_id, timeout }, { signal } = {}) {
       const stop = unlessGone(runtime.StopContainer({ container_id, timeout: Math.ceil(timeout) }));
@@ -157,7 +157,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     async updateContainerResources({ container_id, linux }) {
       const answer = runtime.UpdateContainerResources({ container_id, linux });
       await failed(answer, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND');
-      weighPodOf(container_id);
+      fitPodOf(container_id);
     },
     async removeContainer({ container_id }) {
       await failed(unlessGone(runtime.RemoveContainer({ container_id })), 'CONTAINER_STOP_FAILED');

@@ -7,9 +7,7 @@ import {
   type Cgroup,
   cgroupJoinFiles,
   childCgroup,
-  childCgroupNames,
   createCgroup,
-  createParentCgroup,
   controllersOf,
   processesInCgroup,
   readCgroupFile,
@@ -17,7 +15,7 @@ import {
   sendSignal,
   writeCgroupFile,
 } from '@flotilla/linux';
-import { limitPodPids, maxCpuShares, maxCpuWeight, sumCpuWeights } from '../pod-cgroup.ts';
+import { fitPodToContainers, maxCpuShares, maxCpuWeight } from '../pod-cgroup.ts';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
@@ -33,33 +31,23 @@ export interface ContainerCgroup {
   remove(): boolean;
 }
 
-export interface ContainerCgroupOptions {
-  readonly cluster: Cgroup;
-  readonly podId: string;
-  readonly id: string;
-  readonly podMaxPids: number;
-}
-
 /** The kernel's minimum CFS quota, in microseconds. */
 const minQuota = 1000;
 
 /** Arguments: the files to write to, `--`, the program. */
 const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done; shift; exec "$@"';
 
-export function containerCgroup({ cluster, podId, id, podMaxPids }: ContainerCgroupOptions): ContainerCgroup {
-  const pod = childCgroup(cluster, podId);
+export function containerCgroup(pod: Cgroup, id: string): ContainerCgroup {
   const own = childCgroup(pod, id);
   return {
     controllers: controllersOf(own),
     limit(resources) {
-      createParentCgroup(pod);
-      limitPodPids(pod, podMaxPids);
       createCgroup(own);
       for (const directory of own) {
         const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
         for (const [file, value] of settings) writeCgroupFile([directory], file, value);
       }
-      sumCpuWeights(pod);
+      fitPodToContainers(pod);
     },
     enter: (program) => ({
       ...program,
@@ -72,9 +60,7 @@ export function containerCgroup({ cluster, podId, id, podMaxPids }: ContainerCgr
       // Only v2 has cgroup.kill.
       writeCgroupFile(own, 'cgroup.kill', 1);
       for (const pid of processesInCgroup(own.filter(({ version }) => version === 1))) sendSignal(pid, 'SIGKILL');
-      if (!removeCgroup(own)) return false;
-      if (childCgroupNames(pod).length === 0) removeCgroup(pod);
-      return true;
+      return removeCgroup(own);
     },
   };
 }

@@ -187,7 +187,7 @@ export class ContainerProcess {
     if (this.#record.phase.state === 'starting') await Promise.allSettled([this.#spawning]);
     const { phase } = this.#record;
     if (phase.state !== 'running') return;
-    if (timeoutMs > 0 && !this.#kill) this.#dependencies.isolation.signal(phase.process, this.#stopSignal);
+    if (timeoutMs > 0 && !this.#kill) this.#dependencies.isolation.signal(phase.process, this.#stopSignal, this.pod);
     this.#killAfter(timeoutMs, phase.process);
     await this.#endedOr(signal);
   }
@@ -217,7 +217,7 @@ export class ContainerProcess {
     const { phase } = this.#record;
     if (phase.state !== 'running' || this.#closed.signal.aborted) return;
     this.#ending = exit;
-    this.#dependencies.isolation.signal(phase.process, 'SIGKILL');
+    this.#dependencies.isolation.signal(phase.process, 'SIGKILL', this.pod);
   }
 
   /** Stops watching the process, which keeps running. The caller closes `stdio`. */
@@ -233,7 +233,7 @@ export class ContainerProcess {
     const atMs = clock.monotonicMs() + timeoutMs;
     if (this.#kill && this.#kill.atMs <= atMs) return;
     this.#kill?.timer.cancel();
-    this.#kill = { atMs, timer: clock.after(timeoutMs, () => isolation.signal(leader, 'SIGKILL'), { unref: true }) };
+    this.#kill = { atMs, timer: clock.after(timeoutMs, () => isolation.signal(leader, 'SIGKILL', this.pod), { unref: true }) };
   }
 
   async #endedOr(signal: AbortSignal | undefined): Promise<void> {
@@ -258,7 +258,7 @@ export class ContainerProcess {
     const code = recordedExitCode(this.#dependencies.directory);
     if (code !== undefined) return exitOf(code, null);
     // Our own SIGKILL may have hit the waiter too.
-    return this.#kill ? exitOf(null, 'SIGKILL') : unwatchedExit;
+    return this.#kill ? exitOf(null, 'SIGKILL', this.pod) : unwatchedExit;
   }
 
   get #stopSignal(): NodeJS.Signals | number {

@@ -47,20 +47,22 @@ export interface Isolation {
   /** Absent or undefined: containers have no cgroups. */
   cgroupOf?(container: ContainerRecord): ContainerCgroup | undefined;
   /** The container's first process inside its namespaces. Absent: containers have no namespaces. */
-  initOf?(leader: ProcessIdentity): number | undefined;
+  initOf?(leader: ProcessIdentity, pod: SandboxRecord): number | undefined;
   /** Sends a stop or kill signal to the container. */
-  signal(leader: ProcessIdentity, signal: NodeJS.Signals | number): void;
+  signal(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void;
 }
+
+export type FindProcesses = (leader: ProcessIdentity, pod: SandboxRecord) => readonly number[];
 
 /**
  * Returns a function that lists a container's processes, from one reading of the process table. In a sandbox these are
  * all in its mount namespace, which includes execs and daemons, whatever their parent or environment is.
  */
-export function processFinder(isolation: Isolation): (leader: ProcessIdentity) => readonly number[] {
+export function processFinder(isolation: Isolation): FindProcesses {
   let peersOf: ReturnType<typeof mountNamespacePeers> | undefined;
-  return (leader) => {
+  return (leader, pod) => {
     if (!isolation.initOf) return [leader.pid, ...descendantsOf(leader.pid)];
-    const init = isolation.initOf(leader);
+    const init = isolation.initOf(leader, pod);
     return init === undefined ? [] : (peersOf ??= mountNamespacePeers())(init);
   };
 }

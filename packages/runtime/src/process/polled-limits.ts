@@ -10,6 +10,7 @@ import { type Clock, type Logger, type Timer, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type ProcessIdentity,
+  childrenOf,
   directoryUsageOf,
   isBelow,
   isInMemoryDirectory,
@@ -21,7 +22,7 @@ import {
   unlinkedFilesOf,
 } from '@flotilla/linux';
 import type { ContainerProcess } from './container-process.ts';
-import { type Isolation, processFinder } from './isolation.ts';
+import { type FindProcesses, type Isolation, processFinder } from './isolation.ts';
 
 export interface PolledLimits {
   /** Watches a container that has started, until it exits. */
@@ -45,8 +46,6 @@ interface Watched {
   machineBytes: number;
 }
 
-type FindProcesses = (leader: ProcessIdentity) => readonly number[];
-
 const pollMs = 1000;
 
 export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimitsOptions): PolledLimits {
@@ -66,8 +65,8 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
     const limited = watched.filter((one) => memoryLimitOf(one) < Infinity && !isEnforced(one, 'memory'));
     const machineBytes = limited.length > 0 ? machineSharedMemoryBytes() : 0;
     for (const one of limited) {
-      const pids = processesOf(one.leader);
-      const measure = () => unmappedBytesOf(one, { pids, init: isolation.initOf?.(one.leader), pod: podOf(one) });
+      const pids = processesOf(one.leader, one.container.pod);
+      const measure = () => unmappedBytesOf(one, { pids, init: isolation.initOf?.(one.leader, one.container.pod), pod: podOf(one) });
       await limitMemory(one, { pids, machineBytes, measure });
     }
   };
@@ -106,7 +105,11 @@ function memoryLimitOf({ container }: Watched): number {
 }
 
 function limitPids(pod: readonly Watched[], processesOf: FindProcesses, maxPids: number): void {
-  const counts = pod.map(({ leader }) => sum(processesOf(leader), (pid) => processUsage(pid)?.threads ?? 1));
+  const counts = pod.map(({ leader, container }) => {
+    // A zombie has no namespaces any more, but it still has its pid.
+    const pids = new Set(processesOf(leader, container.pod).flatMap((pid) => [pid, ...childrenOf(pid)]));
+    return sum([...pids], (pid) => processUsage(pid)?.threads ?? 1);
+  });
   const total = sum(counts, (count) => count);
   if (total <= maxPids) return;
   const message = `The pod had ${total} processes and threads; its limit is ${maxPids} (--pod-max-pids)`;

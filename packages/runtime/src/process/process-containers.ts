@@ -302,8 +302,9 @@ export class ProcessContainers implements RuntimeService {
 
   /** Empty for a container that is not running. */
   processesOf(id: string): readonly number[] {
-    const phase = this.#containers.get(id)?.record.phase;
-    return phase?.state === 'running' ? processFinder(this.#options.isolation)(phase.process) : [];
+    const container = this.#containers.get(id);
+    if (container?.record.phase.state !== 'running') return [];
+    return processFinder(this.#options.isolation)(container.leader, container.pod);
   }
 
   /** Value of the marker variable → the container whose processes carry it. */

@@ -6,15 +6,22 @@ import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
 import type { Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
 import {
   type UserNamespace,
+  childCgroup,
+  childrenOf,
+  createParentCgroup,
   initOfNamespace,
   mountOf,
+  type ProcessIdentity,
+  removeCgroup,
   sendSignal,
   signalGroup,
   subordinateIdsRemedy,
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
+import { limitPod } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
+import type { SandboxRecord } from '../process/container-record.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
 import { writeCgroupFiles } from './container/cgroup-files.ts';
 import { firstProgram, programForExec } from './container/container-program.ts';
@@ -25,7 +32,7 @@ import { pathsToCover } from './container/machine-files.ts';
 import { userOf } from './init/process-steps.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';
-import { closePodProcesses, enterPodProcesses, hasPodProcesses, openPodProcesses } from './pod/pod-processes.ts';
+import { closePodProcesses, enterNodeProcesses, enterPodProcesses, hasHostPid, hasPodProcesses, openPodProcesses, sharesProcesses } from './pod/pod-processes.ts';
 
 export interface IsolationOptions {
   readonly namespaces: ClusterNamespaces;
@@ -42,14 +49,16 @@ export interface IsolationOptions {
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
-  const { namespaces, links, nodeAddresses, images, tell } = options;
+  const { namespaces, links, nodeAddresses, images, podMaxPids, tell } = options;
   const { hasOtherUsers } = options.users;
   /** Sandboxes that were already warned that only one uid is mapped. */
   const warned = new Set<string>();
   const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
+  const podCgroup = (id: string) => childCgroup(namespaces.cgroup, id);
   /** The `nsenter` argument for a shared PID namespace; empty for a container that has its own. */
   const processesOf = ({ pod, target }: ContainerContext): readonly string[] => {
+    if (hasHostPid(pod.config)) return [enterNodeProcesses(namespaces)];
     const first = target && initOfNamespace(target);
     if (first !== undefined) return [`--pid=/proc/${first}/ns/pid`];
     return sharesProcesses(pod.config) ? [enterPodProcesses(namespaces, pod.id)] : [];
@@ -61,6 +70,9 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const endings: EndStep[] = [];
       const ownAddress = config.linux?.security_context?.namespace_options?.network !== 'NODE';
       try {
+        endings.unshift(() => void removeCgroup(podCgroup(id)));
+        createParentCgroup(podCgroup(id));
+        limitPod(podCgroup(id), config, podMaxPids);
         for (const { open, close } of sharedBy(config)) {
           await open(namespaces, id);
           endings.unshift(() => close(namespaces, id));
@@ -76,10 +88,12 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
     },
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
       warned.delete(id);
+      removeCgroup(podCgroup(id));
       if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(namespaces, id);
       if (ownAddress) await links.remove({ id, address, hasNamespace: openedIn === epoch });
     },
     async sweepPod(id) {
+      removeCgroup(podCgroup(id));
       if (hasPodProcesses(namespaces, id)) await closePodProcesses(namespaces, id);
       if (hasPodIpc(namespaces, id)) await closePodIpc(namespaces, id);
       if (existsSync(podNetwork(namespaces, id))) await links.discard(id);
@@ -112,7 +126,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       return firstProgram({ ...context, covered }, { ...entry, controllers: cgroup?.controllers ?? [] });
     },
     programForExec(context, command, leader) {
-      const first = initOfNamespace(leader);
+      const first = initOf(leader, context.pod);
       if (first === undefined) {
         throw new OperatingError(
           'CONTAINER_NOT_RUNNING',
@@ -122,19 +136,21 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
     },
     resized: writeCgroupFiles,
-    cgroupOf: ({ id, sandboxId: podId }) =>
-      namespaces.cgroup.length === 0
-        ? undefined
-        : containerCgroup({ cluster: namespaces.cgroup, podId, id, podMaxPids: options.podMaxPids }),
-    initOf: initOfNamespace,
-    signal(leader, signal) {
+    cgroupOf: ({ id, sandboxId }) => (namespaces.cgroup.length > 0 ? containerCgroup(podCgroup(sandboxId), id) : undefined),
+    initOf,
+    signal(leader, signal, pod) {
       // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other
       // processes. Only then do the wrappers exit that wait for its exit code.
-      const first = initOfNamespace(leader);
+      const first = initOf(leader, pod);
       if (first !== undefined) sendSignal(first, signal);
       else if (signal === 'SIGKILL') signalGroup(leader, signal);
     },
   };
+}
+
+/** With `hostPID` no PID namespace tells the container's processes apart, but the first is the waiter's only child. */
+function initOf(leader: ProcessIdentity, pod: SandboxRecord): number | undefined {
+  return hasHostPid(pod.config) ? childrenOf(leader.pid)[0] : initOfNamespace(leader);
 }
 
 /** The namespaces, other than the network, that the pod's containers share. */
@@ -143,10 +159,6 @@ function sharedBy(config: PodSandboxConfig) {
     ...(sharesProcesses(config) ? [{ open: openPodProcesses, close: closePodProcesses }] : []),
     ...(sharesIpc(config) ? [{ open: openPodIpc, close: closePodIpc }] : []),
   ];
-}
-
-function sharesProcesses({ linux }: PodSandboxConfig): boolean {
-  return linux?.security_context?.namespace_options?.pid === 'POD';
 }
 
 function cannotFollow(mount: Mount): boolean {

@@ -209,18 +209,11 @@ export const wishRules: readonly Rule[] = [
   },
   {
     name: 'a pod with hostPID sees the processes of its node',
-    on: ['process', 'containerd'],
     manifest: `${pod('', '', 'exec sleep 4444').replace('target', 'other')}---${pod('hostPID: true')}`,
     steps: [
       ready,
       ["kubectl exec target -- sh -c \"cat /proc/[0-9]*/cmdline | tr -d '\\0' | grep -o 'sleep444[4]'\"", /sleep4444/],
     ],
-  },
-  {
-    name: 'a sandbox says that it gives no pod the processes of the node',
-    on: ['sandbox'],
-    manifest: pod('hostPID: true'),
-    steps: [['kubectl events --for pod/target', /FieldsRefused[^]*spec\.hostPID/]],
   },
   {
     name: 'a pod that asks for users of its own is not run with those of the node',

@@ -4,7 +4,7 @@ import type { Container, Pod } from '@flotilla/api';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
 import { containersOf, expand } from '../../pod/pod-spec.ts';
 import { type NodeDns, dnsConfigOf } from './dns-config.ts';
-import { linuxResources, oomScoreOf } from './linux-resources.ts';
+import { linuxResources, oomScoreOf, podLinuxResources } from './linux-resources.ts';
 import { createdFromAnnotation } from '../../pod/pod-view.ts';
 import { securityContextOf } from './security-context.ts';
 import { containerNameLabel, identityOf, podLabels } from '../../pod/pod-identity.ts';
@@ -41,6 +41,7 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: San
         privileged: containersOf(pod).some((container) => container.securityContext?.privileged === true),
       },
       sysctls: Object.fromEntries(sysctls),
+      resources: podLinuxResources(pod),
     },
   };
 }

@@ -4,6 +4,7 @@ import {
   type Pod,
   type ResourceRequirements,
   parseQuantity,
+  podResources,
   qosClassOf,
   quantityMillis,
   quantityUnits,
@@ -26,6 +27,13 @@ export function linuxResources({ limits = {}, requests = {} }: ResourceRequireme
       cpu_quota: Number((parseQuantity(cpu).nanos * BigInt(cpuPeriod)) / 1_000_000_000n),
     }),
   };
+}
+
+/** A pod has a memory limit only if each of its containers has one. */
+export function podLinuxResources({ spec }: Pod): LinuxContainerResources {
+  const all = [...(spec.initContainers ?? []), ...spec.containers];
+  if (all.some(({ resources }) => quantityUnits(resources?.limits?.['memory'] ?? '0') === 0)) return {};
+  return { memory_limit_in_bytes: quantityUnits(podResources(spec, 'limits')['memory'] ?? '0') };
 }
 
 const guaranteed = -997;

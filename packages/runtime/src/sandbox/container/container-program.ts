@@ -8,7 +8,8 @@ import { terminalType } from '../../process/terminal.ts';
 import { waiter } from '../../process/waiter.ts';
 import { type Step, initArguments } from '../init/init.ts';
 import { type Users, dropPrivileges, firstSteps, userOf } from '../init/process-steps.ts';
-import { sharesIpc } from '../pod/pod-ipc.ts';
+import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
+import { hasHostPid } from '../pod/pod-processes.ts';
 import { type RootOptions, followsMachine, prepareRoot } from './container-root.ts';
 import { imageOf } from './image-root.ts';
 import { openTerminal } from './kernel-mounts.ts';
@@ -60,7 +61,9 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
       '--mount',
       `--propagation=${config.mounts.some(followsMachine) ? 'slave' : 'private'}`,
       '--uts',
-      ...(sharesIpc(pod.config) ? [] : ['--ipc']),
+      ...(sharesIpc(pod.config) || hasHostIpc(pod.config) ? [] : ['--ipc']),
+      // The steps need /proc/self, which the cluster's /proc lacks for a process of the machine.
+      ...(hasHostPid(pod.config) ? ['--mount-proc'] : []),
       '--cgroup',
       ...(sharesProcesses ? [] : parent),
       readOnlyPerl,
@@ -83,7 +86,7 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
   const kinds = [
     'mnt',
     'uts',
-    'ipc',
+    ...(hasHostIpc(context.pod.config) ? [] : ['ipc']),
     'cgroup',
     'net',
     'pid',

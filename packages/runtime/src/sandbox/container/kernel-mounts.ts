@@ -1,11 +1,11 @@
 /** A container's /dev, /proc and /sys, with containerd's mount options and Kubernetes' masks. */
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, realpathSync, statSync } from 'node:fs';
 import type { ContainerConfig } from '@flotilla/cri';
 import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import { type Users, userOf } from '../init/process-steps.ts';
-import { sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
+import { hasHostIpc, sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
 const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
 const links = {
@@ -31,9 +31,19 @@ export function mountDev({ pod }: ContainerContext, { hasOtherUsers }: Users): S
     ...devices.map((path): Step => ['mount_bind', path, path, 'ro']),
     ...Object.entries(links).map(([name, target]): Step => ['make_link', `/dev/${name}`, target]),
     ['mount_new', 'devpts', '/dev/pts', 'devpts', terminals],
+    ...mountIpc(pod),
+  ];
+}
+
+function mountIpc({ id, config }: ContainerContext['pod']): Step[] {
+  if (hasHostIpc(config)) {
+    const ofHost = ['/dev/mqueue', '/dev/shm'].filter((path) => existsSync(path));
+    return ofHost.map((path): Step => ['mount_bind', realpathSync(path), path, 'nodev']);
+  }
+  return [
     ['mount_new', 'mqueue', '/dev/mqueue', 'mqueue', kernelOptions],
-    sharesIpc(pod.config)
-      ? ['mount_bind', sharedMemoryOf(pod.id), '/dev/shm', '']
+    sharesIpc(config)
+      ? ['mount_bind', sharedMemoryOf(id), '/dev/shm', '']
       : ['mount_new', 'shm', '/dev/shm', 'tmpfs', sharedMemoryOptions],
   ];
 }

@@ -18,8 +18,13 @@ exec unshare --ipc="$2" mount -t tmpfs -o ${sharedMemoryOptions} shm "$1"`;
 /** A kubelet that was killed may have made only one of the mounts. */
 const closeScript = 'umount -q "$1" "$2"; rm -df "$1" "$2"';
 
-export function sharesIpc({ has_several_containers: hasSeveral }: PodSandboxConfig): boolean {
-  return hasSeveral === true;
+export function sharesIpc(config: PodSandboxConfig): boolean {
+  return config.has_several_containers === true && !hasHostIpc(config);
+}
+
+/** The cluster namespaces have the machine's IPC namespace. */
+export function hasHostIpc({ linux }: PodSandboxConfig): boolean {
+  return linux?.security_context?.namespace_options?.ipc === 'NODE';
 }
 
 export function openPodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {

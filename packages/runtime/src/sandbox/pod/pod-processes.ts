@@ -1,21 +1,42 @@
-/**
- * The pod's shared PID namespace (`shareProcessNamespace`). Its init process only keeps it alive: a shell that reaps
- * orphans while it waits for its own child. A container may kill that child.
- */
+/** The PID namespaces that containers share: the pod's (`shareProcessNamespace`) and the node's (`hostPID`). */
 import { existsSync } from 'node:fs';
-import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
+import type { PodSandboxConfig } from '@flotilla/cri';
+import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
+
+/**
+ * The init process of the pod's namespace, which reaps orphans. Every container can read its /proc/1/mountinfo and
+ * /proc/1/net, so it has an empty root and an empty network.
+ */
+const pause = '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/pids/empty" or die; print "ready"; close STDOUT; sleep while 1';
 
 /** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
 const openScript = `set -e
-mkdir -p /run/pids
+mkdir -p /run/pids/empty
 : > "/run/pids/$1"
-unshare --pid="/run/pids/$1" --fork --kill-child sh -c 'trap "" INT; echo ready; while :; do sleep infinity; done' </dev/null 2>/dev/null > "/run/pids/$1.ready" &
+unshare --pid="/run/pids/$1" --net --fork --kill-child ${readOnlyPerl} -e '${pause}' </dev/null 2>/dev/null > "/run/pids/$1.ready" &
 echo $! > "/run/pids/$1.holder"
 until [ -s "/run/pids/$1.ready" ]; do kill -0 $!; sleep 0.01; done`;
 
 const closeScript = `kill -9 "$(cat "/run/pids/$1.holder")" || :
 umount "/run/pids/$1"
 rm -f "/run/pids/$1" "/run/pids/$1.ready" "/run/pids/$1.holder"`;
+
+export function sharesProcesses({ linux }: PodSandboxConfig): boolean {
+  return linux?.security_context?.namespace_options?.pid === 'POD';
+}
+
+export function hasHostPid({ linux }: PodSandboxConfig): boolean {
+  return linux?.security_context?.namespace_options?.pid === 'NODE';
+}
+
+/**
+ * The `nsenter` argument for `hostPID`. A node that uses the machine's network is that machine, and its cgroup ends the
+ * containers together with the cluster namespaces. Any other node has the processes of those namespaces.
+ */
+export function enterNodeProcesses({ identity, hasMachineNetwork, cgroup }: ClusterNamespaces): string {
+  const isMachine = hasMachineNetwork && cgroup.length > 0;
+  return `--pid=/proc/${isMachine ? `${process.pid}/ns/pid` : `${identity.pid}/ns/pid_for_children`}`;
+}
 
 export function openPodProcesses(namespaces: ClusterNamespaces, id: string): Promise<void> {
   return namespaces.run(openScript, [id]);
