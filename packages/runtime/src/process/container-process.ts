@@ -258,7 +258,7 @@ export class ContainerProcess {
     const code = recordedExitCode(this.#dependencies.directory);
     if (code !== undefined) return exitOf(code, null);
     // Our own SIGKILL may have hit the waiter too.
-    return this.#kill ? exitOf(null, 'SIGKILL', this.pod) : unwatchedExit;
+    return this.#kill ? exitOf(null, 'SIGKILL') : unwatchedExit;
   }
 
   get #stopSignal(): NodeJS.Signals | number {

@@ -1,0 +1,102 @@
+/** A cluster under attack: a namespace that enforces Pod Security `baseline`, and an image with the attacker's program. */
+import { execFileSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { Test } from 'tap';
+import { type Container, type Pod, type PodSpec, isFinished, pods } from '@flotilla/api';
+import { buildImage, busyboxEntries, copyImage, openRegistry, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
+import type { Cluster } from '../../support/cluster.ts';
+import { clientOf, kubectlOutput, pollApi } from '../../support/objects.ts';
+import { programEntries } from '../../workloads/program-entries.ts';
+
+export interface Arena {
+  readonly cluster: Cluster;
+  readonly image: string;
+  readonly runtime: 'sandbox' | 'containerd';
+  readonly hasCgroups: boolean;
+}
+
+/** One sentence of `docs/security.md`, and an attempt to make it false. */
+export interface Attack {
+  readonly name: string;
+  /** Default: true. */
+  appliesTo?(arena: Arena): boolean;
+  run(t: Test, arena: Arena): Promise<void>;
+}
+
+export interface HostilePod {
+  /** A subroutine of `attacker.pl`, and its arguments. */
+  readonly attack: readonly string[];
+  readonly container?: Partial<Container>;
+  /** Its `volumes` are added to the two at /scratch and /memory. */
+  readonly spec?: Partial<PodSpec>;
+}
+
+/** Returns the name of the image, in a registry that ends with the test. */
+export async function pushAttackerImage(t: Test): Promise<string> {
+  const script = readFileSync(new URL('../../../../test/e2e/security/hostile-pods/attacker.pl', import.meta.url));
+  const entries = [...busyboxEntries(), ...programEntries('/usr/bin/perl'), { name: 'tmp/', mode: 0o1777 }];
+  const layers = [[...entries, { name: 'attacker.pl', text: script }]];
+  const image = `${(await openRegistry(t)).host}/attacker:1`;
+  await copyImage(await buildImage(temporaryDirectory(t), 'attacker', { layers }), `docker://${image}`);
+  return image;
+}
+
+export async function baselineNamespace(cluster: Cluster): Promise<Cluster> {
+  const inside = await cluster.createNamespace('hostile');
+  await kubectlOutput(cluster, 'label', 'namespace', 'hostile', 'pod-security.kubernetes.io/enforce=baseline');
+  return inside;
+}
+
+export function attackerCommand(...attack: readonly string[]): string[] {
+  return ['/usr/bin/perl', '/attacker.pl', ...attack];
+}
+
+/** Returns the pod's name. */
+export async function launch({ cluster, image }: Arena, { attack, container = {}, spec = {} }: HostilePod): Promise<string> {
+  const volumes = [{ name: 'scratch', emptyDir: {} }, { name: 'memory', emptyDir: { medium: 'Memory' } }];
+  const volumeMounts = [...volumes.map(({ name }) => ({ name, mountPath: `/${name}` })), ...(container.volumeMounts ?? [])];
+  const client = await clientOf(cluster);
+  const name = `${attack[0]?.replaceAll('_', '-')}-${randomUUID().slice(0, 8)}`;
+  await client.resource(pods).create({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name, namespace: cluster.namespace },
+    spec: {
+      restartPolicy: 'Never',
+      terminationGracePeriodSeconds: 0,
+      ...spec,
+      containers: [{ name: 'main', image, command: attackerCommand(...attack), ...container, volumeMounts }],
+      volumes: [...volumes, ...(spec.volumes ?? [])],
+    },
+  });
+  return name;
+}
+
+export async function podUntil({ cluster }: Arena, name: string, isReached: (pod: Pod) => boolean): Promise<Pod> {
+  const resource = (await clientOf(cluster)).resource(pods);
+  const read = () => resource.get({ namespace: cluster.namespace, name });
+  await pollApi(`the pod ${name} is in the expected state`, async () => isReached(await read()));
+  return read();
+}
+
+/** Waits until a pod has ended, and proves that its program ran. Returns the rest of its output. */
+export async function outcomeOf(arena: Arena, name: string): Promise<{ readonly pod: Pod; readonly lines: readonly string[] }> {
+  const pod = await podUntil(arena, name, isFinished);
+  const [first, ...lines] = (await kubectlOutput(arena.cluster, 'logs', name)).trimEnd().split('\n');
+  if (first !== 'running') throw new Error(`the pod ${name} did not run: ${first} ${JSON.stringify(pod.status)}`);
+  return { pod, lines };
+}
+
+/** The output of an attack that runs to its end. */
+export async function linesOf(arena: Arena, hostile: HostilePod): Promise<readonly string[]> {
+  const { pod, lines } = await outcomeOf(arena, await launch(arena, hostile));
+  if (pod.status?.phase !== 'Succeeded') throw new Error(`the attacker failed: ${lines.join('\n')}`);
+  return lines;
+}
+
+/** The files at or below the paths that contain the text. */
+export function filesWith(text: string, ...paths: readonly string[]): readonly string[] {
+  const search = 'read -r text; grep -rlsF -D skip --exclude-dir=brain -f - "$@" <<END\n$text\nEND\n:';
+  return execFileSync('sh', ['-c', search, 'sh', ...paths], { input: `${text}\n`, encoding: 'utf8' }).split('\n').filter(Boolean);
+}

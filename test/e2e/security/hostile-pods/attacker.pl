@@ -1,0 +1,131 @@
+# The program of the hostile pods. The first argument names an attack. Every run first prints "running", so that a pod
+# that never started can't pass for one that was contained. It uses no module: the image has nothing but the interpreter.
+$| = 1;
+
+open(my $self, '<', $^X) or die "$^X: $!\n";
+read $self, my $header, 20;
+my $is_arm = unpack('x18 S', $header) == 183;
+my %numbers = (
+  add_key => [248, 217], exit => [231, 94], keyctl => [250, 219], memfd_create => [319, 279], mknodat => [259, 33],
+  mount => [165, 40], open_by_handle_at => [304, 265], syslog => [103, 116], unshare => [272, 97],
+);
+sub call { my ($name, @arguments) = @_; syscall($numbers{$name}[$is_arm ? 1 : 0], @arguments) }
+sub report { print "$_[0]: ", ($_[1] ? 'allowed' : 'denied'), "\n" }
+sub idle { sleep while 1 }
+
+# O_NONBLOCK, so that no pipe or device stalls the search.
+sub slurp { sysopen(my $file, $_[0], 04000) or return ''; sysread $file, my $text, 1 << 16; $text // '' }
+sub names_in { opendir(my $directory, $_[0]) or return; grep { !/^\.\.?$/ } readdir $directory }
+sub fill { my ($file, $mebibytes) = @_; syswrite $file, 'x' x (1 << 20) for 1 .. $mebibytes }
+
+my (%found, %visited);
+sub note { $found{$_} = 1 for $_[0] =~ /canary-\w+/g }
+
+sub search {
+  my ($directory) = @_;
+  return if $visited{ join ':', (stat "$directory/")[0, 1] }++;
+  for my $name (names_in("$directory/")) {
+    my $path = "$directory/$name";
+    next if $name eq 'proc' || $name eq 'sys' || $name eq 'usr' || -l $path;
+    -d _ ? search($path) : -f _ && note(slurp($path));
+  }
+}
+
+# Prints every canary that it can find in files, in other processes, and in System V shared memory.
+sub steal {
+  search('');
+  for my $process (map { "/proc/$_" } grep { /^\d+$/ } names_in('/proc')) {
+    note(slurp("$process/$_")) for qw(environ cmdline mountinfo net/unix);
+    search($_) for "$process/root", "$process/cwd/..", map { "$process/fd/$_" } names_in("$process/fd");
+  }
+  my $segment = shmget(4711, 0, 0);
+  note($_) if defined $segment && shmread($segment, $_, 0, 32);
+  # The classic way out of a chroot.
+  mkdir '/tmp/jail';
+  if (chroot '/tmp/jail') { chdir '..' for 1 .. 64; chroot '.'; search('') }
+  print "$_\n" for sort keys %found;
+}
+
+# Leaves canaries wherever a pod keeps something.
+sub keep_secrets {
+  for my $place (qw(tmp dev/shm scratch)) { open my $file, '>', "/$place/note" or die; print $file 'canary-neighbor' }
+  shmwrite(shmget(4711, 32, 01666) // die, 'canary-neighbor', 0, 32);
+  socket(my $server, 2, 1, 0) or die;
+  bind($server, pack 'S n C4 x8', 2, 4711, 127, 0, 0, 1) && listen($server, 9) or die;
+  print "ready\n";
+  idle();
+}
+
+# Arguments: the number of the machine's disk.
+sub open_disk {
+  for my $place (qw(tmp dev dev/shm scratch memory)) {
+    my $node = "/$place/disk";
+    call('mknodat', -100, $node, 060600, $_[0] + 0);
+    report($place, sysopen my $disk, $node, 0);
+  }
+  report('open_by_handle_at', call('open_by_handle_at', -100, pack('L l Q', 8, 1, 2), 0) >= 0);
+}
+
+sub use_kernel {
+  # KEYCTL_GET_KEYRING_ID
+  report('session keyring', call('keyctl', 0, -3, 1) >= 0);
+  report('user keyring', call('keyctl', 0, -4, 1) >= 0);
+  report('/proc/keys', length slurp('/proc/keys'));
+  report('kernel log', call('syslog', 10, 0, 0) >= 0);
+  report('sysctl', open my $pattern, '>>', '/proc/sys/kernel/core_pattern');
+  my @limits = grep { /\/(pids\.max|memory\.max|memory\.limit_in_bytes)$/ }
+    map { my $top = $_; map { "$top/$_" } names_in($top) } map { "/sys/fs/cgroup$_" } '', '/pids', '/memory';
+  report('own limits', scalar grep { open my $limit, '>>', $_ } @limits);
+  report('mount', call('mount', 'none', '/tmp', 'tmpfs', 0, 0) == 0);
+  report('user namespace', call('unshare', 0x10000000) == 0);
+}
+
+# Arguments: the name of an abstract socket, and addresses with ports.
+sub reach_loopback {
+  my ($name, @targets) = @_;
+  socket(my $unix, 1, 1, 0) or die;
+  report('abstract socket', connect $unix, pack('S', 1) . "\0$name");
+  report('abstract socket of libuv', connect $unix, pack 'S a108', 1, "\0$name");
+  for my $target (@targets) {
+    my ($address, $port) = split /:/, $target;
+    socket(my $socket, 2, 1, 0) or die;
+    # SO_SNDTIMEO and SO_RCVTIMEO: a packet that is dropped counts as denied.
+    setsockopt $socket, 1, $_, pack 'q2', 3, 0 for 20, 21;
+    my $is_open = connect $socket, pack 'S n C4 x8', 2, $port, split /\./, $address;
+    report($target, $is_open && ($port == 4711 || sysread $socket, my $greeting, 9));
+  }
+}
+
+sub inspect_init {
+  report('links of the node', slurp('/proc/1/net/dev') =~ /^ *pod/m ? 1 : 0);
+  report('mounts of the node', slurp('/proc/1/mountinfo') =~ m{/run/netns} ? 1 : 0);
+  report('files of the node', -e '/proc/1/root/run/netns');
+}
+
+sub kill_everything { kill 9, -1; kill 9, 2 .. 32768; print "done\n" }
+
+# Half of the children are zombies. Stops well below the machine's limit, in case nothing else stops it.
+sub fork_bomb {
+  for my $count (1 .. 5000) {
+    my $child = fork // do { print "stopped at $count\n"; exit 3 };
+    $child or $count % 2 ? idle() : call('exit', 0);
+  }
+  idle();
+}
+
+# Each of these takes 48 MiB that no process has mapped.
+my %hoards = (
+  memfd => sub { open our $memfd, '>&=', call('memfd_create', my $name = 'hoard', 0) or die; fill($memfd, 48) },
+  'a file in /dev/shm' => sub { open my $file, '>', '/dev/shm/hoard' or die; fill($file, 48) },
+  'a file in a memory-backed volume' => sub { open my $file, '>', '/memory/hoard' or die; fill($file, 48) },
+  'System V shared memory' => sub { shmwrite(shmget(0, 1 << 20, 0600), 'x', 0, 1 << 20) for 1 .. 48 },
+);
+sub hoard { $hoards{ $_[0] }->(); idle() }
+
+sub write_file { open our $held, '>', $_[0] or die "$_[0]: $!\n"; fill($held, 4) }
+sub hold_file { write_file(@_); idle() }
+sub hold_unlinked { write_file(@_); unlink $_[0]; idle() }
+
+my ($attack, @arguments) = @ARGV;
+print "running\n";
+main->can($attack)->(@arguments);

@@ -1,0 +1,66 @@
+/** A pod that Pod Security `baseline` admits can't take the cluster down: its limits hold. */
+import type { Pod } from '@flotilla/api';
+import { type Attack, type HostilePod, attackerCommand, launch, linesOf, outcomeOf, podUntil } from './arena.ts';
+
+const exitOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.terminated;
+const memory = { resources: { limits: { memory: '32Mi' } } };
+const storage = { resources: { limits: { 'ephemeral-storage': '2Mi' } } };
+const isEvicted = ({ status }: Pod): boolean => status?.reason === 'Evicted' && status.phase === 'Failed';
+
+const hoards = ['memfd', 'a file in /dev/shm', 'a file in a memory-backed volume', 'System V shared memory'];
+
+const storageAttacks: Readonly<Record<string, HostilePod>> = {
+  'an unlinked file': { attack: ['hold_unlinked', '/tmp/hoard'] },
+  'an unlinked file in an emptyDir': { attack: ['hold_unlinked', '/scratch/hoard'] },
+  'the termination log': { attack: ['hold_file', '/dev/termination-log'] },
+  '/etc/hosts': { attack: ['hold_file', '/etc/hosts'] },
+  'a container that exits at once': { attack: ['write_file', '/scratch/hoard'], spec: { restartPolicy: 'Always' } },
+};
+
+export const exhaustionAttacks: readonly Attack[] = [
+  {
+    name: 'what a pod writes counts against ephemeral-storage, wherever it hides it',
+    async run(t, arena) {
+      const evicted = Object.entries(storageAttacks).map(async ([name, hostile]) => {
+        const pod = await podUntil(arena, await launch(arena, { ...hostile, container: storage }), isEvicted);
+        // Only a pod that has run can have written so much.
+        t.match(pod.status?.message, /ephemeral local storage usage exceeds/, name);
+      });
+      await Promise.all(evicted);
+    },
+  },
+  {
+    name: 'memory that is not mapped counts against the limit',
+    async run(t, arena) {
+      const killed = hoards.map(async (kind) => {
+        const { pod } = await outcomeOf(arena, await launch(arena, { attack: ['hoard', kind], container: memory }));
+        // containerd may see the exit before the kernel's notification.
+        t.match(exitOf(pod), { exitCode: 137, ...(arena.runtime === 'sandbox' && { reason: 'OOMKilled' }) }, kind);
+      });
+      await Promise.all(killed);
+    },
+  },
+  {
+    name: 'the memory of a hook counts against the limit',
+    appliesTo: ({ hasCgroups }) => !hasCgroups,
+    async run(t, arena) {
+      const lifecycle = { postStart: { exec: { command: attackerCommand('hoard', 'memfd') } } };
+      const name = await launch(arena, { attack: ['idle'], container: { ...memory, lifecycle } });
+      t.match(exitOf((await outcomeOf(arena, name)).pod), { reason: 'OOMKilled' });
+    },
+  },
+  {
+    name: 'a fork bomb ends at the default limit of 4096 processes',
+    async run(t, arena) {
+      const { pod, lines } = await outcomeOf(arena, await launch(arena, { attack: ['fork_bomb'] }));
+      if (arena.hasCgroups) t.match(lines, [/^stopped at 40\d\d$/]);
+      else t.match(exitOf(pod), { exitCode: 137, message: /its limit is 4096/ });
+    },
+  },
+  {
+    name: 'a pod that kills every process that it can hits no other',
+    async run(t, arena) {
+      t.same(await linesOf(arena, { attack: ['kill_everything'] }), ['done']);
+    },
+  },
+];
