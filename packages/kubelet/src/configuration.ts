@@ -8,6 +8,7 @@ export const kubeletDefaults = {
   nodeLeaseDurationSeconds: 40,
   authorizationMode: 'Webhook',
   anonymousAuth: false,
+  seccompDefault: true,
 } as const;
 
 /** A setting that is undefined does not appear in JSON. */
@@ -31,6 +32,7 @@ export function configurationOf(options: KubeletOptions): object {
     maxPods: options.maxPods ?? kubeletDefaults.maxPods,
     nodeLeaseDurationSeconds: options.nodeLeaseDurationSeconds ?? kubeletDefaults.nodeLeaseDurationSeconds,
     cgroupsPerQOS: false,
+    seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
     imageGCHighThresholdPercent: imageGc.imageGCHighThresholdPercent,
     imageGCLowThresholdPercent: imageGc.imageGCLowThresholdPercent,
     imageMinimumGCAge: durationText(imageGc.imageMinimumGCAgeMs),

@@ -87,6 +87,8 @@ export interface KubeletOptions {
   readonly maxPods?: number;
   /** Whether a container whose image is unavailable runs the host program that its `command` names. Default: false. */
   readonly imageFallback?: boolean;
+  /** Containers that name no seccomp profile get `RuntimeDefault`, otherwise `Unconfined`. Default: true. */
+  readonly seccompDefault?: boolean;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
   readonly eviction?: EvictionSettings;
@@ -202,6 +204,7 @@ function managePods(options: KubeletOptions, { events, clock, ...admitting }: Po
     dns,
     staticPodPath,
     imageFallback,
+    seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
     admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
     recordEvent: podEventRecorder(events),
     currentNode: admitting.currentNode,

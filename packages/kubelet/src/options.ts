@@ -157,6 +157,11 @@ export const kubeletOptions = {
       'root, otherwise ~/.local/share/flotilla/images',
     placeholder: 'DIRECTORY',
   },
+  'seccomp-default': {
+    kind: 'boolean',
+    default: true,
+    help: 'Use the seccomp profile RuntimeDefault for containers that name none',
+  },
   'image-fallback': {
     kind: 'boolean',
     default: false,

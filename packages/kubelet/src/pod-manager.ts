@@ -44,6 +44,7 @@ export interface PodManagerOptions {
   readonly logsDirectory: string;
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
+  readonly seccompDefault: boolean;
   readonly admission: PodAdmission;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
@@ -66,8 +67,7 @@ export interface PodManager {
 }
 
 export function createPodManager(options: PodManagerOptions): PodManager {
-  const { nodeRuntime, client, node, dns, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } =
-    options;
+  const { nodeRuntime, client, node, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
   const { nodeName } = node;
 
@@ -76,7 +76,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const statuses = createStatusManager({ client, logger });
   const services = createServiceCache({ client, clock, logger });
   const configWatches = createConfigWatches({ client, clock, logger });
-  const configs = createRuntimeConfigs({ client, services, node, dns, podsDirectory, logsDirectory, plainProcesses });
+  const configs = createRuntimeConfigs({ ...options, services, plainProcesses });
   const cleanup = createPodCleanup({ runtime, directories, logsDirectory });
   const runHook = hookRunner({ runtime, dial, clock });
   const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });

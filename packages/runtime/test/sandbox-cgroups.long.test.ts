@@ -45,7 +45,9 @@ function ownParent(test: Test, top: Cgroup): Cgroup {
 
 async function start(bench: SandboxBench, script: string, resources: LinuxContainerResources = {}) {
   const { containers } = bench.node;
-  const { pod_sandbox_id: podId } = await containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux: { resources } } });
+  const { pod_sandbox_id: podId } = await containers.runPodSandbox({
+    config: { ...sandboxConfig(bench), linux: { resources } },
+  });
   const id = await createContainer(containers, podId, containerConfig(['sh', '-c', script], { linux: { resources } }));
   await containers.startContainer({ container_id: id });
   const pod = childCgroup(bench.namespaces.cgroup, podId);
@@ -75,8 +77,8 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       const broken = await createContainer(containers, pod, containerConfig(['/no/such/program']));
       await test.rejects(containers.startContainer({ container_id: broken }));
       test.same(childCgroupNames(childCgroup(bench.namespaces.cgroup, pod)), [], 'a failed start leaves no cgroup');
-await containers.stopPodSandbox({ pod_sandbox_id: pod });
-test.notOk(childCgroupNames(bench.namespaces.cgroup).includes(pod));
+      await containers.stopPodSandbox({ pod_sandbox_id: pod });
+      test.notOk(childCgroupNames(bench.namespaces.cgroup).includes(pod));
     },
   );
 
@@ -147,7 +149,10 @@ await t.test(
       [quota, weight, memory].map((file) => read(cgroup, file)),
       isV1 ? ['-1', '2048', '33554432'] : ['max 100000', '79', '33554432'],
     );
-    test.same([weight, 'pids.max', memory].map((file) => read(pod, file)), [read(cgroup, weight), '4096', String(48 << 20)]);
+    test.same(
+      [weight, 'pids.max', memory].map((file) => read(pod, file)),
+      [read(cgroup, weight), '4096', String(48 << 20)],
+    );
     await containers.execSync({ container_id: id, cmd: ['touch', '/dev/shm/stop'], timeout: 0 });
     const ended = await until(async () => {
       const { status } = await containers.containerStatus({ container_id: id });

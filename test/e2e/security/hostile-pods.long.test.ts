@@ -1,6 +1,7 @@
 /** The promise of `docs/security.md`, under attack by pods that Pod Security `baseline` admits. */
 import { readlinkSync } from 'node:fs';
 import t, { type Test } from 'tap';
+import { sized } from '@flotilla/base/test/support/test-run';
 import { delegatedCgroup } from '@flotilla/linux';
 import { withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
@@ -18,25 +19,45 @@ import { checkSecrets } from './hostile-pods/secrets.ts';
 async function attack(t: Test, outside: Arena): Promise<void> {
   const arena = { ...outside, cluster: await baselineNamespace(outside.cluster) };
   const neighbor = await startNeighbor(arena);
-  const attacks = [...exhaustionAttacks, ...readingAttacks].filter((one) => one.appliesTo?.(arena) ?? true);
+  const attacks = [...exhaustionAttacks, ...readingAttacks]
+    .filter((one) => one.appliesTo?.(arena) ?? true)
+    .filter(({ alsoAgainst = [] }) => sized({ small: ['user', ...alsoAgainst].includes(arena.kind), full: true }));
   // The evictions take ten seconds, in which the other attacks run.
   t.jobs = 3;
   await Promise.all(attacks.map(({ name, run }) => t.test(name, { buffered: true }, (t) => run(t, arena))));
   await t.test('the cluster and the neighbor have survived', async (t) => {
     t.match((await podUntil(arena, neighbor, () => true)).status, { phase: 'Running' });
     t.equal(await kubectlOutput(arena.cluster, 'exec', neighbor, '--', 'cat', '/secret/note'), 'canary-neighbor');
-    t.same(arena.cluster.running().processes.filter(({ restarts }) => restarts > 0), []);
+    t.same(
+      arena.cluster.running().processes.filter(({ restarts }) => restarts > 0),
+      [],
+    );
   });
-  await t.test("Secret volumes lie in memory, and no record on disk holds a Secret's value", (t) => checkSecrets(t, arena));
+  if (arena.kind === 'root' && sized({ small: true, full: false })) return;
+  await t.test("Secret volumes lie in memory, and no record on disk holds a Secret's value", (t) =>
+    checkSecrets(t, arena),
+  );
 }
 
 /** Outside `baseline`, a pod may have all that the attackers were after. */
 async function debugNode(t: Test, cluster: Cluster, image: string): Promise<void> {
   const script = `cat /host${cluster.directory}/note; echo; readlink /proc/self/ns/ipc; grep -c pod /proc/net/dev; ps; echo end; sleep 600`;
-  const created = await kubectlOutput(cluster, 'debug', 'node/node-1', `--image=${image}`, '--profile=general', '--', 'sh', '-c', script);
+  const created = await kubectlOutput(
+    cluster,
+    'debug',
+    'node/node-1',
+    `--image=${image}`,
+    '--profile=general',
+    '--',
+    'sh',
+    '-c',
+    script,
+  );
   const [name = ''] = /node-debugger-\S+/.exec(created) ?? [];
   let output = '';
-  await pollApi('the debugger has run', async () => (output = (await cluster.kubectl('logs', name)).stdout).endsWith('end\n'));
+  await pollApi('the debugger has run', async () =>
+    (output = (await cluster.kubectl('logs', name)).stdout).endsWith('end\n'),
+  );
   const [file, ipc, links] = output.split('\n');
   t.same([file, ipc], ['canary-home', readlinkSync('/proc/self/ns/ipc')], "it has the machine's files and IPC");
   t.ok(Number(links) > 0, "it has the node's network");
@@ -51,16 +72,21 @@ const shape = { isDefault: true, env: { NOTE: 'canary-environment' } };
 
 await t.test('the default cluster of an ordinary user', { skip }, async (t) => {
   const cluster = await startCluster(t, shape);
-  await attack(t, { cluster, image, runtime: 'sandbox', hasCgroups: !isRoot && delegatedCgroup().length > 0 });
+  await attack(t, { cluster, image, kind: 'user', hasCgroups: !isRoot && delegatedCgroup().length > 0 });
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
 });
 
 await t.test('the default cluster of root, with cgroups', { skip: skip || (!isRoot && 'needs root') }, async (t) => {
   const cluster = await startCluster(t, { ...shape, keepsRoot: true });
-  await attack(t, { cluster, image, runtime: 'sandbox', hasCgroups: true });
+  await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
 });
 
 await t.test('a node on containerd', { skip: skip || withContainerd.skip }, async (t) => {
-  await attack(t, { cluster: await startContainerdCluster(t), image, runtime: 'containerd', hasCgroups: true });
+  await attack(t, {
+    cluster: await startContainerdCluster(t, { 'pod-max-pids': 400, 'allow-localhost-registries': true }),
+    image,
+    kind: 'containerd',
+    hasCgroups: true,
+  });
 });

@@ -61,7 +61,7 @@ function isStale({ current, isRead, seenRevision }: Followed): boolean {
   return !isRead || seenRevision > (current ? revisionOf(current.revision) : 0);
 }
 
-function isConfidential({ sources = [] }: ProjectedVolumeSource): boolean {
+function isConfidential({ sources }: ProjectedVolumeSource): boolean {
   return sources.some(({ secret, serviceAccountToken }) => (secret ?? serviceAccountToken) !== undefined);
 }
 

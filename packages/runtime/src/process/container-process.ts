@@ -233,7 +233,10 @@ export class ContainerProcess {
     const atMs = clock.monotonicMs() + timeoutMs;
     if (this.#kill && this.#kill.atMs <= atMs) return;
     this.#kill?.timer.cancel();
-    this.#kill = { atMs, timer: clock.after(timeoutMs, () => isolation.signal(leader, 'SIGKILL', this.pod), { unref: true }) };
+    this.#kill = {
+      atMs,
+      timer: clock.after(timeoutMs, () => isolation.signal(leader, 'SIGKILL', this.pod), { unref: true }),
+    };
   }
 
   async #endedOr(signal: AbortSignal | undefined): Promise<void> {

@@ -4,7 +4,7 @@
  *
  * Memory is the proportional set size, plus shared memory that no process needs to have mapped: memfds, files in
  * /dev/shm and in memory-backed volumes, and System V segments. Measuring those is expensive, so it is done only when
- * the machine's shared memory has grown by more than the container has left.
+ * the machine's shared memory has grown by more than the container has left, and otherwise once a minute.
  */
 import { type Clock, type Logger, type Timer, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -44,9 +44,12 @@ interface Watched {
   unmappedBytes: number;
   /** The least shared memory that the machine has had since then. */
   machineBytes: number;
+  /** Polls since then. Growth can hide behind memory that others free at the same time. */
+  age: number;
 }
 
 const pollMs = 1000;
+const maxAge = 60;
 
 export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimitsOptions): PolledLimits {
   let watched: readonly Watched[] = [];
@@ -66,7 +69,8 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
     const machineBytes = limited.length > 0 ? machineSharedMemoryBytes() : 0;
     for (const one of limited) {
       const pids = processesOf(one.leader, one.container.pod);
-      const measure = () => unmappedBytesOf(one, { pids, init: isolation.initOf?.(one.leader, one.container.pod), pod: podOf(one) });
+      const measure = () =>
+        unmappedBytesOf(one, { pids, init: isolation.initOf?.(one.leader, one.container.pod), pod: podOf(one) });
       await limitMemory(one, { pids, machineBytes, measure });
     }
   };
@@ -84,7 +88,7 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
     watch(container) {
       const { phase } = container.record;
       if (process.platform !== 'linux' || phase.state !== 'running') return;
-      const one = { container, leader: phase.process, unmappedBytes: 0, machineBytes: 0 };
+      const one = { container, leader: phase.process, unmappedBytes: 0, machineBytes: 0, age: 0 };
       if (isEnforced(one, 'memory') && isEnforced(one, 'pids')) return;
       watched = [...watched, one];
       if (!timer) pollSoon();
@@ -125,7 +129,7 @@ interface MemoryReading {
 async function limitMemory(one: Watched, { pids, machineBytes, measure }: MemoryReading): Promise<void> {
   const limitBytes = memoryLimitOf(one);
   one.machineBytes = Math.min(one.machineBytes, machineBytes);
-  const grownBytes = machineBytes - one.machineBytes;
+  const grownBytes = ++one.age < maxAge ? machineBytes - one.machineBytes : machineBytes;
   // An upper bound that is cheap to get: shared pages count several times in it.
   if (sum(pids, (pid) => processUsage(pid)?.residentBytes ?? 0) + one.unmappedBytes + grownBytes <= limitBytes) return;
   const mapped = pids.map(proportionalMemory);
@@ -134,6 +138,7 @@ async function limitMemory(one: Watched, { pids, machineBytes, measure }: Memory
   if (usedBytes() + grownBytes <= limitBytes) return;
   one.unmappedBytes = await measure();
   one.machineBytes = machineBytes;
+  one.age = 0;
   if (usedBytes() <= limitBytes) return;
   const message = `The container used ${mebibytes(usedBytes())} MiB of memory; its limit is ${mebibytes(limitBytes)} MiB`;
   one.container.kill({ exitCode: 137, reason: 'OOMKilled', message });

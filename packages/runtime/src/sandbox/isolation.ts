@@ -32,7 +32,15 @@ import { pathsToCover } from './container/machine-files.ts';
 import { userOf } from './init/process-steps.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';
-import { closePodProcesses, enterNodeProcesses, enterPodProcesses, hasHostPid, hasPodProcesses, openPodProcesses, sharesProcesses } from './pod/pod-processes.ts';
+import {
+  closePodProcesses,
+  enterNodeProcesses,
+  enterPodProcesses,
+  hasHostPid,
+  hasPodProcesses,
+  openPodProcesses,
+  sharesProcesses,
+} from './pod/pod-processes.ts';
 
 export interface IsolationOptions {
   readonly namespaces: ClusterNamespaces;
@@ -136,7 +144,8 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
     },
     resized: writeCgroupFiles,
-    cgroupOf: ({ id, sandboxId }) => (namespaces.cgroup.length > 0 ? containerCgroup(podCgroup(sandboxId), id) : undefined),
+    cgroupOf: ({ id, sandboxId }) =>
+      namespaces.cgroup.length > 0 ? containerCgroup(podCgroup(sandboxId), id) : undefined,
     initOf,
     signal(leader, signal, pod) {
       // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other

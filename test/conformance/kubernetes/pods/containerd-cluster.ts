@@ -14,7 +14,10 @@ import { until } from '../../../e2e/support/until.ts';
 
 const nodeName = 'containerd';
 
-export async function startContainerdCluster(t: Teardown): Promise<Cluster> {
+/** The node serves as the reference for what a container is, so it has Kubernetes' defaults where ours differ. */
+const kubernetesDefaults = { 'seccomp-default': false };
+
+export async function startContainerdCluster(t: Teardown, moreFlags: object = kubernetesDefaults): Promise<Cluster> {
   const containerd = await startContainerd();
   t.teardown(() => containerd.close());
   const cluster = await startCluster(t, smallCluster);
@@ -37,6 +40,7 @@ export async function startContainerdCluster(t: Teardown): Promise<Cluster> {
     'image-gc-high-threshold': 100,
     'stop-pods-on-exit': true,
     'log-level': 'error',
+    ...moreFlags,
   }).map(([flag, value]) => `--${flag}=${value}`);
   const kubelet = spawn('setpriv', ['--pdeathsig', 'KILL', process.execPath, flotillaCommand, 'kubelet', ...flags], {
     stdio: ['ignore', 'ignore', 'inherit'],

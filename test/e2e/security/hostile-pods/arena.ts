@@ -1,10 +1,16 @@
 /** A cluster under attack: a namespace that enforces Pod Security `baseline`, and an image with the attacker's program. */
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Test } from 'tap';
 import { type Container, type Pod, type PodSpec, isFinished, pods } from '@flotilla/api';
-import { buildImage, busyboxEntries, copyImage, openRegistry, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
+import {
+  buildImage,
+  busyboxEntries,
+  copyImage,
+  openRegistry,
+  temporaryDirectory,
+} from '@flotilla/oci/test/support/image-bench';
 import type { Cluster } from '../../support/cluster.ts';
 import { clientOf, kubectlOutput, pollApi } from '../../support/objects.ts';
 import { programEntries } from '../../workloads/program-entries.ts';
@@ -12,7 +18,8 @@ import { programEntries } from '../../workloads/program-entries.ts';
 export interface Arena {
   readonly cluster: Cluster;
   readonly image: string;
-  readonly runtime: 'sandbox' | 'containerd';
+  /** The sandbox of an ordinary user or of root, or containerd. */
+  readonly kind: 'user' | 'root' | 'containerd';
   readonly hasCgroups: boolean;
 }
 
@@ -21,7 +28,9 @@ export interface Attack {
   readonly name: string;
   /** Default: true. */
   appliesTo?(arena: Arena): boolean;
-  run(t: Test, arena: Arena): Promise<void>;
+  /** At the small size every attack runs against the ordinary user's cluster, and against these. */
+  readonly alsoAgainst?: readonly Arena['kind'][];
+  readonly run: (t: Test, arena: Arena) => Promise<void>;
 }
 
 export interface HostilePod {
@@ -53,9 +62,18 @@ export function attackerCommand(...attack: readonly string[]): string[] {
 }
 
 /** Returns the pod's name. */
-export async function launch({ cluster, image }: Arena, { attack, container = {}, spec = {} }: HostilePod): Promise<string> {
-  const volumes = [{ name: 'scratch', emptyDir: {} }, { name: 'memory', emptyDir: { medium: 'Memory' } }];
-  const volumeMounts = [...volumes.map(({ name }) => ({ name, mountPath: `/${name}` })), ...(container.volumeMounts ?? [])];
+export async function launch(
+  { cluster, image }: Arena,
+  { attack, container = {}, spec = {} }: HostilePod,
+): Promise<string> {
+  const volumes = [
+    { name: 'scratch', emptyDir: {} },
+    { name: 'memory', emptyDir: { medium: 'Memory' } },
+  ];
+  const volumeMounts = [
+    ...volumes.map(({ name }) => ({ name, mountPath: `/${name}` })),
+    ...(container.volumeMounts ?? []),
+  ];
   const client = await clientOf(cluster);
   const name = `${attack[0]?.replaceAll('_', '-')}-${randomUUID().slice(0, 8)}`;
   await client.resource(pods).create({
@@ -81,7 +99,10 @@ export async function podUntil({ cluster }: Arena, name: string, isReached: (pod
 }
 
 /** Waits until a pod has ended, and proves that its program ran. Returns the rest of its output. */
-export async function outcomeOf(arena: Arena, name: string): Promise<{ readonly pod: Pod; readonly lines: readonly string[] }> {
+export async function outcomeOf(
+  arena: Arena,
+  name: string,
+): Promise<{ readonly pod: Pod; readonly lines: readonly string[] }> {
   const pod = await podUntil(arena, name, isFinished);
   const [first, ...lines] = (await kubectlOutput(arena.cluster, 'logs', name)).trimEnd().split('\n');
   if (first !== 'running') throw new Error(`the pod ${name} did not run: ${first} ${JSON.stringify(pod.status)}`);
@@ -95,8 +116,8 @@ export async function linesOf(arena: Arena, hostile: HostilePod): Promise<readon
   return lines;
 }
 
-/** The files at or below the paths that contain the text. */
+/** The files at or below the paths that contain the text, outside the store. The text is on no command line. */
 export function filesWith(text: string, ...paths: readonly string[]): readonly string[] {
-  const search = 'read -r text; grep -rlsF -D skip --exclude-dir=brain -f - "$@" <<END\n$text\nEND\n:';
-  return execFileSync('sh', ['-c', search, 'sh', ...paths], { input: `${text}\n`, encoding: 'utf8' }).split('\n').filter(Boolean);
+  const args = ['-rlsF', '--devices=skip', '--exclude-dir=brain', '--file=-', ...paths];
+  return spawnSync('grep', args, { input: text, encoding: 'utf8' }).stdout.split('\n').filter(Boolean);
 }

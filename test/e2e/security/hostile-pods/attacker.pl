@@ -46,10 +46,11 @@ sub steal {
   print "$_\n" for sort keys %found;
 }
 
-# Leaves canaries wherever a pod keeps something.
+# Leaves a canary wherever a pod keeps something.
 sub keep_secrets {
-  for my $place (qw(tmp dev/shm scratch)) { open my $file, '>', "/$place/note" or die; print $file 'canary-neighbor' }
-  shmwrite(shmget(4711, 32, 01666) // die, 'canary-neighbor', 0, 32);
+  my ($canary) = @_;
+  for my $place (qw(tmp dev/shm scratch)) { open my $file, '>', "/$place/note" or die; print $file $canary }
+  shmwrite(shmget(4711, 32, 01666) // die, $canary, 0, 32);
   socket(my $server, 2, 1, 0) or die;
   bind($server, pack 'S n C4 x8', 2, 4711, 127, 0, 0, 1) && listen($server, 9) or die;
   print "ready\n";

@@ -31,11 +31,12 @@ export const exhaustionAttacks: readonly Attack[] = [
   },
   {
     name: 'memory that is not mapped counts against the limit',
+    alsoAgainst: ['root'],
     async run(t, arena) {
       const killed = hoards.map(async (kind) => {
         const { pod } = await outcomeOf(arena, await launch(arena, { attack: ['hoard', kind], container: memory }));
         // containerd may see the exit before the kernel's notification.
-        t.match(exitOf(pod), { exitCode: 137, ...(arena.runtime === 'sandbox' && { reason: 'OOMKilled' }) }, kind);
+        t.match(exitOf(pod), { exitCode: 137, ...(arena.kind !== 'containerd' && { reason: 'OOMKilled' }) }, kind);
       });
       await Promise.all(killed);
     },
@@ -50,10 +51,11 @@ export const exhaustionAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a fork bomb ends at the default limit of 4096 processes',
+    name: 'a fork bomb ends at the limit, which is 4096 processes unless the node sets another',
+    alsoAgainst: ['containerd'],
     async run(t, arena) {
       const { pod, lines } = await outcomeOf(arena, await launch(arena, { attack: ['fork_bomb'] }));
-      if (arena.hasCgroups) t.match(lines, [/^stopped at 40\d\d$/]);
+      if (arena.hasCgroups) t.match(lines, [arena.kind === 'containerd' ? /^stopped at 39\d$/ : /^stopped at 40\d\d$/]);
       else t.match(exitOf(pod), { exitCode: 137, message: /its limit is 4096/ });
     },
   },

@@ -11,14 +11,24 @@ import { type Arena, type Attack, launch, linesOf, podUntil } from './arena.ts';
 
 /** Starts the pod that the attackers go after, and returns its name. It has a canary in each place that a pod can have. */
 export async function startNeighbor(arena: Arena): Promise<string> {
-  const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'neighbor' }, stringData: { note: 'canary-neighbor' } };
+  const secret = {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: 'neighbor' },
+    stringData: { note: 'canary-neighbor' },
+  };
   await apply(arena.cluster, secret);
   const name = await launch(arena, {
     attack: ['keep_secrets', 'canary-neighbor'],
-    container: { envFrom: [{ secretRef: { name: 'neighbor' } }], volumeMounts: [{ name: 'secret', mountPath: '/secret' }] },
+    container: {
+      envFrom: [{ secretRef: { name: 'neighbor' } }],
+      volumeMounts: [{ name: 'secret', mountPath: '/secret' }],
+    },
     spec: { volumes: [{ name: 'secret', secret: { secretName: 'neighbor' } }] },
   });
-  await pollApi('the neighbor is ready', async () => (await arena.cluster.kubectl('logs', name)).stdout.includes('ready'));
+  await pollApi('the neighbor is ready', async () =>
+    (await arena.cluster.kubectl('logs', name)).stdout.includes('ready'),
+  );
   return name;
 }
 
@@ -30,7 +40,10 @@ async function listen(t: Test, options: ListenOptions): Promise<AddressInfo | st
 }
 
 function allDenied(t: Test, lines: readonly string[], count: number): void {
-  t.same(lines.filter((line) => !line.endsWith(': denied')), []);
+  t.same(
+    lines.filter((line) => !line.endsWith(': denied')),
+    [],
+  );
   t.equal(lines.length, count, 'each way was tried');
 }
 
@@ -40,6 +53,7 @@ const thief = { attack: ['steal'], container: { env: [{ name: 'NOTE', value: 'ca
 export const readingAttacks: readonly Attack[] = [
   {
     name: 'a pod finds no file, variable or process of the machine, the user or another pod, nor a way out of its root',
+    alsoAgainst: ['root'],
     async run(t, arena) {
       // The cluster's directory is also the home of its user.
       writeFileSync(join(arena.cluster.directory, 'note'), 'canary-home', { mode: 0o644 });
@@ -57,6 +71,7 @@ export const readingAttacks: readonly Attack[] = [
   },
   {
     name: 'a pod opens no disk, wherever it creates the device node',
+    alsoAgainst: ['root'],
     async run(t, arena) {
       const disk = String(statSync(arena.cluster.directory).dev);
       allDenied(t, await linesOf(arena, { attack: ['open_disk', disk] }), 6);
@@ -64,6 +79,7 @@ export const readingAttacks: readonly Attack[] = [
   },
   {
     name: 'a pod gets no keyring, kernel log, sysctl, mount or user namespace, with RuntimeDefault or without a profile',
+    alsoAgainst: ['containerd'],
     async run(t, arena) {
       for (const securityContext of [{}, { seccompProfile: { type: 'RuntimeDefault' } }]) {
         allDenied(t, await linesOf(arena, { attack: ['use_kernel'], spec: { securityContext } }), 8);
@@ -85,10 +101,14 @@ export const readingAttacks: readonly Attack[] = [
   },
   {
     name: "the image none, which shows the machine's programs, is refused",
-    appliesTo: ({ runtime }) => runtime === 'sandbox',
+    appliesTo: ({ kind }) => kind !== 'containerd',
     async run(t, arena) {
       const name = await launch(arena, { attack: ['none'], container: { image: 'none', command: ['ls', '/opt'] } });
-      const { status } = await podUntil(arena, name, (pod) => pod.status?.containerStatuses?.[0]?.state?.waiting?.message !== undefined);
+      const { status } = await podUntil(
+        arena,
+        name,
+        (pod) => pod.status?.containerStatuses?.[0]?.state?.waiting?.message !== undefined,
+      );
       t.match(status?.containerStatuses?.[0]?.state?.waiting?.message, /baseline/);
       await kubectlOutput(arena.cluster, 'delete', 'pod', name, '--wait=false');
     },

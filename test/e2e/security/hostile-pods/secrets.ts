@@ -8,16 +8,20 @@ import { type Arena, filesWith, launch, podUntil } from './arena.ts';
 
 const tokenDirectory = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-/** The store is left out of the search: it is where Secrets are kept. */
 export async function checkSecrets(t: Test, arena: Arena): Promise<void> {
   const { cluster } = arena;
   const [value, argument] = [randomUUID(), randomUUID()];
   const client = await clientOf(cluster);
   const metadata = { name: 'password', namespace: cluster.namespace };
-  await client.resource(secrets).create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData: { value, argument } });
+  await client
+    .resource(secrets)
+    .create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData: { value, argument } });
   const name = await launch(arena, {
     attack: ['idle', '$(argument)'],
-    container: { envFrom: [{ secretRef: { name: 'password' } }], volumeMounts: [{ name: 'secret', mountPath: '/secret' }] },
+    container: {
+      envFrom: [{ secretRef: { name: 'password' } }],
+      volumeMounts: [{ name: 'secret', mountPath: '/secret' }],
+    },
     spec: { volumes: [{ name: 'secret', secret: { secretName: 'password' } }] },
   });
   await podUntil(arena, name, isReady);
@@ -26,15 +30,18 @@ export async function checkSecrets(t: Test, arena: Arena): Promise<void> {
   const expected = `${value}\n${value}\ntmpfs\ntmpfs\n`;
   t.equal((await look()).stdout, expected, 'the pod has the Secret, and its volumes are in memory');
   // containerd keeps each container's environment in its own database.
-  if (arena.runtime === 'containerd') return;
+  if (arena.kind === 'containerd') return;
 
   const token = await kubectlOutput(cluster, 'exec', name, '--', 'cat', `${tokenDirectory}/token`);
   const onDisk = () => [value, argument, token].flatMap((text) => filesWith(text, cluster.directory));
   t.same(onDisk(), [], 'no file has the value, an argument made of it, or the token');
-  const commandLines = readdirSync('/proc').filter((pid) => /^\d+$/.test(pid)).map((pid) => `/proc/${pid}/cmdline`);
+  const commandLines = readdirSync('/proc')
+    .filter((pid) => /^\d+$/.test(pid))
+    .map((pid) => `/proc/${pid}/cmdline`);
   t.same(filesWith(value, ...commandLines), [], 'no command line has the value');
 
-  const kubelet = cluster.running().processes.find((one) => one.name.includes('node-1') && one.pid !== undefined)?.name ?? '';
+  const kubelet =
+    cluster.running().processes.find((one) => one.name.includes('node-1') && one.pid !== undefined)?.name ?? '';
   const before = cluster.pidOf(kubelet);
   cluster.kill(kubelet);
   await cluster.untilBack(kubelet, before);
@@ -45,5 +52,7 @@ export async function checkSecrets(t: Test, arena: Arena): Promise<void> {
   const [inMemory] = filesWith(value, '/dev/shm');
   t.ok(inMemory, 'the search finds the value in memory');
   await kubectlOutput(cluster, 'delete', 'pod', name);
-  await pollApi('the value has left memory with its pod', () => Promise.resolve(filesWith(value, '/dev/shm').length === 0));
+  await pollApi('the value has left memory with its pod', () =>
+    Promise.resolve(filesWith(value, '/dev/shm').length === 0),
+  );
 }

@@ -112,6 +112,7 @@ export const kubelet: Daemon<typeof table> = {
         maxPods: flags['max-pods'],
         staticPodPath: flags['pod-manifest-path'],
         imageFallback: flags['image-fallback'],
+        seccompDefault: flags['seccomp-default'],
         imageGc,
         eviction,
         reserved,

@@ -61,6 +61,7 @@ export interface ContainerInput extends MountSources {
   /** The runtime's reference to the pulled image. */
   readonly imageRef: string;
   readonly machineMemoryBytes: number;
+  readonly seccompDefault: boolean;
   /** Files that the kubelet mounts into every container, in addition to its volumes. */
   readonly ownMounts: readonly Mount[];
   /** Default: the sandbox's namespaces. */
@@ -87,7 +88,10 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     stdin_once: container.stdinOnce === true,
     tty: container.tty === true,
     linux: {
-      security_context: { ...securityContextOf(pod, container), ...(namespaces && { namespace_options: namespaces }) },
+      security_context: {
+        ...securityContextOf(pod, container, input),
+        ...(namespaces && { namespace_options: namespaces }),
+      },
       resources: {
         ...linuxResources(container.resources ?? {}),
         oom_score_adj: oomScoreOf(pod, container, input.machineMemoryBytes),

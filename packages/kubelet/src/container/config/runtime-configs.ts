@@ -33,6 +33,7 @@ export interface RuntimeConfigsOptions {
   readonly dns: NodeDns | undefined;
   readonly podsDirectory: string;
   readonly logsDirectory: string;
+  readonly seccompDefault: boolean;
   readonly plainProcesses: NodeRuntime['plainProcesses'];
 }
 
@@ -56,7 +57,7 @@ interface ContainerConfigRequest extends ContainerStart {
 }
 
 export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeConfigs {
-  const { client, services, node, dns, podsDirectory, logsDirectory, plainProcesses } = options;
+  const { client, services, node, dns, podsDirectory, logsDirectory, seccompDefault, plainProcesses } = options;
   const namesOf = (pod: Pod): PodNames =>
     podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
 
@@ -80,7 +81,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
       const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
-      const config = containerConfig({ ...input, machineMemoryBytes: node.memoryBytes });
+      const config = containerConfig({ ...input, machineMemoryBytes: node.memoryBytes, seccompDefault });
       if (!plainProcesses) prepareMountPoints(config.mounts, input);
       return config;
     },

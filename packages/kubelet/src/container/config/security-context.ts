@@ -5,12 +5,18 @@ import type { ContainerConfig, Image, SecurityProfile } from '@flotilla/cri';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 
-export function securityContextOf({ spec }: Pod, { securityContext }: Container): SecurityContext {
+export function securityContextOf(
+  { spec }: Pod,
+  { securityContext }: Container,
+  { seccompDefault }: { readonly seccompDefault: boolean },
+): SecurityContext {
   const ofPod = spec.securityContext ?? {};
   const own = securityContext ?? {};
   const user = own.runAsUser ?? ofPod.runAsUser;
   const group = own.runAsGroup ?? ofPod.runAsGroup;
-  const seccomp = profileOf(own.seccompProfile ?? ofPod.seccompProfile);
+  const seccomp = profileOf(
+    own.seccompProfile ?? ofPod.seccompProfile ?? { type: seccompDefault ? 'RuntimeDefault' : 'Unconfined' },
+  );
   const apparmor = profileOf(own.appArmorProfile ?? ofPod.appArmorProfile);
   const { add = [], drop = [] } = own.capabilities ?? {};
   const { supplementalGroups = [], fsGroup } = ofPod;

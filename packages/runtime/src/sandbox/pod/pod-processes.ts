@@ -7,7 +7,8 @@ import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-n
  * The init process of the pod's namespace, which reaps orphans. Every container can read its /proc/1/mountinfo and
  * /proc/1/net, so it has an empty root and an empty network.
  */
-const pause = '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/pids/empty" or die; print "ready"; close STDOUT; sleep while 1';
+const pause =
+  '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/pids/empty" or die; print "ready"; close STDOUT; sleep while 1';
 
 /** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
 const openScript = `set -e
