@@ -52,6 +52,7 @@ export {
   ipText,
   ipv4Number,
   ipv4Text,
+  isInRanges,
   parseIpRange,
   parseIpv4Range,
   shortIpv6,

@@ -245,6 +245,7 @@ t.test('a stolen worker gets nothing of another node', async (t) => {
   await t.rejects(client.resource(secrets).get(place), forbidden);
   await t.rejects(client.resource(secrets).list(), forbidden);
 
+  await merge(api, victim.name, { spec: { podCIDR: '10.250.0.0/24' } });
   const { uid } = (await client.resource(nodes).get({ name })).metadata;
   const mirror = { namespace: 'default', name: 'mirror', annotations: { 'kubernetes.io/config.mirror': 'x' } };
   const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid, controller: true }];
@@ -255,6 +256,8 @@ t.test('a stolen worker gets nothing of another node', async (t) => {
       create(client, pods, { metadata: { ...mirror, ownerReferences }, spec: { ...spec, nodeName: name } }),
     'ask for its certificate': () => askForClient(client, victim.name),
     'report its address': () => report(victim.address),
+    'report an address of its pods': () => report('10.250.0.7'),
+    'report the address of a Service': () => report('10.96.0.1'),
     'report its name as an address': () => report('VICTIM'),
     'take its hostname label': () =>
       merge(client, name, { metadata: { labels: { 'kubernetes.io/hostname': victim.name } } }),

@@ -32,7 +32,7 @@ export interface NodeIdentities {
    */
   authenticate(user: User, certificate: ClientCertificate, signal: AbortSignal): User | Promise<User>;
   /** Answers from the caches. */
-  isBound(node: string, use: NodeKeyUse, keyHash: string): boolean;
+  readonly isBound: (node: string, use: NodeKeyUse, keyHash: string) => boolean;
   /** Closes a node's connection, with its watches and streams, when its key ceases to be bound. */
   onConnection(socket: TLSSocket): void;
   /** The `checkServerIdentity` of connections to kubelets. */
@@ -56,10 +56,13 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
     return boundKeys(identity, nodeNamed(node), use).includes(keyHash);
   };
 
-  const connections = new Map<TLSSocket, { readonly node: string; readonly keyHash: string }>();
+  const connections = new Map<TLSSocket, { readonly node: string; readonly certificate: ClientCertificate }>();
+  /** A connection that was never accepted stays open, so that its client gets its 401. */
+  const accepted = new WeakSet<ClientCertificate>();
   onRevocations(caches, (changed) => {
-    for (const [socket, { node, keyHash }] of connections) {
-      if ((changed ?? node) === node && !isBound(node, 'client', keyHash)) socket.destroy();
+    for (const [socket, { node, certificate }] of connections) {
+      const isConcerned = (changed ?? node) === node && accepted.has(certificate);
+      if (isConcerned && !isBound(node, 'client', keyHashOf(certificate.der))) socket.destroy();
     }
   });
 
@@ -69,18 +72,18 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
       const node = nodeNameOf(user);
       if (node === undefined) return user;
       const keyHash = keyHashOf(certificate.der);
-      const known = { ...user, extra: { [nodeKeyExtra]: [keyHash] } };
-      if (isBound(node, 'client', keyHash)) return known;
-      return objects.renew([configMaps, nodes], signal).then(() => {
-        if (!isBound(node, 'client', keyHash)) throw unauthorized();
-        return known;
-      });
+      const accept = (): User | undefined => {
+        if (!isBound(node, 'client', keyHash)) return undefined;
+        accepted.add(certificate);
+        return { ...user, extra: { [nodeKeyExtra]: [keyHash] } };
+      };
+      return accept() ?? objects.renew([configMaps, nodes], signal).then(() => accept() ?? Promise.reject(unauthorized()));
     },
     onConnection(socket) {
       const certificate = socket.authorized ? shownCertificate(socket) : undefined;
       const node = certificate && nodeNameOf({ name: certificate.commonName, groups: certificate.organizations });
-      if (node === undefined) return;
-      connections.set(socket, { node, keyHash: keyHashOf(certificate?.der) });
+      if (!certificate || node === undefined) return;
+      connections.set(socket, { node, certificate });
       socket.on('close', () => connections.delete(socket));
     },
     checkKubelet(host, certificate) {

@@ -4,19 +4,18 @@
  * its keys, so unlike in Kubernetes it can't shed taints by registering again.
  */
 import { configMaps, nodeKeyExtra, nodeOfIdentity, nodes } from '@flotilla/api';
-import type { NodeIdentities } from '../authentication/node-identities.ts';
 import { type ResourceAttributes, groupResource } from '../request/attributes.ts';
 import { nodeNameOf } from '../request/user.ts';
 import { type AuthorizationMode, unknown } from './authorizer.ts';
 
-export function nodeIdentityMode(identities: NodeIdentities): AuthorizationMode {
+export function nodeIdentityMode(isBound: (node: string, use: 'client', keyHash: string) => boolean): AuthorizationMode {
   return {
     kinds: [configMaps, nodes],
     decide(user, attributes) {
       const node = nodeNameOf(user);
       const [keyHash] = user.extra?.[nodeKeyExtra] ?? [];
       if (node === undefined || keyHash === undefined) return unknown;
-      if (!identities.isBound(node, 'client', keyHash)) {
+      if (!isBound(node, 'client', keyHash)) {
         return { verdict: 'denied', reason: `this key is not bound to node '${node}'` };
       }
       return attributes.type === 'resource' && isLeaving(node, attributes)

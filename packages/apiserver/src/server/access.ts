@@ -136,7 +136,7 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
     nodeIdentities: identities,
     frontProxies: options.frontProxy && frontProxies(options.frontProxy, options.clientCa),
     authorizer: createAuthorizer({
-      modes: identities ? [nodeIdentityMode(identities), ...modes] : modes,
+      modes: identities ? [nodeIdentityMode(identities.isBound), ...modes] : modes,
       objects,
       ready,
     }),

@@ -64,6 +64,16 @@ export function ipAddressIn(cidr: string, offset: number): string {
   return ipText(range.first + BigInt(offset), range.family);
 }
 
+/** Whether one of the CIDRs has the address. */
+export function isInRanges(address: string, cidrs: readonly string[]): boolean {
+  const number = ipNumber(address);
+  if (number === undefined) return false;
+  return cidrs.some((cidr) => {
+    const range = parseIpRange(cidr.trim());
+    return range?.family === ipFamilyOf(address) && range.first <= number && number <= range.last;
+  });
+}
+
 /** Canonicalizes an IPv6 address. Anything else, including an address with a zone, is returned unchanged. */
 export function shortIpv6(address: string): string {
   if (!isIPv6(address) || address.includes('%')) return address;

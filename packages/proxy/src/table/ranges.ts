@@ -1,5 +1,5 @@
 /** Inclusive ranges of numbers, such as addresses and ports. They are `bigint`s because of IPv6. */
-import { type IpFamily, ipFamilyOf, ipNumber, ipText, parseIpRange } from '@flotilla/base';
+import { type IpFamily, ipText, parseIpRange } from '@flotilla/base';
 
 export interface Range {
   readonly first: bigint;
@@ -34,14 +34,6 @@ export function without(whole: Range, others: readonly Range[]): readonly Range[
 export function addressRanges(cidr: string, family: IpFamily): readonly Range[] {
   const range = parseIpRange(cidr.trim());
   return range?.family === family ? [{ first: range.first, last: range.last }] : [];
-}
-
-/** Whether one of the ranges has the address. */
-export function isInRanges(address: string, cidrs: readonly string[]): boolean {
-  const number = ipNumber(address);
-  if (number === undefined) return false;
-  const ranges = cidrs.flatMap((cidr) => addressRanges(cidr, ipFamilyOf(address)));
-  return includes(ranges, number);
 }
 
 export function includes(ranges: readonly Range[], number: bigint): boolean {

@@ -2,8 +2,7 @@
  * Which endpoint a new client gets: the endpoints in turn, or with session affinity the one it had before. A choice is an order: the
  * next one is tried when the first does not answer.
  */
-import type { Clock } from '@flotilla/base';
-import { isInRanges } from '../table/ranges.ts';
+import { type Clock, isInRanges } from '@flotilla/base';
 import { type Endpoint, type Route, endpointKey } from '../table/route.ts';
 
 interface EndpointChoice {

@@ -3,11 +3,14 @@
  * hostname label it would attract that node's pods, and with its address or pod CIDR, that node's traffic.
  * This plugin is Flotilla's own.
  */
-import { type Node, deepEqual, nodeAddressKey, nodeAddressKeys, nodes } from '@flotilla/api';
+import { type Node, deepEqual, nodeAddressKey, nodeAddressKeys, nodes, serviceCidrs } from '@flotilla/api';
+import { isInRanges } from '@flotilla/base';
 import { nodeNameOf } from '../../request/user.ts';
 import { type AdmissionPlugin, type ClusterReader, rejection } from '../plugin.ts';
 
 const hostnameLabel = 'kubernetes.io/hostname';
+/** Each new address is compared with all nodes. */
+const addressesMax = 256;
 
 export const nodeIsolation: AdmissionPlugin = {
   name: 'NodeIsolation',
@@ -32,14 +35,18 @@ function forbiddenChange(next: Node, old: Node | undefined): string | undefined 
 
 async function foreignAddress(next: Node, old: Node | undefined, cluster: ClusterReader): Promise<string | undefined> {
   const before = new Set(old && nodeAddressKeys(old));
-  const added = new Set(nodeAddressKeys(next).filter((address) => !before.has(address)));
   // A node's name is its own, even if another node has reported it as an address.
-  added.delete(nodeAddressKey(next.metadata.name));
-  if (added.size === 0) return undefined;
+  before.add(nodeAddressKey(next.metadata.name));
+  const added = nodeAddressKeys(next).filter((address) => !before.has(address));
+  if (added.length === 0) return undefined;
+  if (added.length > addressesMax) return `report more than ${addressesMax} new addresses`;
   for (const other of await cluster.list(nodes)) {
-    const taken = nodeAddressKeys(other).find((address) => added.has(address));
-    if (taken === undefined || other.metadata.name === next.metadata.name) continue;
-    return `report the address ${taken}, which belongs to node "${other.metadata.name}"`;
+    if (other.metadata.name === next.metadata.name) continue;
+    const others = new Set(nodeAddressKeys(other));
+    const taken = added.find((address) => others.has(address) || isInRanges(address, other.spec.podCIDRs ?? []));
+    if (taken !== undefined) return `report the address ${taken}, which belongs to node "${other.metadata.name}"`;
   }
-  return undefined;
+  const ranges = (await cluster.list(serviceCidrs)).flatMap(({ spec }) => spec?.cidrs ?? []);
+  const ofServices = added.find((address) => isInRanges(address, ranges));
+  return ofServices && `report the address ${ofServices}, which is in a Service CIDR`;
 }
