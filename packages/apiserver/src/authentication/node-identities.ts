@@ -77,7 +77,9 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
         accepted.add(certificate);
         return { ...user, extra: { [nodeKeyExtra]: [keyHash] } };
       };
-      return accept() ?? objects.renew([configMaps, nodes], signal).then(() => accept() ?? Promise.reject(unauthorized()));
+      return (
+        accept() ?? objects.renew([configMaps, nodes], signal).then(() => accept() ?? Promise.reject(unauthorized()))
+      );
     },
     onConnection(socket) {
       const certificate = socket.authorized ? shownCertificate(socket) : undefined;

@@ -8,7 +8,9 @@ import { type ResourceAttributes, groupResource } from '../request/attributes.ts
 import { nodeNameOf } from '../request/user.ts';
 import { type AuthorizationMode, unknown } from './authorizer.ts';
 
-export function nodeIdentityMode(isBound: (node: string, use: 'client', keyHash: string) => boolean): AuthorizationMode {
+export function nodeIdentityMode(
+  isBound: (node: string, use: 'client', keyHash: string) => boolean,
+): AuthorizationMode {
   return {
     kinds: [configMaps, nodes],
     decide(user, attributes) {

@@ -1,5 +1,13 @@
 /** A forwarder serves one route: TCP or UDP. */
-import { type Clock, type Logger, type NetworkAccess, codeOf, isForbiddenTarget, isLoopbackAddress, isInRanges } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  type NetworkAccess,
+  codeOf,
+  isForbiddenTarget,
+  isLoopbackAddress,
+  isInRanges,
+} from '@flotilla/base';
 import type { RouteNotices } from '../table/dataplane.ts';
 import type { Endpoint, Protocol, Route } from '../table/route.ts';
 
