@@ -80,13 +80,13 @@ function lateModule(name) {
 
 /**
  * Some libraries are files of their own, beside the others and loaded by few. LevelDB's binary is found from beside the file that loads it.
- * The parts of `@peculiar/x509` must run after `reflect-metadata`. `@grpc/grpc-js` and `undici` are large, and V8 reads all of a script.
+ * The parts of `@peculiar/x509` must run after `reflect-metadata`. `@grpc/grpc-js`, `undici` and `age-encryption` are large, and V8 reads all of a script.
  */
 const ownFiles = {
   name: 'own-files',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^[.][/](level-binding|x509)[.]cjs$/ }, ({ path }) => ({ path, external: true }));
-    onResolve({ filter: /^(@grpc[/]grpc-js|undici)$/ }, ({ path }) => ({
+    onResolve({ filter: /^(@grpc[/]grpc-js|undici|age-encryption)$/ }, ({ path }) => ({
       path: `./${basename(path)}.cjs`,
       external: true,
     }));
@@ -193,6 +193,7 @@ const libraries = [
   { x509: 'packages/cli/scripts/x509.js' },
   { 'grpc-js': loaded.resolve('@grpc/grpc-js') },
   { undici: loaded.resolve('undici') },
+  { 'age-encryption': loaded.resolve('age-encryption') },
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
 const publicEntries = {

@@ -7,6 +7,7 @@ import {
   restoreMember,
   snapshotStatus,
 } from '@flotilla/brain';
+import { sizeText } from '../terminal/units.ts';
 
 const environment = { env: process.env, envPrefix: 'ETCD_' };
 
@@ -78,12 +79,4 @@ export async function snapshot(argv: readonly string[]): Promise<string> {
   const { 'write-out': form } = parseOptions(snapshotOptionTable, { argv: flags, ...environment });
   const status = await snapshotStatus(file);
   return statusForms[form]?.(status) ?? '';
-}
-
-/** In powers of 1000, with one decimal below ten: `9.5 MB`, `21 kB`. */
-function sizeText(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
-  const power = bytes < 10 ? 0 : Math.min(units.length - 1, Math.floor(Math.log10(bytes) / 3));
-  const value = Math.floor((bytes / 1000 ** power) * 10 + 0.5) / 10;
-  return `${value < 10 && bytes >= 10 ? value.toFixed(1) : value.toFixed(0)} ${units[power]}`;
 }

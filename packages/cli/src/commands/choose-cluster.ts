@@ -87,9 +87,17 @@ export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): Sta
 
 /** The kubeconfig that was named, that of the environment, that of the local cluster that is up, or this server's. */
 export function chooseKubeconfig(choice: KubeconfigChoice): string {
+  return namedKubeconfig(choice) ?? machineKubeconfig(choice) ?? chooseRunning(choice).kubeconfig;
+}
+
+/** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
+export function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== defaultStateBase;
-  const fromEnvironment = named ? undefined : choice.env['KUBECONFIG']?.split(':').find((file) => file !== '');
-  return choice.kubeconfig ?? fromEnvironment ?? machineKubeconfig(choice) ?? chooseRunning(choice).kubeconfig;
+  return choice.kubeconfig ?? (named ? undefined : choice.env['KUBECONFIG']?.split(':').find((file) => file !== ''));
+}
+
+export function isLocalUp({ stateDir }: ClusterChoice): boolean {
+  return allRunning(stateDir).length > 0;
 }
 
 function machineKubeconfig(choice: ClusterChoice): string | undefined {

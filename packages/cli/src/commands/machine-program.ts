@@ -38,11 +38,11 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
     .action(async (name: string, flags: RemoveFlags) => (await load()).removeNode(name, flags, context));
 }
 
-function withMachineState(command: Command): Command {
+export function withMachineState(command: Command): Command {
   return command.option('--state-dir <directory>', "directory for this machine's state", defaultMachineState);
 }
 
-function withSetUp(command: Command): Command {
+export function withSetUp(command: Command): Command {
   const gather = (value: string, before: readonly string[] = []) => [...before, ...value.split(',')];
   return withMachineState(command)
     .option(

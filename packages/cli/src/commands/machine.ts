@@ -1,8 +1,8 @@
 /** `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
 import { resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
-import { defaultMachineState, stateDirectoryAt } from '@flotilla/cluster';
-import type { MachineFlags, MachineRequest } from '@flotilla/cluster/machine';
+import { type StateDirectory, defaultMachineState, stateDirectoryAt } from '@flotilla/cluster';
+import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
 import { type ClusterChoice, chooseKubeconfig, chooseMachine } from './choose-cluster.ts';
@@ -12,13 +12,16 @@ export interface StateFlags {
   readonly stateDir: string;
 }
 
-export interface SetUpFlags extends StateFlags {
+export interface ServiceFlags extends StateFlags {
+  readonly foreground?: boolean;
+}
+
+export interface SetUpFlags extends ServiceFlags {
   readonly address?: string;
   readonly nodeName?: string;
   readonly runtime?: 'sandbox' | 'containerd';
   readonly containerRuntimeEndpoint: string;
   readonly tlsSan?: readonly string[];
-  readonly foreground?: boolean;
 }
 
 export interface InitFlags extends SetUpFlags {
@@ -38,14 +41,14 @@ export interface RemoveFlags extends ClusterChoice {
 /** The supervisor does not load this. */
 const load = () => import('@flotilla/cluster/machine');
 
-function machineContext({ stateDir }: StateFlags, { screen, env, signal }: ProgramContext): MachineContext {
+export function machineContext({ stateDir }: StateFlags, { screen, env, signal }: ProgramContext): MachineContext {
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
   const report = (text: string): void => screen.write(`${seconds().padStart(6)} s  ${text}\n`);
   return { state: stateDirectoryAt(resolve(stateDir)), clock: systemClock, env, signal, report };
 }
 
-function machineFlags({
+export function machineFlags({
   address,
   nodeName,
   runtime: type,
@@ -77,35 +80,49 @@ export async function join(text: string, flags: SetUpFlags, program: ProgramCont
 }
 
 async function setUp(request: MachineRequest, flags: SetUpFlags, program: ProgramContext): Promise<void> {
-  const { foregroundService, setUpMachine, systemdService } = await load();
+  const { setUpMachine } = await load();
+  await withService(flags, program, async (options) => nextSteps(await setUpMachine(request, options), options.state));
+}
+
+/** Runs a command that starts the machine, and prints the lines that it returns. With `--foreground` it then stays. */
+export async function withService(
+  flags: ServiceFlags,
+  program: ProgramContext,
+  command: (options: SetUpOptions) => Promise<readonly string[]>,
+): Promise<void> {
+  const { foregroundService, systemdService } = await load();
   const context = machineContext(flags, program);
   const service = flags.foreground === true ? foregroundService(context) : systemdService(context);
   try {
-    const { record, joinString } = await setUpMachine(request, { ...context, service });
-    const { root, kubeconfig } = context.state;
-    const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
-    const indented = (...lines: readonly string[]): readonly string[] => ['', ...lines.map((line) => `    ${line}`)];
-    const lines = [
-      '',
-      `This machine is ${record.role} ${record.nodeName} of the cluster, at ${record.address}.`,
-      ...(record.role === 'server'
-        ? indented(`export KUBECONFIG=${pathWord(kubeconfig, '$PWD/')}`, 'kubectl get nodes')
-        : []),
-      ...(joinString === undefined
-        ? []
-        : [
-            '\nTo add a worker within 24 h, run as root on it:',
-            `\nflotilla join ${joinString}`,
-            '\nThree servers survive the loss of one. This prints the string for each further server:',
-            ...indented(`${ownCommand} token create --role server${stateFlag}`),
-          ]),
-    ];
-    program.screen.write(`${lines.join('\n')}\n`);
+    program.screen.write(`${(await command({ ...context, service })).join('\n')}\n`);
   } catch (error) {
     if (flags.foreground === true) await service.remove();
     throw error;
   }
   await service.ended();
+}
+
+export function nextSteps(
+  { record, joinString }: SetUpResult,
+  { root, kubeconfig }: StateDirectory,
+): readonly string[] {
+  const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
+  const indented = (...lines: readonly string[]): readonly string[] => ['', ...lines.map((line) => `    ${line}`)];
+  return [
+    '',
+    `This machine is ${record.role} ${record.nodeName} of the cluster, at ${record.address}.`,
+    ...(record.role === 'server'
+      ? indented(`export KUBECONFIG=${pathWord(kubeconfig, '$PWD/')}`, 'kubectl get nodes')
+      : []),
+    ...(joinString === undefined
+      ? []
+      : [
+          '\nTo add a worker within 24 h, run as root on it:',
+          `\nflotilla join ${joinString}`,
+          '\nThree servers survive the loss of one. This prints the string for each further server:',
+          ...indented(`${ownCommand} token create --role server${stateFlag}`),
+        ]),
+  ];
 }
 
 export function resume(flags: StateFlags, program: ProgramContext): Promise<void> {

@@ -9,6 +9,7 @@ import { daemons } from '@flotilla/cluster/daemon';
 import { Command, Option } from 'commander';
 import type { Screen } from '../terminal/screen.ts';
 import type { KubeConnection } from '@flotilla/sdk';
+import { addBackupCommands } from './backup-program.ts';
 import { certsHelp, runCerts } from './certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
@@ -37,6 +38,7 @@ export function createProgram(context: ProgramContext): Command {
   addClusterCommands(program, context);
   addTokenCommands(program, context);
   addMachineCommands(program, context);
+  addBackupCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);
   addSchedulingCommands(program, context);
@@ -92,10 +94,14 @@ function addClusterCommands(program: Command, { screen, env, signal }: ProgramCo
       screen.write(`cluster ${await runDown(choice, systemClock)} is down\n`);
     });
   withChoice(program.command('status'))
-    .description('show the members, processes, leaders, nodes and pods of a cluster')
-    .action(async (choice: ClusterChoice) => {
-      const { clusterStatus } = await import('./status.ts');
-      screen.write(`${await clusterStatus(choice)}\n`);
+    .description('show what is wrong with a cluster, and its members, nodes and processes')
+    .option(
+      '--kubeconfig <file>',
+      'show the cluster of this kubeconfig (default: the one on this machine, or that of $KUBECONFIG)',
+    )
+    .action(async (choice: ClusterChoice & { kubeconfig?: string }) => {
+      const { statusText } = await import('./status.ts');
+      screen.write(`${await statusText({ ...choice, env }, { screen, env, signal })}\n`);
     });
 }
 

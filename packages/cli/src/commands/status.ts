@@ -1,9 +1,34 @@
-/** `flotilla status`: prints the state of a cluster that is up. */
+/** `flotilla status`: prints the state of a local cluster, of this machine's cluster, or of a kubeconfig's. */
+import { systemClock } from '@flotilla/base';
 import { observeCluster, openAdminClients } from '@flotilla/cluster/observe';
 import { renderView } from '../view/render.ts';
-import { type ClusterChoice, chooseRunning } from './choose-cluster.ts';
+import {
+  type ClusterChoice,
+  type KubeconfigChoice,
+  chooseMachine,
+  chooseRunning,
+  namedKubeconfig,
+  isLocalUp,
+} from './choose-cluster.ts';
+import { machineContext } from './machine.ts';
+import type { ProgramContext } from './program.ts';
+import { withClient } from './with-client.ts';
 
-export async function clusterStatus(choice: ClusterChoice): Promise<string> {
+export async function statusText(choice: KubeconfigChoice, program: ProgramContext): Promise<string> {
+  const state = choice.kubeconfig === undefined ? chooseMachine(choice) : undefined;
+  const kubeconfig = choice.kubeconfig ?? (isLocalUp(choice) ? undefined : namedKubeconfig(choice));
+  if (!state && kubeconfig === undefined) return await localStatus(choice);
+  const [{ clusterStatus, machineStatus }, { renderMachines }] = await Promise.all([
+    import('@flotilla/cluster/maintenance'),
+    import('../view/machines.ts'),
+  ]);
+  if (state) return renderMachines(await machineStatus(machineContext({ stateDir: state.root }, program)));
+  return renderMachines(
+    await withClient(kubeconfig ?? '', (api) => clusterStatus(api, { clock: systemClock, signal: program.signal })),
+  );
+}
+
+async function localStatus(choice: ClusterChoice): Promise<string> {
   const { cluster, configFile, server, brainEndpoints, storeCredential, kubeconfig, processes, ready, pods, pid } =
     chooseRunning(choice);
   const admin = await openAdminClients({ kubeconfig, store: { endpoints: brainEndpoints, tls: storeCredential } });

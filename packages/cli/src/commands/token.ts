@@ -2,6 +2,7 @@
 import { OperatingError, durationMs, durationProblem } from '@flotilla/base';
 import { type MachineRole, checkJoinable, createJoinString, listTokens, revokeToken } from '@flotilla/cluster/tokens';
 import { textTable } from '../terminal/text-table.ts';
+import { timeText } from '../terminal/units.ts';
 import { withClient } from './with-client.ts';
 
 export async function create(
@@ -18,7 +19,7 @@ export async function create(
 
 export async function list(kubeconfig: string): Promise<string> {
   const rows = (await withClient(kubeconfig, listTokens)).map(({ id, role, endMs, usedBy = '' }) => {
-    const expires = endMs === Infinity ? 'never' : new Date(endMs).toISOString().replace('.000', '');
+    const expires = endMs === Infinity ? 'never' : timeText(endMs);
     return [id, role, expires, usedBy];
   });
   return textTable([['ID', 'ROLE', 'EXPIRES', 'USED BY'], ...rows]);

@@ -9,13 +9,19 @@ export function renderView(view: ClusterView, processes: readonly RunningProcess
       ['MEMBER', 'STATE', 'TERM', 'REVISION'],
       ...view.members.map(({ endpoint, status, term, revision }) => [endpoint, status, String(term), String(revision)]),
     ]),
-    processes.length === 0 ? '' : textTable([['PROCESS', 'STATE', 'PID', 'RESTARTS'], ...processes.map(processRow)]),
+    processTable(processes),
     view.apiAnswers ? leaderSection(view) : 'no API server answers',
     textTable([['NODE', 'STATE'], ...view.nodes.map(({ name, ready }) => [name, ready ? 'Ready' : 'NotReady'])]),
     schedulingSection(view),
     podSection(view),
   ];
   return sections.filter((section) => section !== '').join('\n\n');
+}
+
+export function processTable(processes: readonly RunningProcess[]): string {
+  return processes.length === 0
+    ? ''
+    : textTable([['PROCESS', 'STATE', 'PID', 'RESTARTS'], ...processes.map(processRow)]);
 }
 
 function processRow({ name, state, pid, restarts }: RunningProcess): readonly string[] {

@@ -34,7 +34,7 @@ const [apiService, dnsService] = [1, 10];
 export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   /** Addresses of the servers that the machine knows. They may include its own. */
   readonly servers: readonly string[];
-  /** The machine's host name and all its addresses, for the API server's certificate. */
+  /** The machine's host name, its addresses and the cluster's generation, for the API server's certificate. */
   readonly ownNames: readonly string[];
   /** Present if the cluster runs on an existing etcd. */
   readonly datastore: Extract<StoreSpec, { type: 'external' }> | undefined;

@@ -60,7 +60,7 @@ function nodeCredential(state: StateDirectory, { nodeName }: MachineRecord) {
 export async function findServer({ state }: MachineContext, { role, address }: MachineRecord): Promise<string> {
   const own = role === 'server' ? [`${address}:${machinePorts.api}`] : [];
   const others = readApiServers(state.apiServers).filter((server) => !own.includes(server));
-  const probe = openApiProbe(certificateFiles(state.pki, 'ca').certificate, probeTimeoutMs);
+  const probe = openApiProbe(state, probeTimeoutMs);
   try {
     const found = (await probe.firstReady(others)) ?? (await probe.firstReady(own));
     if (found !== undefined) return found;
@@ -70,7 +70,8 @@ export async function findServer({ state }: MachineContext, { role, address }: M
   throw new OperatingError('CLUSTER_UNREACHABLE', `no API server is ready (tried ${[...others, ...own].join(', ')})`);
 }
 
-async function openStore(
+/** @returns undefined on a worker, and with a datastore */
+export async function openStore(
   { state, clock, signal }: MachineContext,
   { record, first }: { readonly record: MachineRecord; readonly first: string },
 ): Promise<StoreAdmin | undefined> {

@@ -1,6 +1,7 @@
 /** Reads the spec of this host from its state directory. */
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { generationNames, ownGeneration } from '../backup/generation.ts';
 import { machinePorts, machineSpec } from '../config/machine-spec.ts';
 import type { OwnMember } from '../components/host/membership/members.ts';
 import type { ClusterSpec } from '../spec.ts';
@@ -19,7 +20,9 @@ export async function hostSpec(state: StateDirectory, record: MachineRecord): Pr
   const spec = machineSpec(record, {
     stateDirectory: state.root,
     servers: readApiServers(state.apiServers).map((server) => splitHostPort(server).host),
-    ownNames: [hostname().toLowerCase(), ...outer].filter((name) => /^[a-z0-9.-]+$/.test(name)),
+    ownNames: [hostname().toLowerCase(), ...outer, ...generationNames(ownGeneration(state))].filter((name) =>
+      /^[a-z0-9.-]+$/.test(name),
+    ),
     datastore: readDatastore(state),
   });
   return existsSync(registriesFile) ? { ...spec, images: { fallback: false, registries: registriesFile } } : spec;

@@ -5,3 +5,4 @@ export { removeMachine, removeWorker } from './remove-node.ts';
 export type { MachineFlags, MachineRequest } from './request.ts';
 export { foregroundService, systemdService, unitText } from './service.ts';
 export { setUpMachine } from './set-up.ts';
+export type { SetUpOptions, SetUpResult } from './set-up.ts';

@@ -1,5 +1,6 @@
 /** What the user asks of `init` or `join`, and the record that follows from it once the machine has been checked. */
 import { hostname } from 'node:os';
+import type { OpenedBackup } from '../backup/backup-file.ts';
 import type { JoinString } from '../trust/join-string.ts';
 import type { ClusterSettings, MachineRecord } from '../state/machine-record.ts';
 import { chooseAddress, ownAddresses } from './addresses.ts';
@@ -22,6 +23,8 @@ export interface InitRequest extends MachineFlags {
   readonly podCidr?: string | undefined;
   readonly serviceCidr?: string | undefined;
   readonly datastore?: Datastore | undefined;
+  /** For `flotilla restore`. */
+  readonly backup?: OpenedBackup | undefined;
 }
 
 export interface JoinRequest extends MachineFlags {
@@ -57,6 +60,7 @@ export async function newRecord(
   return {
     role: roleOf(request),
     origin: request.type,
+    backupId: request.type === 'init' ? request.backup?.id : undefined,
     isComplete: false,
     nodeName: nodeNameOf(request),
     ...own,

@@ -85,13 +85,14 @@ async function setUp(request: MachineRequest, known: MachineRecord | undefined, 
 
 /** Stops what an attempt that was killed has left running. */
 async function takeOver(known: MachineRecord, request: MachineRequest, options: SetUpOptions): Promise<MachineRecord> {
-  if (known.origin !== request.type) {
+  const command = known.backupId === undefined ? known.origin : 'restore';
+  if (known.origin !== request.type || (request.type === 'init' && known.backupId !== request.backup?.id)) {
     preflight.refuse([
-      `\`flotilla ${known.origin}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
+      `\`flotilla ${command}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
     ]);
   }
   const record = await resumedRecord(known, request);
-  options.report(`resuming the ${known.origin} that did not finish`);
+  options.report(`resuming the ${command} that did not finish`);
   await stopMachine(options);
   return record;
 }
@@ -124,9 +125,11 @@ async function initSteps(
   earlier: MachineRecord | undefined,
   options: SetUpOptions,
 ): Promise<Steps> {
+  const record = earlier ?? (await checkInit(request, options));
   return {
-    record: earlier ?? (await checkInit(request, options)),
-    start() {
+    record,
+    async start() {
+      if (request.backup) return (await import('./restored-start.ts')).startRestored(request.backup, record, options);
       if (request.datastore) saveDatastore(options.state, request.datastore);
       return options.service.start();
     },

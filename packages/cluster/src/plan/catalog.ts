@@ -171,6 +171,24 @@ export const catalog: readonly CatalogEntry[] = [
     plan: host.planMemberUpkeep,
   }),
   entry({
+    kind: 'snapshots',
+    group: 'control-plane',
+    load: async () => (await import('../components/host/snapshot-schedule.ts')).scheduledSnapshots,
+    plan: host.planSnapshots,
+  }),
+  entry({
+    kind: 'store-report',
+    group: 'control-plane',
+    load: async () => (await import('../components/host/store-report.ts')).storeReport,
+    plan: host.planStoreReport,
+  }),
+  entry({
+    kind: 'node-report',
+    group: 'agent',
+    load: async () => (await import('../components/host/node-report.ts')).nodeReporter,
+    plan: host.planNodeReport,
+  }),
+  entry({
     kind: 'join-objects',
     group: 'control-plane',
     load: async () => (await import('../components/join-objects.ts')).joinObjects,

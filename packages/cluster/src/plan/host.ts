@@ -1,19 +1,13 @@
-/** Plans what only a host has: the API load balancer on its loopback, and the care of its credential and its member. */
+/** Plans what only a host has: the API load balancer on its loopback, the care of its credential and its member, snapshots and status reports. */
 import type { LoopbackBalancerOptions } from '../components/host/loopback-balancer.ts';
 import type { MemberUpkeepOptions } from '../components/host/member-upkeep.ts';
 import type { NodeCredentialOptions } from '../components/host/node-credential.ts';
+import type { NodeReportOptions } from '../components/host/node-report.ts';
 import type { ServerListOptions } from '../components/host/server-list.ts';
+import type { SnapshotScheduleOptions } from '../components/host/snapshot-schedule.ts';
+import type { StoreReportOptions } from '../components/host/store-report.ts';
 import type { Machine } from '../spec.ts';
-import {
-  type PlanInput,
-  type Planned,
-  apiClient,
-  apiUrl,
-  certificate,
-  memberUrl,
-  nodeCredential,
-  storeTls,
-} from './planning.ts';
+import { type PlanInput, type Planned, apiClient, apiUrl, memberUrl, nodeCredential, storeTls } from './planning.ts';
 
 const ownApiServer = ({ address, server }: Machine): string | undefined =>
   server?.apiServer && `${address}:${server.apiServer.port}`;
@@ -23,9 +17,8 @@ export function planLoopbackBalancer(input: PlanInput): readonly Planned<Loopbac
   if (!host) return [];
   const options = {
     port: host.apiPort,
-    serversFile: input.state.apiServers,
+    stateDirectory: input.state.root,
     own: ownApiServer(input.machine),
-    authorityFile: certificate(input, 'ca').certificate,
   };
   return [{ waitsFor: ['certificates'], options }];
 }
@@ -55,4 +48,24 @@ export function planMemberUpkeep(input: PlanInput): readonly Planned<MemberUpkee
   const peerUrl = memberUrl(spec, machine, member.peerPort);
   const options = { name: member.name, peerUrl, stateDirectory: state.root, tls: storeTls(input, 'admin') };
   return [{ waitsFor: ['admin'], options }];
+}
+
+export function planSnapshots({ machine, state }: PlanInput): readonly Planned<SnapshotScheduleOptions>[] {
+  return machine.host && machine.server?.member
+    ? [{ waitsFor: ['admin'], options: { directory: state.snapshots } }]
+    : [];
+}
+
+export function planStoreReport(input: PlanInput): readonly Planned<StoreReportOptions>[] {
+  const { host, server } = input.machine;
+  return host && server?.member ? [{ waitsFor: ['admin'], options: { tls: storeTls(input, 'admin') } }] : [];
+}
+
+export function planNodeReport({ machine, state }: PlanInput): readonly Planned<NodeReportOptions>[] {
+  const options = {
+    nodeName: machine.name,
+    kubeconfig: state.kubeconfigOf(nodeCredential),
+    stateDirectory: state.root,
+  };
+  return machine.host ? [{ ...apiClient, options }] : [];
 }

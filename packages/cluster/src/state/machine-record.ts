@@ -16,6 +16,8 @@ export interface MachineRecord {
   readonly role: 'server' | 'worker';
   /** The command that set the machine up. */
   readonly origin: 'init' | 'join';
+  /** Identifies the backup, if the command was `restore`: an `init` that begins with one. */
+  readonly backupId?: string | undefined;
   /** False until that command has succeeded. */
   readonly isComplete: boolean;
   readonly nodeName: string;

@@ -19,6 +19,8 @@
  *   running.json         the supervisor and its processes, while they run
  *   machine.json         a host's role, name and address, and the format version of this directory
  *   api-servers.json     the API servers that a host knows
+ *   generation           the newest generation of the cluster that a host has seen, once it was restored
+ *   snapshots/           a server's snapshots of the store
  */
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -41,6 +43,8 @@ export interface StateDirectory {
   readonly running: string;
   readonly machine: string;
   readonly apiServers: string;
+  readonly generation: string;
+  readonly snapshots: string;
   readonly volumes: string;
   brain(member: string): string;
   node(name: string): string;
@@ -80,6 +84,8 @@ export function stateDirectoryAt(root: string): StateDirectory {
     running: join(root, 'running.json'),
     machine: join(root, 'machine.json'),
     apiServers: join(root, 'api-servers.json'),
+    generation: join(root, 'generation'),
+    snapshots: join(root, 'snapshots'),
     volumes: join(root, 'volumes'),
     brain: (member) => join(root, 'brain', member),
     node: (name) => join(root, 'nodes', name),

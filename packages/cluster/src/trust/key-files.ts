@@ -9,6 +9,8 @@ import { replaceFile } from '../state/state-directory.ts';
 export const kubeletAuthority = 'kubelet-ca';
 /** The EncryptionConfiguration. */
 export const encryptionFile = 'encryption.json';
+/** Present once the cluster was restored or recovered: `backup/generation.ts`. */
+export const generationFile = 'generation';
 
 /** Paths relative to `state.pki`. A cluster has either `store/` or the `datastore` files. `ca.key` is written last. */
 export const clusterKeyFiles: readonly string[] = [
@@ -19,6 +21,7 @@ export const clusterKeyFiles: readonly string[] = [
   'sa.pub',
   'sa.key',
   encryptionFile,
+  generationFile,
   ...['store/ca', 'front-proxy-ca', kubeletAuthority, 'ca'].flatMap((id) => [`${id}.crt`, `${id}.key`]),
 ];
 

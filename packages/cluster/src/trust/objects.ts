@@ -65,6 +65,8 @@ function readers(
 
 /** The settings that a machine needs to join: `ClusterSettings`. */
 export const flotillaConfig = { namespace: 'kube-system', name: 'flotilla-config' };
+export const statusReport = { namespace: 'kube-system', name: 'flotilla-status' };
+export const snapshotSchedule = { namespace: 'kube-system', name: 'flotilla-snapshots' };
 const kubeadmConfig = { namespace: 'kube-system', name: 'kubeadm-config' };
 const kubeletConfig = { namespace: 'kube-system', name: 'kubelet-config' };
 
@@ -73,6 +75,8 @@ const rights: readonly WantedObject[] = [
   ...readers('kubeadm:nodes-kubeadm-config', kubeadmConfig, [workerTokens, allNodes]),
   ...readers('kubeadm:kubelet-config', kubeletConfig, [workerTokens, allNodes]),
   ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
+  ...readers('flotilla:status', statusReport, [allNodes]),
+  ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
   ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
   binding('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
   binding('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
@@ -108,6 +112,7 @@ export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly
     configMap(flotillaConfig, { podCidr: settings.podCidr ?? '', serviceCidr: settings.serviceCidr }),
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
     { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },
+    ...[statusReport, snapshotSchedule].map((metadata) => ({ ...configMap(metadata, {}), isEditable: true })),
     configMap(clusterInfo, { kubeconfig: clusterInfoKubeconfig(info) }),
   ];
 }

@@ -7,29 +7,32 @@ import { type Logger, createTaskGroup, endAll, sleep, systemRandomness } from '@
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import { loopback } from '../../spec.ts';
 import { readApiServers, splitHostPort } from '../../state/api-servers.ts';
+import { stateDirectoryAt } from '../../state/state-directory.ts';
 import type { Component } from '../component.ts';
 import { type ApiProbe, openApiProbe } from './api-probe.ts';
 
 export interface LoopbackBalancerOptions {
   readonly port: number;
-  /** The list that `server-list.ts` keeps. */
-  readonly serversFile: string;
+  readonly stateDirectory: string;
   /** `host:port` of this machine's API server, if it has one. */
   readonly own: string | undefined;
-  readonly authorityFile: string;
 }
 
 const probePeriodMs = 1_000;
 const probeTimeoutMs = 1_500;
 
 export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
-  async start({ port, serversFile, own, authorityFile }, context) {
+  async start({ port, stateDirectory, own }, context) {
     const [logger, clock] = [context.logger(), context.clock];
-    const probe = openApiProbe(authorityFile, probeTimeoutMs);
-    let current = own ?? anyOf(readApiServers(serversFile));
+    const state = stateDirectoryAt(stateDirectory);
+    const probe = openApiProbe(state, probeTimeoutMs);
+    let current = own ?? anyOf(readApiServers(state.apiServers));
     const servers = (): readonly string[] =>
-      [...new Set([current, own, ...readApiServers(serversFile)])].filter((server) => server !== undefined);
-    const backends = () => servers().map((name) => ({ name, ...splitHostPort(name) }));
+      [...new Set([current, own, ...readApiServers(state.apiServers)])].filter((server) => server !== undefined);
+    const backends = () =>
+      servers()
+        .filter(probe.isCurrent)
+        .map((name) => ({ name, ...splitHostPort(name) }));
     const forwarder = await startForwarder({ listen: { host: loopback, port }, backends, clock, logger });
     const probing = { forwarder, servers, own, logger, probe };
     const group = createTaskGroup();

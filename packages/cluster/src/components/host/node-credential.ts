@@ -29,7 +29,7 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
     const authority = readFileSync(authorityFile, 'utf8');
     const file = nodeCertificateFile(state, nodeName);
     if (own !== undefined && !isValid(file, clock.wallMs())) {
-      const probe = openApiProbe(authorityFile, 5_000);
+      const probe = openApiProbe(state, 5_000);
       while (!(await probe.isReady(own))) await sleep(clock, probeMs);
       probe.close();
       const { signal } = new AbortController();

@@ -3,7 +3,7 @@
  * only when its join is complete: a join that fails never costs a quorum. One lock in the store serializes all changes.
  */
 import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
-import { type EtcdClient, type Member, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type Member, type MemberStatus, prefixRange } from '@flotilla/etcd-client';
 import { openStoreClient } from '../../admin.ts';
 import type { StoreTlsFiles } from '../../../spec.ts';
 import { promotionsDue, removalProblem, votersOf } from './voters.ts';
@@ -151,13 +151,23 @@ async function candidatesAmong({ etcd, signal }: StoreAdmin, members: readonly M
 }
 
 /** The members that answer and know a leader. */
-async function answeringAmong({ tls, signal }: StoreAdmin, members: readonly Member[]): Promise<readonly Member[]> {
+async function answeringAmong(store: StoreAdmin, members: readonly Member[]): Promise<readonly Member[]> {
+  const statuses = await memberStatuses(store, members);
+  return members.filter((_, i) => (statuses[i]?.leader ?? 0n) !== 0n);
+}
+
+/** Asks each member at its own URL. Undefined for one that does not answer. */
+export async function memberStatuses(
+  { tls, signal }: StoreAdmin,
+  members: readonly Member[],
+): Promise<readonly (MemberStatus | undefined)[]> {
   const answers = await Promise.allSettled(
     members.map(async ({ clientUrls: endpoints }) => {
       const client = openStoreClient({ endpoints, tls });
-      const asked = client.maintenance.status(endpoints[0] ?? '', { signal, timeoutMs: answerTimeoutMs });
-      return (await asked.finally(() => client.close())).leader !== 0n;
+      return await client.maintenance
+        .status(undefined, { signal, timeoutMs: answerTimeoutMs })
+        .finally(() => client.close());
     }),
   );
-  return members.filter((_, i) => answers[i]?.status === 'fulfilled' && answers[i].value);
+  return answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined));
 }

@@ -37,8 +37,8 @@ export function removalProblem(
 }
 
 /** A sentence for the user, without a full stop. */
-export function faultTolerance(members: readonly Member[]): string {
-  const voters = votersOf(members).length;
+export function faultTolerance(members: readonly Pick<Member, 'isLearner'>[]): string {
+  const voters = members.filter(({ isLearner }) => !isLearner).length;
   const [learners, failures] = [members.length - voters, Math.floor((voters - 1) / 2)];
   const count = (n: number, noun: string): string => `${n} ${noun}${n === 1 ? '' : 's'}`;
   const store = `the store has ${count(voters, 'voter')}${learners > 0 ? ` and ${count(learners, 'learner')}` : ''}`;

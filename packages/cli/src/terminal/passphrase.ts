@@ -1,0 +1,48 @@
+/** Reads a passphrase: from a file, from a pipe, or from the terminal without echo. */
+import { readFile } from 'node:fs/promises';
+import { createInterface } from 'node:readline';
+import { OperatingError, messageOf } from '@flotilla/base';
+
+/**
+ * @param isNew asks twice on a terminal
+ * @throws OperatingError `NO_PASSPHRASE`
+ */
+export async function readPassphrase({
+  file,
+  isNew,
+}: {
+  readonly file: string | undefined;
+  readonly isNew: boolean;
+}): Promise<string> {
+  const passphrase = file === undefined ? await ask(isNew) : await firstLine(file);
+  if (passphrase !== '') return passphrase;
+  throw new OperatingError('NO_PASSPHRASE', 'a passphrase is needed: type it, pipe it in, or give --passphrase-file');
+}
+
+async function firstLine(file: string): Promise<string> {
+  const text = await readFile(file, 'utf8').catch((cause: unknown) => {
+    throw new OperatingError('NO_PASSPHRASE', `--passphrase-file can't be read: ${messageOf(cause)}`, { cause });
+  });
+  return text.split(/\r?\n/, 1)[0] ?? '';
+}
+
+async function ask(isNew: boolean): Promise<string> {
+  const { stdin: input, stderr } = process;
+  // Without an output, readline echoes nothing. Ctrl-C closes it.
+  const terminal = createInterface({ input, terminal: input.isTTY });
+  const lines = terminal[Symbol.asyncIterator]();
+  const answer = async (prompt: string): Promise<string> => {
+    if (input.isTTY) stderr.write(prompt);
+    const line = await lines.next();
+    if (input.isTTY) stderr.write('\n');
+    return line.done === true ? '' : line.value;
+  };
+  try {
+    const passphrase = await answer('Passphrase: ');
+    if (!isNew || !input.isTTY || passphrase === '' || passphrase === (await answer('Passphrase again: ')))
+      return passphrase;
+    throw new OperatingError('NO_PASSPHRASE', 'the two passphrases differ');
+  } finally {
+    terminal.close();
+  }
+}

@@ -1,0 +1,97 @@
+/** Takes snapshots of the store, by the schedule that all servers follow. */
+import { rmSync, statfsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { configMaps } from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, durationMs } from '@flotilla/base';
+import { snapshotStatus } from '@flotilla/brain';
+import type { EtcdClient } from '@flotilla/etcd-client';
+import { snapshotSchedule } from '../trust/objects.ts';
+import { writeDurably } from './durable-file.ts';
+import type { Snapshot } from './snapshot-files.ts';
+
+export interface Schedule {
+  /** A Go duration; `0` turns scheduled snapshots off. */
+  readonly interval: string;
+  /** Number of snapshots that each server keeps. */
+  readonly retention: number;
+}
+
+const defaultSchedule: Schedule = { interval: '6h', retention: 8 };
+
+/** A snapshot must not take the last of the space that the store itself needs. */
+const spareBytes = 64 * 1024 ** 2;
+
+export async function readSchedule(api: ApiClient, signal: AbortSignal): Promise<Schedule> {
+  const { data = {} } = (await unlessNotFound(api.resource(configMaps).get(snapshotSchedule, { signal }))) ?? {};
+  return checkedSchedule({ ...defaultSchedule, ...data });
+}
+
+/** @throws OperatingError `INVALID_SCHEDULE` */
+function checkedSchedule(given: { readonly interval: string; readonly retention: number | string }): Schedule {
+  const invalid = (problem: string) =>
+    new OperatingError('INVALID_SCHEDULE', `the snapshot schedule is invalid: ${problem}`);
+  const [{ interval }, retention] = [given, Number(given.retention)];
+  const intervalMs = durationMs(interval);
+  if (intervalMs === undefined || (intervalMs > 0 && intervalMs < 60_000)) {
+    throw invalid(`the interval "${interval}" is neither 0 nor a duration of 1m or more`);
+  }
+  if (!Number.isSafeInteger(retention) || retention < 1)
+    throw invalid(`the retention "${given.retention}" is not a positive number`);
+  return { interval, retention };
+}
+
+/** Changes the given fields of the schedule. @returns the whole schedule. @throws OperatingError `INVALID_SCHEDULE` */
+export async function changeSchedule(
+  api: ApiClient,
+  { interval, retention }: { readonly interval?: string; readonly retention?: string },
+  signal: AbortSignal,
+): Promise<Schedule> {
+  const data = { ...(interval !== undefined && { interval }), ...(retention !== undefined && { retention }) };
+  checkedSchedule({ ...defaultSchedule, ...data });
+  await api
+    .resource(configMaps)
+    .patch(snapshotSchedule, { type: 'application/merge-patch+json', body: { data } }, { signal });
+  return await readSchedule(api, signal);
+}
+
+/**
+ * Saves and verifies a snapshot of the member at the client's first endpoint. It has all writes that were acknowledged
+ * before the call.
+ * @returns its revision
+ * @throws OperatingError `NO_SPACE`, `STORE_BEHIND`, `SNAPSHOT_DAMAGED`, and the client's errors if the store has no quorum
+ */
+export async function saveSnapshot(etcd: EtcdClient, file: string, signal: AbortSignal): Promise<number> {
+  const [own = ''] = etcd.endpoints;
+  const { header } = await etcd.kv.range({ key: '/', countOnly: true }, { signal });
+  const { dbSizeInUseBytes } = await etcd.maintenance.status(own, { signal });
+  const { bavail, bsize } = statfsSync(dirname(file));
+  if (bavail * bsize < dbSizeInUseBytes + spareBytes)
+    throw new OperatingError('NO_SPACE', `the disk is too full for ${file}`);
+  await writeDurably(file, etcd.maintenance.snapshot(own, { signal }));
+  try {
+    const { revision } = await snapshotStatus(file);
+    if (revision >= header.revision) return revision;
+    throw new OperatingError(
+      'STORE_BEHIND',
+      "this server's member lags behind the others: try again, or on another server",
+    );
+  } catch (error) {
+    rmSync(file);
+    throw error;
+  }
+}
+
+/** Snapshots from the future, left by a wrong clock, neither count as recent nor stay for ever. */
+export function planSnapshots(
+  snapshots: readonly Snapshot[],
+  { interval, retention }: Schedule,
+  nowMs: number,
+): { readonly isDue: boolean; readonly expired: readonly Snapshot[] } {
+  const intervalMs = durationMs(interval) ?? 0;
+  const past = snapshots.filter(({ takenMs }) => takenMs <= nowMs);
+  const future = snapshots.filter(({ takenMs }) => takenMs > nowMs);
+  if (intervalMs === 0) return { isDue: false, expired: [] };
+  const isDue = past.every(({ takenMs }) => nowMs - takenMs >= intervalMs);
+  return { isDue, expired: isDue ? [] : [...future, ...past].slice(0, -retention) };
+}

@@ -1,0 +1,44 @@
+/** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
+import { type OpenedBackup, backupId, openBackup } from '../backup/backup-file.ts';
+import { readMachineRecord } from '../state/machine-record.ts';
+import { withScratch } from './backup.ts';
+import { privilegeProblems, refuse } from './preflight.ts';
+import type { MachineFlags } from './request.ts';
+import { type SetUpOptions, type SetUpResult, setUpMachine } from './set-up.ts';
+
+export interface RestoreRequest extends MachineFlags {
+  readonly file: string;
+  readonly passphrase: () => Promise<string>;
+}
+
+export interface RestoreResult extends SetUpResult {
+  /** Undefined if the machine had been restored from this backup before, and was only resumed. */
+  readonly backup: Pick<OpenedBackup, 'takenAt'> | undefined;
+}
+
+/** @throws OperatingError whose message names the cause; the machine is then as it was before */
+export async function restoreCluster(
+  { file, passphrase, ...flags }: RestoreRequest,
+  options: SetUpOptions,
+): Promise<RestoreResult> {
+  const { state, service, report } = options;
+  refuse(privilegeProblems());
+  const [known, id] = [readMachineRecord(state), await backupId(file)];
+  if (known?.isComplete === true) {
+    const advice = '`flotilla leave` first, or go back to a snapshot with `flotilla recover --snapshot FILE`';
+    refuse(known.backupId === id ? [] : [`this machine is part of a cluster: ${advice}`]);
+    report('this machine has been restored from that backup before, and keeps its present data');
+    return { ...(await setUpMachine({ type: 'init', ...flags }, options)), backup: undefined };
+  }
+  refuse(service.problems());
+  const archive = { file, passphrase: await passphrase() };
+  report(`decrypting ${file}`);
+  return await withScratch(`${state.root}.restoring`, async (directory) => {
+    const backup = await openBackup(archive, directory);
+    const tlsSans = [...backup.tlsSans, ...(flags.tlsSans ?? [])];
+    return {
+      ...(await setUpMachine({ type: 'init', ...flags, ...backup.settings, tlsSans, backup }, options)),
+      backup,
+    };
+  });
+}

@@ -1,0 +1,41 @@
+/** The steps of `flotilla restore` that `init` does not share. */
+import { join } from 'node:path';
+import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { type OpenedBackup, installKeys, snapshotName } from '../backup/backup-file.ts';
+import { beginGeneration } from '../backup/generation.ts';
+import { createStore } from '../backup/new-store.ts';
+import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
+import { withClients } from './clients.ts';
+import { type MachineContext, waitUntil } from './context.ts';
+import { ownMember, resumedCluster } from './host-spec.ts';
+import type { MachineService } from './service.ts';
+
+export async function startRestored(
+  backup: OpenedBackup,
+  record: MachineRecord,
+  context: MachineContext & { readonly service: MachineService },
+): Promise<void> {
+  const { state, clock, service, report } = context;
+  await installKeys(backup, state);
+  await beginGeneration(state, clock.wallMs());
+  await createStore(join(backup.directory, snapshotName), {
+    directory: state.brain(record.nodeName),
+    ...ownMember(record),
+  });
+  writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
+  report(`restored revision ${backup.revision} of ${backup.takenAt}`);
+  await service.start();
+  await waitUntil(context, async () => void (await freeName(backup, record, context)));
+}
+
+/** A machine that replaces one of the same name takes its place. That machine's key is revoked. */
+function freeName({ revision }: OpenedBackup, record: MachineRecord, context: MachineContext): Promise<void> {
+  const place = nodeIdentityPlace(record.nodeName);
+  return withClients(context, record, async ({ api }) => {
+    const { uid, resourceVersion } = (await unlessNotFound(api.resource(configMaps).get(place)))?.metadata ?? {};
+    if (uid === undefined || Number(resourceVersion) > revision) return;
+    await unlessNotFound(api.resource(nodes).delete({ name: record.nodeName }));
+    await unlessNotFound(api.resource(configMaps).delete(place, { preconditions: { uid } }));
+  });
+}

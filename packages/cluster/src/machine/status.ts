@@ -1,0 +1,150 @@
+/** Gathers what `flotilla status` shows of a cluster of machines, and says what is wrong with it. */
+import { type Node, configMaps, nodes } from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { durationMs, messageOf } from '@flotilla/base';
+import { newestGeneration, ownGeneration } from '../backup/generation.ts';
+import { readSchedule } from '../backup/snapshots.ts';
+import { type MemberReport, nodeReport } from '../components/host/reports.ts';
+import { observeMembers } from '../components/host/store-report.ts';
+import type { MachineRecord } from '../state/machine-record.ts';
+import { type RunningProcess, readRunning } from '../state/running-file.ts';
+import { statusReport } from '../trust/objects.ts';
+import { openStore, withClients } from './clients.ts';
+import { type MachineContext, requireRecord } from './context.ts';
+import { whyNotReady } from './drain.ts';
+import { serverLabel } from './leave.ts';
+import { processTitle } from './supervisor.ts';
+
+export interface NodeStatus {
+  readonly name: string;
+  readonly role: MachineRecord['role'];
+  readonly address: string;
+  readonly version: string;
+  /** Undefined if it is Ready. */
+  readonly problem: string | undefined;
+  readonly certificatesExpireMs: number | undefined;
+  readonly lastSnapshotMs: number | undefined;
+}
+
+export interface ClusterStatus {
+  /** A sentence each, causes before their effects. */
+  readonly problems: readonly string[];
+  readonly members: readonly MemberReport[];
+  readonly nodes: readonly NodeStatus[];
+  readonly lastBackupMs: number | undefined;
+  /** Those of this machine, if it is part of the cluster. */
+  readonly processes: readonly RunningProcess[];
+}
+
+const dayMs = 86_400_000;
+/** A certificate of one year is renewed with 120 days left. */
+const expiryWarningMs = 30 * dayMs;
+
+const timeOf = (text: string | undefined): number | undefined => Date.parse(text ?? '') || undefined;
+
+/** @param observed the members as they answer now. Default: as the leading server last published them. */
+export async function clusterStatus(
+  api: ApiClient,
+  { clock, signal }: Pick<MachineContext, 'clock' | 'signal'>,
+  observed?: readonly MemberReport[],
+): Promise<ClusterStatus> {
+  const [{ items }, report, schedule] = await Promise.all([
+    api.resource(nodes).list({ signal }),
+    unlessNotFound(api.resource(configMaps).get(statusReport, { signal })),
+    readSchedule(api, signal).catch(messageOf),
+  ]);
+  const members = observed ?? (JSON.parse(report?.data?.['members'] ?? '[]') as readonly MemberReport[]);
+  const all = items.map(nodeStatus);
+  const times = {
+    nowMs: clock.wallMs(),
+    snapshotIntervalMs: typeof schedule === 'string' ? 0 : (durationMs(schedule.interval) ?? 0),
+  };
+  const problems = [
+    ...memberProblems(members),
+    ...nodeProblems(all, times),
+    ...(typeof schedule === 'string' ? [schedule] : []),
+  ];
+  return { problems, members, nodes: all, lastBackupMs: timeOf(report?.data?.['lastBackup']), processes: [] };
+}
+
+/** Also works while no API server answers. A server asks the members itself. */
+export async function machineStatus(context: MachineContext): Promise<ClusterStatus> {
+  const { state } = context;
+  const record = requireRecord(state);
+  const isReplaced = record.role === 'server' && newestGeneration(state) > ownGeneration(state);
+  const observed = isReplaced ? undefined : await askMembers(record, context);
+  const status = await withClients(context, record, ({ api }) => clusterStatus(api, context, observed)).catch(
+    (error: unknown): ClusterStatus => {
+      const problems = [...memberProblems(observed ?? []), messageOf(error)];
+      return { problems, members: observed ?? [], nodes: [], lastBackupMs: undefined, processes: [] };
+    },
+  );
+  const processes = readRunning(state.running)?.processes;
+  const own = [
+    ...(isReplaced
+      ? ['the cluster was restored or recovered without this server: run `flotilla leave --force`, and join again']
+      : []),
+    ...(processes ? [] : ['Flotilla does not run on this machine: see `systemctl status flotilla`']),
+  ];
+  const failing = (processes ?? [])
+    .filter((one) => one.state !== 'ready')
+    .map(({ name, lastExit }) => `${processTitle(record, name)} ${lastExit ?? 'is not ready'}: see ${state.log(name)}`);
+  return { ...status, problems: [...own, ...status.problems, ...failing], processes: processes ?? [] };
+}
+
+/** Undefined on a worker, and if no member answers. */
+async function askMembers(
+  record: MachineRecord,
+  context: MachineContext,
+): Promise<readonly MemberReport[] | undefined> {
+  const store = await openStore(context, { record, first: record.address });
+  if (!store) return undefined;
+  const [asked] = await Promise.allSettled([observeMembers(store).finally(() => store.etcd.close())]);
+  return asked.status === 'fulfilled' ? asked.value : undefined;
+}
+
+function nodeStatus(node: Node): NodeStatus {
+  const { name, labels = {}, annotations = {} } = node.metadata;
+  return {
+    name,
+    role: serverLabel in labels ? 'server' : 'worker',
+    address: node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '',
+    version: node.status?.nodeInfo?.kubeletVersion ?? '',
+    problem: whyNotReady(node),
+    certificatesExpireMs: timeOf(annotations[nodeReport.certificatesExpire]),
+    lastSnapshotMs: timeOf(annotations[nodeReport.lastSnapshot]),
+  };
+}
+
+function memberProblems(members: readonly MemberReport[]): readonly string[] {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const up = voters.filter(({ state }) => state !== 'down').length;
+  const remedy = 'bring servers back, or run `flotilla recover` on the one with the least lag';
+  return [
+    ...(voters.length > 0 && 2 * up <= voters.length
+      ? [`the store has lost its quorum (${up} of ${voters.length} voters answer): ${remedy}`]
+      : []),
+    ...members.flatMap(({ name, state, lag, errors }) => [
+      ...(state === 'down' ? [`member ${name} does not answer`] : []),
+      ...(state === 'no leader' ? [`member ${name} has no leader`] : []),
+      ...(state === 'follower' && lag > 0 ? [`member ${name} lags by ${lag} entries`] : []),
+      ...errors.map((error) => `member ${name} reports ${error}`),
+    ]),
+  ];
+}
+
+function nodeProblems(
+  all: readonly NodeStatus[],
+  { nowMs, snapshotIntervalMs }: { readonly nowMs: number; readonly snapshotIntervalMs: number },
+): readonly string[] {
+  return all.flatMap(({ name, problem, certificatesExpireMs = Infinity, lastSnapshotMs = Infinity }) => {
+    if (problem !== undefined) return [`node ${name}: ${problem}`];
+    const isOverdue = snapshotIntervalMs > 0 && nowMs - lastSnapshotMs > 2 * snapshotIntervalMs + 60_000;
+    return [
+      ...(certificatesExpireMs - nowMs < expiryWarningMs
+        ? [`a certificate of ${name} expires soon and was not renewed: see its logs`]
+        : []),
+      ...(isOverdue ? [`${name} has missed its scheduled snapshots: see its logs`] : []),
+    ];
+  });
+}
