@@ -1,3 +1,4 @@
+import { sampled } from '@flotilla/base/test/support/test-run';
 import { catchingSeeds, mutants, seedsFor, startHunter } from '@flotilla/simulator';
 import t from 'tap';
 
@@ -8,7 +9,7 @@ const hunter = startHunter();
 t.teardown(() => hunter.close());
 
 t.test('each known bug is caught by the seed that is recorded for it, or by another', async (t) => {
-  for (const mutant of mutants) {
+  for (const mutant of sampled(mutants, 3)) {
     const { name } = mutant;
     const known = catchingSeeds[name];
     if (known === undefined) continue;

@@ -13,3 +13,8 @@ export function sized<T>({ small, full }: { readonly small: T; readonly full: T 
  * one, and `SEED` replays it.
  */
 export const seed = Number(process.env['SEED'] ?? 1);
+
+/** All cases at the full size. At the small size every `step`th one, beginning where the seed says. */
+export function sampled<T>(cases: readonly T[], step: number): readonly T[] {
+  return sized({ small: cases.filter((_, i) => i % step === seed % step), full: cases });
+}

@@ -31,6 +31,8 @@ let count = 0;
 
 /** Nothing changes any more after this, milliseconds: then a wrong output is wrong. */
 const patienceMs = 25_000;
+/** Each attempt starts kubectl, which takes a tenth of a second of CPU time. */
+const retryMs = 400;
 
 export async function checkRule(
   t: Test,
@@ -56,16 +58,21 @@ export async function checkRule(
   await until(
     'the namespace has its account',
     async () => (await type('kubectl get serviceaccount default')).code === 0,
+    retryMs,
   );
   const objects = manifest?.replaceAll('image: none', `image: '${image}'`);
   if (objects !== undefined) t.match(await type('kubectl apply -f -', objects), { code: 0 }, name);
   for (const [line, printed] of steps) {
     let last: Output | undefined;
     const deadline = performance.now() + patienceMs;
-    await until(line, async () => {
-      last = await type(line);
-      return (last.code === code && printed.test(last.stdout)) || performance.now() > deadline;
-    });
+    await until(
+      line,
+      async () => {
+        last = await type(line);
+        return (last.code === code && printed.test(last.stdout)) || performance.now() > deadline;
+      },
+      retryMs,
+    );
     t.match(last, { code, stdout: printed }, line, { stderr: last?.stderr });
     // Later steps would only wait for the same thing.
     if (!t.passing()) break;
