@@ -39,7 +39,7 @@ const namePattern = /^flotilla-[0-9a-f]{16}$/;
 const holderName = 'namespaces';
 
 /** The cgroup for processes that live as long as the cluster namespaces. */
-export function holderCgroupOf(cluster: Cgroup): Cgroup {
+function holderCgroupOf(cluster: Cgroup): Cgroup {
   return childCgroup(cluster, holderName);
 }
 
