@@ -45,7 +45,7 @@ async function connectContainer(container: ContainerProcess, { stdin, clock }: V
   });
   const input = stdin ? stdio.write() : undefined;
   // With `stdinOnce`, the end of the client's input also ends that of the container.
-  if (isOnce) input?.once('close', () => void stdio.closeStdin());
+  if (isOnce) input?.once('close', () => markHandled(stdio.closeStdin()));
   const end = (): void => {
     unfollow();
     over.abort();

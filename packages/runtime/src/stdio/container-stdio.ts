@@ -106,12 +106,15 @@ export class ContainerStdio {
     return this.#held.has('stdin') ? writeToPipe(this.#pathOf('stdin')) : undefined;
   }
 
-  /** The container reads EOF once its attached clients have finished too. */
+  /**
+   * The container reads EOF once its attached clients have finished too. Rejects if that cannot be recorded; stdin is
+   * closed all the same, until the next runtime adopts the container.
+   */
   async closeStdin(): Promise<void> {
     if (!this.#held.has('stdin')) return;
-    closeSync(openSync(this.#stdinClosedPath, 'w'));
     await this.#options.logs.closeStdin(this.#options.id);
     this.#release('stdin');
+    closeSync(openSync(this.#stdinClosedPath, 'w'));
   }
 
   /** Resolves when the log is complete. Call it after the container has exited. */
