@@ -72,6 +72,11 @@ async function enroll(nodeName: string, state = cluster.newState()): Promise<{ c
   return { cert: pair, key: pair };
 }
 
+function newMachine(): { readonly state: StateDirectory; readonly claimFile: string } {
+  const state = cluster.newState();
+  return { state, claimFile: join(state.root, 'claim') };
+}
+
 let addresses = 1;
 
 /** A worker that has joined and registered, with an address of its own on loopback. */
@@ -150,7 +155,7 @@ t.test('tokens are listed, expire and can be revoked', async (t) => {
   await revokeToken(api, idOf(revoked));
   await expire(`server-token-${idOf(expiring)}`);
   await t.rejects(revokeToken(api, idOf(revoked)), { code: 'TOKEN_NOT_FOUND' });
-  const machine = { server, authority, nodeName: 'late', state: cluster.newState(), signal };
+  const machine = { server, authority, nodeName: 'late', ...newMachine(), signal };
   for (const one of [revoked, expiring])
     await t.rejects(fetchClusterKeys({ ...machine, join: one }), { code: 'TOKEN_REJECTED' });
   await t.rejects(enrollNode({ ...machine, credential: { token: worker.token } }), { code: 'TOKEN_REJECTED' });
@@ -163,10 +168,10 @@ t.test('tokens are listed, expire and can be revoked', async (t) => {
 t.test("a server token yields the cluster's keys to its first user, who may resume", async (t) => {
   const request = { server, authority, join: await newToken('server'), signal };
   await joinWorker('taken');
-  await t.rejects(fetchClusterKeys({ ...request, nodeName: 'taken', state: cluster.newState() }), {
+  await t.rejects(fetchClusterKeys({ ...request, nodeName: 'taken', ...newMachine() }), {
     code: 'NODE_NAME_TAKEN',
   });
-  const machines = ['b', 'c', 'd'].map((nodeName) => ({ ...request, nodeName, state: cluster.newState() }));
+  const machines = ['b', 'c', 'd'].map((nodeName) => ({ ...request, nodeName, ...newMachine() }));
   const outcomes = await Promise.allSettled(machines.map(fetchClusterKeys));
   const winners = machines.filter((_, i) => outcomes[i]?.status === 'fulfilled');
   t.equal(winners.length, 1);
@@ -178,7 +183,7 @@ t.test("a server token yields the cluster's keys to its first user, who may resu
       t.equal(readFileSync(file(name), 'utf8'), readFileSync(join(cluster.state.pki, name), 'utf8'), name);
       t.equal(statSync(file(name)).mode & 0o077, 0);
     }
-    await t.rejects(fetchClusterKeys({ ...winner, state: cluster.newState() }), { message: /already used by node/ });
+    await t.rejects(fetchClusterKeys({ ...winner, ...newMachine() }), { message: /already used by node/ });
   }
   const secret = request.join.token.slice(7);
   const stored = (await api.resource(secrets).list()).items.flatMap(({ data }) => Object.values(data ?? {}));
