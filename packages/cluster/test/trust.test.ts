@@ -179,7 +179,7 @@ t.test("a server token yields the cluster's keys to its first user, who may resu
     const file = (name: string): string => join(winner.state.pki, name);
     renameSync(file('ca.key'), file('lost'));
     await fetchClusterKeys(winner);
-    for (const name of clusterKeyFiles.filter((one) => !one.startsWith('datastore'))) {
+    for (const name of clusterKeyFiles.filter((one) => existsSync(join(cluster.state.pki, one)))) {
       t.equal(readFileSync(file(name), 'utf8'), readFileSync(join(cluster.state.pki, name), 'utf8'), name);
       t.equal(statSync(file(name)).mode & 0o077, 0);
     }
