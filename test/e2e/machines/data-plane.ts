@@ -1,0 +1,222 @@
+/** Pods, DNS, Services, policies, ingress and volumes across hosts. A further worker, `x`, runs containerd behind a router. */
+import { events, ingresses, persistentVolumes, services } from '@flotilla/api';
+import { sized } from '@flotilla/base/test/support/test-run';
+import type { Test } from 'tap';
+import type { Host } from '../../hosts/host.ts';
+import { internetAddress } from '../../hosts/network.ts';
+import { type Machine, type MachineCluster, createToken, eventually, startMachine, stateDirectory } from './machines.ts';
+import { type Kubectl, kubectlOn, loadBalancer, namespace, podsOn, webObjects, webPort, webTemplate } from './web-workload.ts';
+
+interface Bench extends MachineCluster {
+  readonly x: Machine;
+  readonly kubectl: Kubectl;
+  /** The `web` pods of `a`, `w` and `x`. */
+  readonly webPods: readonly { readonly name: string; readonly ip: string; readonly node: string }[];
+  /** Asks from outside the cluster until there is an answer. */
+  fetch(url: string): Promise<string>;
+  inPod(pod: string, script: string): Promise<string>;
+}
+
+export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<void> {
+  const bench = await openBench(t, cluster);
+  await testPods(t, bench);
+  await testLoadBalancers(t, bench);
+  await testIngress(t, bench);
+  await testPolicies(t, bench);
+  await testVolumes(t, bench);
+  await testSilentNode(t, bench);
+  await bench.kubectl('delete', 'namespace', namespace);
+  await t.test('a machine that leaves keeps nothing of the pod network', async (t) => {
+    t.match(await bench.x.host.flotilla('leave'), { code: 0 });
+    const traces = 'nft list tables; ip netns; ls /etc/cni/net.d; ip route | grep 10.244; ip -brief link | grep -vE "^(lo|eth0)"; true';
+    t.equal(await bench.x.host.sh(traces), '');
+  });
+}
+
+async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
+  const { hosts, servers, worker, api } = cluster;
+  const [a] = servers;
+  const host = await hosts.add('x', { segment: 1 });
+  await hosts.startContainerd(host);
+  // As Docker leaves it.
+  await host.sh('iptables -P FORWARD DROP');
+  const join = async (): Promise<Machine> => startMachine(host, 'join', await createToken(a, 'worker'), '--runtime=containerd');
+  if (sized({ small: false, full: true })) {
+    await t.test('join names the port that the pod network lacks', async (t) => {
+      const unblock = await hosts.blockPort(host, 'udp', 4789);
+      const { daemon } = await join();
+      t.equal(await daemon.exited, 1);
+      t.match(daemon.output(), /pods on x do not reach pods on a \(192\.0\.2\.11\).*open UDP port 4789/);
+      await unblock();
+    });
+  }
+  const x = await join();
+  for (const machine of [a, worker]) await machine.host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
+  await x.ready();
+  t.match(x.daemon.output(), 'pods reach the pods of a, b, c, w', 'join ends with a packet between pods');
+  const kubectl = kubectlOn(a.host);
+  await kubectl.apply(...webObjects(['a', 'w', 'x']));
+  const running = await podsOn(api, 'web', ['a', 'w', 'x']);
+  return {
+    ...cluster,
+    x,
+    kubectl,
+    webPods: running.map(({ metadata, spec, status }) => ({ name: metadata.name, ip: status?.podIP ?? '', node: spec.nodeName ?? '' })),
+    fetch: (url) => hosts.outside.sh('curl -fsS --max-time 2 --retry 100 --retry-delay 1 --retry-all-errors "$1"', url),
+    inPod: (pod, script) => kubectl('exec', pod, '--', 'sh', '-c', `get() { until timeout 2 wget -qO- "$1"; do sleep 0.2; done; }; ${script}`),
+  };
+}
+
+function allHosts({ servers, worker, x }: Bench): readonly Host[] {
+  return [...servers, worker, x].map(({ host }) => host);
+}
+
+async function testPods(t: Test, bench: Bench): Promise<void> {
+  const { hosts, webPods, kubectl, inPod } = bench;
+  await t.test('pods reach each other, Services by name, and the outside as their machine', async (t) => {
+    const outside = await hosts.sockets.listen({ host: internetAddress, port: 80 });
+    t.teardown(() => void outside.close());
+    outside.on('connection', (socket) => {
+      socket.on('error', () => socket.destroy());
+      socket.once('data', () => socket.end(`HTTP/1.0 200 OK\r\n\r\n${socket.remoteAddress}\n`));
+    });
+    const urls = [...webPods.map(({ ip }) => `${ip}:8080/cgi-bin/client`), internetAddress];
+    for (const { name, ip, node } of webPods) {
+      const seen = await inPod(name, `for url in ${urls.join(' ')}; do get $url; done; get web:${webPort} >/dev/null`);
+      const machine = allHosts(bench).find((host) => host.name === node)?.address;
+      t.same(seen.split('\n'), [ip, ip, ip, machine], `from ${node}`);
+    }
+  });
+
+  await t.test("nobody outside the cluster may use a machine's DNS server", async (t) => {
+    const question = `dig +short +time=1 +tries="$1" -p 10053 @${bench.worker.host.address} kubernetes.default.svc.cluster.local`;
+    t.equal(await bench.x.host.sh(question, '60').then((text) => text.split('\n').at(-1)), '10.96.0.1');
+    await t.rejects(hosts.outside.sh(question, '1'));
+  });
+
+  await t.test('the API server gets logs and metrics from every machine, serves the dashboard, and reaches webhooks', async (t) => {
+    for (const { name, node } of webPods) t.equal(await kubectl('logs', name), `serving on ${node}`);
+    await eventually('kubectl top shows every pod', async () => (await kubectl('top', 'pods', '--no-headers')).split('\n').length === 3);
+    t.match(await kubectl('get', '--raw', '/dashboard/'), '<html');
+    const webhook = {
+      name: 'web.example.com',
+      admissionReviewVersions: ['v1'],
+      sideEffects: 'None',
+      clientConfig: { service: { namespace, name: 'web', port: webPort } },
+      objectSelector: { matchLabels: { guarded: 'yes' } },
+      rules: [{ operations: ['CREATE', 'UPDATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['configmaps'] }],
+    };
+    const kind = 'ValidatingWebhookConfiguration';
+    await kubectlOn(bench.servers[1].host).apply({ apiVersion: 'admissionregistration.k8s.io/v1', kind, metadata: { name: 'web' }, webhooks: [webhook] });
+    // Server b has no pod of the Service, and the pods answer in plain HTTP.
+    await eventually('the webhook is called', async () => {
+      const guarded = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'guarded', labels: { guarded: 'yes' } }, data: { at: `${Date.now()}` } };
+      return /failed calling webhook.*wrong version number/.test(await kubectlOn(bench.servers[1].host).apply(guarded).catch(String));
+    });
+    await kubectl('delete', kind, 'web');
+  });
+}
+
+async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
+  const { api, worker, kubectl, fetch } = bench;
+  const listed = async (name: string): Promise<string> =>
+    ((await api.resource(services).get({ namespace, name })).status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip).join();
+
+  await t.test('every node serves the port of a LoadBalancer, and its status lists them', async (t) => {
+    const addresses = allHosts(bench).map(({ address }) => address);
+    for (const address of addresses) t.match(await fetch(`${address}:${webPort}`), /^[awx]$/);
+    t.equal(await listed('web'), addresses.join());
+  });
+
+  await t.test("externalTrafficPolicy: Local keeps the client's address", async (t) => {
+    await kubectl.apply(loadBalancer('local', 8001, { externalTrafficPolicy: 'Local' }));
+    t.equal(await fetch(`${worker.host.address}:8001/cgi-bin/client`), '192.0.2.1');
+    t.equal(await fetch(`${bench.x.host.address}:8001/cgi-bin/client`), '198.51.100.1');
+    const withPods = [bench.servers[0], worker, bench.x].map(({ host }) => host.address).join();
+    await eventually('the status lists the nodes with a pod', async () => (await listed('local')) === withPods);
+  });
+
+  await t.test('a LoadBalancer takes no port from a Service, from Flotilla or from a program of the machine', async (t) => {
+    const program = worker.host.start(['busybox', 'httpd', '-f', '-p', '2222', '-h', '/etc']);
+    t.teardown(() => program.stop().then(() => undefined));
+    await fetch(`${worker.host.address}:2222/hostname`);
+    await kubectl.apply(loadBalancer('twin', webPort), loadBalancer('api', 6443), loadBalancer('ssh', 2222));
+    const warnings = [/^twin .*used by Service traffic\/web/m, /^api .*used by Flotilla itself/m, /^ssh .*:2222: a program of this node uses/m];
+    await eventually('each Service has its warning', async () => {
+      const { items } = await api.resource(events).list({ namespace });
+      const text = items.map(({ involvedObject, message }) => `${involvedObject.name} ${message}`).join('\n');
+      return warnings.every((warning) => warning.test(text));
+    });
+    t.equal(await fetch(`${worker.host.address}:2222/hostname`), 'w');
+  });
+}
+
+async function testIngress(t: Test, bench: Bench): Promise<void> {
+  const { api, kubectl, fetch } = bench;
+  await t.test('every node serves Ingresses at port 80', async (t) => {
+    const spec = { defaultBackend: { service: { name: 'web', port: { number: webPort } } } };
+    await kubectl.apply({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { name: 'web' }, spec });
+    const addresses = allHosts(bench).map(({ address }) => address);
+    for (const address of addresses) t.match(await fetch(address), /^[awx]$/);
+    await eventually("the Ingress lists the nodes' addresses", async () => {
+      const { status } = await api.resource(ingresses).get({ namespace, name: 'web' });
+      return status?.loadBalancer?.ingress?.map(({ ip }) => ip).join() === addresses.join();
+    });
+    await kubectl('delete', 'ingress', 'web');
+    await eventually('port 80 is free again', async () => {
+      const { items } = await api.resource(services).list({ namespace: 'kube-system' });
+      return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
+    });
+  });
+}
+
+async function testPolicies(t: Test, { webPods: [onA, onW, onX], kubectl, inPod }: Bench): Promise<void> {
+  await t.test('NetworkPolicies hold between machines, on both runtimes', async (t) => {
+    if (!onA || !onW || !onX) throw new Error('a pod is missing');
+    await kubectl('label', 'pod', onA.name, 'trusted=yes');
+    const spec = { podSelector: {}, ingress: [{ from: [{ podSelector: { matchLabels: { trusted: 'yes' } } }] }] };
+    await kubectl.apply({ apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy', metadata: { name: 'trusted' }, spec });
+    const isShutOut = (from: string, to: string) => inPod(from, `while timeout 1 wget -qO- ${to}:8080; do sleep 0.2; done`);
+    await Promise.all([isShutOut(onW.name, onX.ip), isShutOut(onX.name, onW.ip)]);
+    t.equal(await inPod(onA.name, `get ${onW.ip}:8080; get ${onX.ip}:8080`), 'w\nx');
+    await kubectl('delete', 'networkpolicy', 'trusted');
+  });
+}
+
+async function testVolumes(t: Test, { api, worker, x, kubectl, inPod }: Bench): Promise<void> {
+  await t.test("a claim gets a directory on its pod's machine, which goes with the claim", async (t) => {
+    const template = webTemplate('db', ['w', 'x'], { volumeMounts: [{ name: 'data', mountPath: '/data' }] });
+    const claim = { metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } } };
+    const spec = {
+      replicas: 2,
+      selector: { matchLabels: { app: 'db' } },
+      template,
+      volumeClaimTemplates: [claim],
+      persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' },
+    };
+    await kubectl.apply({ apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: { name: 'db' }, spec });
+    for (const { metadata } of await podsOn(api, 'db', ['w', 'x'])) await inPod(metadata.name, 'echo $NODE >/data/node');
+    for (const { host } of [worker, x]) t.equal(await host.sh(`cat ${stateDirectory}/volumes/*/node`), host.name);
+    await kubectl('delete', 'statefulset', 'db');
+    await eventually('the volumes are gone', async () => (await api.resource(persistentVolumes).list()).items.length === 0);
+    for (const { host } of [worker, x]) t.equal(await host.sh(`ls ${stateDirectory}/volumes`), '');
+  });
+}
+
+async function testSilentNode(t: Test, { hosts, api, worker, x, webPods, kubectl }: Bench): Promise<void> {
+  await t.test("a proxy avoids a silent node's pods by its own evidence, unless a Service has no others", async (t) => {
+    const { name = '', ip = '' } = webPods[2] ?? {};
+    await kubectl('label', 'pod', name, 'only=x');
+    await kubectl.apply(loadBalancer('only-x', 8002, { selector: { only: 'x' } }));
+    const leadsToX = async (port: number): Promise<boolean> =>
+      new RegExp(`tcp \\. ${port} \\. \\w+ : ${ip} `).test(await worker.host.sh('nft list map ip flotilla-services endpoints'));
+    await eventually('both Services lead to x', async () => (await leadsToX(webPort)) && leadsToX(8002));
+    // The node still reaches the API server, so the control plane sees nothing wrong.
+    const unblock = await hosts.blockPort(x.host, 'udp', 4789);
+    await eventually('the proxy avoids x', async () => !(await leadsToX(webPort)));
+    t.ok(await leadsToX(8002));
+    await podsOn(api, 'web', ['a', 'w', 'x']);
+    await unblock();
+    await eventually('the proxy uses x again', () => leadsToX(webPort));
+  });
+}

@@ -1,0 +1,83 @@
+/** A Deployment behind a LoadBalancer, for tests of traffic on hosts. Its pages name the pod's node and the client's address. */
+import { type Pod, isTerminating, pods } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { busyboxImage } from '../../hosts/containers.ts';
+import type { Host } from '../../hosts/host.ts';
+import { kubernetesProgram } from '../../tools/programs.ts';
+import { eventually, stateDirectory } from './machines.ts';
+
+export const namespace = 'traffic';
+
+export interface Kubectl {
+  /** Returns the trimmed stdout. Rejects if kubectl fails. */
+  (...args: readonly string[]): Promise<string>;
+  apply(...objects: readonly object[]): Promise<string>;
+}
+
+/** kubectl on a server, in {@link namespace}. */
+export function kubectlOn(server: Host): Kubectl {
+  const argv = [kubernetesProgram('kubectl'), `--kubeconfig=${stateDirectory}/kubeconfig`, `--namespace=${namespace}`];
+  const apply = (...items: readonly object[]): Promise<string> =>
+    server.sh('list=$1; shift; printf %s "$list" | "$@" apply --validate=false -f -', JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), ...argv);
+  return Object.assign((...args: readonly string[]) => server.sh('"$@"', ...argv, ...args), { apply });
+}
+
+const server = `mkdir /tmp/cgi-bin; cd /tmp; echo $NODE >index.html
+printf '#!/bin/sh\\necho; echo $REMOTE_ADDR' >cgi-bin/client; chmod +x cgi-bin/client
+echo serving on $NODE; exec httpd -f -p 0.0.0.0:8080`;
+
+/** A pod template with the label `app`, for these nodes only. */
+export function webTemplate(app: string, nodeNames: readonly string[], more: object = {}) {
+  const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: nodeNames }];
+  const container = {
+    name: 'web',
+    image: busyboxImage,
+    command: ['sh', '-c', server],
+    env: [{ name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }],
+    ...more,
+  };
+  const spread = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'DoNotSchedule', nodeTaintsPolicy: 'Honor' };
+  return {
+    metadata: { labels: { app } },
+    spec: {
+      terminationGracePeriodSeconds: 0,
+      affinity: { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] } } },
+      topologySpreadConstraints: [{ ...spread, labelSelector: { matchLabels: { app } } }],
+      containers: [container],
+    },
+  };
+}
+
+export function loadBalancer(name: string, port: number, spec: object = {}): object {
+  const ports = [{ port, targetPort: 8080 }];
+  return { apiVersion: 'v1', kind: 'Service', metadata: { name }, spec: { type: 'LoadBalancer', selector: { app: 'web' }, ports, ...spec } };
+}
+
+export const webPort = 8000;
+
+/** The namespace, the Deployment `web` with a pod on each of these nodes, and its LoadBalancer. */
+export function webObjects(nodeNames: readonly string[]): readonly object[] {
+  const spec = { replicas: nodeNames.length, selector: { matchLabels: { app: 'web' } }, template: webTemplate('web', nodeNames) };
+  return [
+    { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } },
+    { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' }, spec },
+    loadBalancer('web', webPort),
+  ];
+}
+
+export async function readyPods(api: ApiClient, app: string): Promise<readonly Pod[]> {
+  const { items } = await api.resource(pods).list({ namespace, labelSelector: `app=${app}` });
+  const isReady = ({ status }: Pod) => status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True');
+  return items.filter((pod) => isReady(pod) && !isTerminating(pod));
+}
+
+/** Waits until the Ready pods are on exactly these nodes, and returns them in that order. */
+export async function podsOn(api: ApiClient, app: string, nodeNames: readonly string[]): Promise<readonly Pod[]> {
+  let found: readonly Pod[] = [];
+  const rank = ({ spec }: Pod): number => nodeNames.indexOf(spec.nodeName ?? '');
+  await eventually(`the pods of ${app} are Ready on ${nodeNames.join(', ')}`, async () => {
+    found = (await readyPods(api, app)).toSorted((a, b) => rank(a) - rank(b));
+    return found.map(({ spec }) => spec.nodeName).join() === nodeNames.join();
+  });
+  return found;
+}
