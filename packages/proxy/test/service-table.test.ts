@@ -185,3 +185,34 @@ t.test('a low port of a load balancer has a substitute, unless the service has t
     [undefined, 8443, undefined],
   );
 });
+
+t.test("a suspected node's endpoints are used only if there are no others", async (t) => {
+  const web = service('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }] });
+  const endpoints = [{ addresses: ['10.244.1.2'], nodeName: 'n1' }, { addresses: ['10.244.2.2'], nodeName: 'n2' }, { addresses: ['192.0.2.3'] }];
+  const slices = [slice('web', { endpoints, ports: [{ port: 80 }] })];
+  const usedWithout = (...suspects: readonly string[]) =>
+    serviceTable({ services: [web], slices, nodePortAddresses: [], suspects: new Set(suspects) })
+      .get('TCP 10.96.0.7:80')
+      ?.endpoints.map(({ address }) => address);
+  t.same(usedWithout('n1'), ['10.244.2.2', '192.0.2.3']);
+  t.same(usedWithout('n1', '192.0.2.3'), ['10.244.2.2']);
+  t.same(usedWithout('n1', 'n2', '192.0.2.3'), ['10.244.1.2', '10.244.2.2', '192.0.2.3']);
+});
+
+t.test('a load balancer on the node has only the ports in its status, and yields to a node port', async (t) => {
+  const given = [80, 30_080].map((port) => ({ port, protocol: 'TCP' }));
+  const ports = [...given, { port: 81 }];
+  const status = { loadBalancer: { ingress: [{ ip: '192.0.2.2', ipMode: 'Proxy', ports: given }] } };
+  const web = { ...service('web', { type: 'LoadBalancer', ports }), status };
+  const later = service('later', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_080 }] }, '2026-02-01T00:00:00Z');
+  const clashes: string[] = [];
+  const routes = serviceTable({
+    services: [web, later],
+    slices: [],
+    nodePortAddresses: ['192.0.2.1'],
+    nodeLoadBalancers: true,
+    onClash: (loser, winner) => clashes.push(`${loser.owner.metadata.name} yields to ${winner.owner.metadata.name}`),
+  });
+  t.same([...routes].map(([key, { owner }]) => `${key} ${owner.metadata.name}`), ['TCP 192.0.2.1:80 web', 'TCP 192.0.2.1:30080 later']);
+  t.same(clashes, ['web yields to later']);
+});

@@ -30,8 +30,6 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
     'hostname-override': nodeName,
     'root-dir': join(containerd.directory, 'kubelet'),
     port: 0,
-    // The cluster gives a silent node up after 10 s. With the default of 40 s, that is exactly the time between two heartbeats.
-    'node-lease-duration-seconds': 10,
     // Both nodes have the same address.
     'tls-cert-file': join(pki, 'kubelet-node-1-serving.crt'),
     'tls-private-key-file': join(pki, 'kubelet-node-1-serving.key'),
