@@ -2,11 +2,13 @@
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { testAssembly } from './assembly.ts';
+import { testDataPlane } from './data-plane.ts';
 import { startMachineCluster } from './machines.ts';
 import { testTrust } from './trust.ts';
 
 void t.test('three servers and a worker', { skip: hostsMissing() }, async (t) => {
   const cluster = await startMachineCluster(await openHosts(t));
   await testAssembly(t, cluster);
+  await testDataPlane(t, cluster);
   await testTrust(t, cluster);
 });

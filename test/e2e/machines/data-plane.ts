@@ -28,7 +28,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await bench.kubectl('delete', 'namespace', namespace);
   await t.test('a machine that leaves keeps nothing of the pod network', async (t) => {
     t.match(await bench.x.host.flotilla('leave'), { code: 0 });
-    const traces = 'nft list tables; ip netns; ls /etc/cni/net.d; ip route | grep 10.244; ip -brief link | grep -vE "^(lo|eth0)"; true';
+    const traces = 'nft list ruleset | grep flotilla; iptables -S | grep flotilla; ip netns; ls /etc/cni/net.d; ip route | grep 10.244; ip -brief link | grep -vE "^(lo|eth0)"; true';
     t.equal(await bench.x.host.sh(traces), '');
   });
 }
@@ -62,7 +62,7 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
     x,
     kubectl,
     webPods: running.map(({ metadata, spec, status }) => ({ name: metadata.name, ip: status?.podIP ?? '', node: spec.nodeName ?? '' })),
-    fetch: (url) => hosts.outside.sh('curl -fsS --max-time 2 --retry 100 --retry-delay 1 --retry-all-errors "$1"', url),
+    fetch: (url) => hosts.outside.sh('curl -fsS --max-time 2 --retry 40 --retry-delay 1 --retry-all-errors "$1"', url),
     inPod: (pod, script) => kubectl('exec', pod, '--', 'sh', '-c', `get() { until timeout 2 wget -qO- "$1"; do sleep 0.2; done; }; ${script}`),
   };
 }
