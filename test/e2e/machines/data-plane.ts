@@ -25,6 +25,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await testPolicies(t, bench);
   await testVolumes(t, bench);
   await testSilentNode(t, bench);
+  await testStoppedAgent(t, bench);
   await bench.kubectl('delete', 'namespace', namespace);
   await t.test('a machine that leaves keeps nothing of the pod network', async (t) => {
     t.match(await bench.x.host.flotilla('leave'), { code: 0 });
@@ -218,5 +219,15 @@ async function testSilentNode(t: Test, { hosts, api, worker, x, webPods, kubectl
     await podsOn(api, 'web', ['a', 'w', 'x']);
     await unblock();
     await eventually('the proxy uses x again', () => leadsToX(webPort));
+  });
+}
+
+async function testStoppedAgent(t: Test, { x, fetch }: Bench): Promise<void> {
+  await t.test('Services and DNS work on a machine while Flotilla is stopped there', async (t) => {
+    await x.daemon.stop();
+    t.match(await fetch(`${x.host.address}:${webPort}`), /^[awx]$/);
+    t.equal(await x.host.sh('dig +short @10.96.0.10 kubernetes.default.svc.cluster.local'), '10.96.0.1');
+    x.start();
+    await x.ready();
   });
 }

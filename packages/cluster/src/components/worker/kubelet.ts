@@ -187,7 +187,10 @@ async function followResolver(file: string): Promise<() => ResolverSettings> {
       throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${messageOf(error)}`);
     });
   }
-  return followFile(file, parseResolverFile);
+  const settings = followFile(file, parseResolverFile);
+  const upstream = followFile('/run/systemd/resolve/resolv.conf', parseResolverFile);
+  // Pods can't reach the stub of systemd-resolved on the machine's loopback.
+  return () => (settings().servers.join() === '127.0.0.53' && upstream().servers.length > 0 ? upstream() : settings());
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` */
