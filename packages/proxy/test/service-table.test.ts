@@ -188,7 +188,11 @@ t.test('a low port of a load balancer has a substitute, unless the service has t
 
 t.test("a suspected node's endpoints are used only if there are no others", async (t) => {
   const web = service('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }] });
-  const endpoints = [{ addresses: ['10.244.1.2'], nodeName: 'n1' }, { addresses: ['10.244.2.2'], nodeName: 'n2' }, { addresses: ['192.0.2.3'] }];
+  const endpoints = [
+    { addresses: ['10.244.1.2'], nodeName: 'n1' },
+    { addresses: ['10.244.2.2'], nodeName: 'n2' },
+    { addresses: ['192.0.2.3'] },
+  ];
   const slices = [slice('web', { endpoints, ports: [{ port: 80 }] })];
   const usedWithout = (...suspects: readonly string[]) =>
     serviceTable({ services: [web], slices, nodePortAddresses: [], suspects: new Set(suspects) })
@@ -213,6 +217,9 @@ t.test('a load balancer on the node has only the ports in its status, and yields
     nodeLoadBalancers: true,
     onClash: (loser, winner) => clashes.push(`${loser.owner.metadata.name} yields to ${winner.owner.metadata.name}`),
   });
-  t.same([...routes].map(([key, { owner }]) => `${key} ${owner.metadata.name}`), ['TCP 192.0.2.1:80 web', 'TCP 192.0.2.1:30080 later']);
+  t.same(
+    [...routes].map(([key, { owner }]) => `${key} ${owner.metadata.name}`),
+    ['TCP 192.0.2.1:80 web', 'TCP 192.0.2.1:30080 later'],
+  );
   t.same(clashes, ['web yields to later']);
 });

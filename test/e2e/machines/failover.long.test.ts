@@ -24,7 +24,10 @@ function startLoad(hosts: Hosts, addresses: readonly string[]): { stop(): Promis
     const signal = AbortSignal.timeout(1_000);
     const socket = await hosts.sockets.dial({ host, port: webPort }, { signal });
     await new Promise((resolve, reject) => {
-      get({ createConnection: () => socket, signal }, (response) => response.resume().once('end', resolve)).on('error', reject);
+      get({ createConnection: () => socket, signal }, (response) => response.resume().once('end', resolve)).on(
+        'error',
+        reject,
+      );
     });
   };
   const timer = setInterval(() => {
@@ -43,7 +46,10 @@ function startLoad(hosts: Hosts, addresses: readonly string[]): { stop(): Promis
 /** Each pod with its restarts. */
 async function podStates(api: ApiClient): Promise<readonly string[]> {
   const { items } = await api.resource(pods).list({ namespace });
-  return items.map(({ metadata, status }) => `${metadata.uid} ${metadata.deletionTimestamp} ${status?.containerStatuses?.[0]?.restartCount}`);
+  return items.map(
+    ({ metadata, status }) =>
+      `${metadata.uid} ${metadata.deletionTimestamp} ${status?.containerStatuses?.[0]?.restartCount}`,
+  );
 }
 
 async function restart(machine: Machine): Promise<void> {
@@ -60,8 +66,18 @@ void t.test('faults of machines', { skip: hostsMissing() }, async (t) => {
   const names = machines.map(({ host }) => host.name);
   const addressesOf = (some: readonly Machine[]) => some.map(({ host }) => host.address);
   for (const { host } of machines) await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
-  const db = { replicas: 4, podManagementPolicy: 'Parallel', selector: { matchLabels: { app: 'db' } }, template: webTemplate('db', names) };
-  await kubectlOn(servers[0].host).apply(...webObjects(names), { apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: { name: 'db' }, spec: db });
+  const db = {
+    replicas: 4,
+    podManagementPolicy: 'Parallel',
+    selector: { matchLabels: { app: 'db' } },
+    template: webTemplate('db', names),
+  };
+  await kubectlOn(servers[0].host).apply(...webObjects(names), {
+    apiVersion: 'apps/v1',
+    kind: 'StatefulSet',
+    metadata: { name: 'db' },
+    spec: db,
+  });
   await Promise.all(['web', 'db'].map((app) => podsOn(api, app, names)));
   const before = await podStates(api);
   const leader = async (): Promise<Machine> => {
@@ -86,14 +102,17 @@ void t.test('faults of machines', { skip: hostsMissing() }, async (t) => {
     t.same(await podStates(api), before);
   });
 
-  await t.test('a restart of each machine in turn, then of all servers, restarts no pod and fails no request', async (t) => {
-    const load = startLoad(hosts, addressesOf(machines));
-    for (const machine of machines) await restart(machine);
-    await Promise.all(servers.map(restart));
-    await delay(watchMs);
-    t.same(await load.stop(), []);
-    t.same(await podStates(api), before);
-  });
+  await t.test(
+    'a restart of each machine in turn, then of all servers, restarts no pod and fails no request',
+    async (t) => {
+      const load = startLoad(hosts, addressesOf(machines));
+      for (const machine of machines) await restart(machine);
+      await Promise.all(servers.map(restart));
+      await delay(watchMs);
+      t.same(await load.stop(), []);
+      t.same(await podStates(api), before);
+    },
+  );
 
   await t.test("the leader's machine loses power", async (t) => {
     const victim = await leader();
@@ -115,7 +134,10 @@ void t.test('faults of machines', { skip: hostsMissing() }, async (t) => {
     t.equal((await readyPods(client, 'db')).length, 3, "the StatefulSet's pod waits");
     const kubectl = kubectlOn(survivor.host);
     await kubectl('taint', 'node', victim.host.name, 'node.kubernetes.io/out-of-service:NoExecute');
-    await eventually('it moves once the machine is said to be off', async () => (await readyPods(client, 'db')).length === 4);
+    await eventually(
+      'it moves once the machine is said to be off',
+      async () => (await readyPods(client, 'db')).length === 4,
+    );
 
     await kubectl('taint', 'node', victim.host.name, 'node.kubernetes.io/out-of-service-');
     await victim.host.powerOn();

@@ -18,7 +18,11 @@ export interface Kubectl {
 export function kubectlOn(server: Host): Kubectl {
   const argv = [kubernetesProgram('kubectl'), `--kubeconfig=${stateDirectory}/kubeconfig`, `--namespace=${namespace}`];
   const apply = (...items: readonly object[]): Promise<string> =>
-    server.sh('list=$1; shift; printf %s "$list" | "$@" apply --validate=false -f -', JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), ...argv);
+    server.sh(
+      'list=$1; shift; printf %s "$list" | "$@" apply --validate=false -f -',
+      JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
+      ...argv,
+    );
   return Object.assign((...args: readonly string[]) => server.sh('"$@"', ...argv, ...args), { apply });
 }
 
@@ -26,22 +30,35 @@ const server = `mkdir /tmp/cgi-bin; cd /tmp; echo $NODE >index.html
 printf '#!/bin/sh\\necho; echo $REMOTE_ADDR' >cgi-bin/client; chmod +x cgi-bin/client
 echo serving on $NODE; exec httpd -f -p 0.0.0.0:8080`;
 
+interface PodExtras {
+  readonly tolerations?: readonly object[];
+  readonly volumeMounts?: readonly object[];
+}
+
 /** A pod template with the label `app`, for these nodes only. */
-export function webTemplate(app: string, nodeNames: readonly string[], more: object = {}) {
+export function webTemplate(app: string, nodeNames: readonly string[], { tolerations, volumeMounts }: PodExtras = {}) {
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: nodeNames }];
   const container = {
     name: 'web',
     image: busyboxImage,
     command: ['sh', '-c', server],
     env: [{ name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }],
-    ...more,
+    volumeMounts,
   };
-  const spread = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'DoNotSchedule', nodeTaintsPolicy: 'Honor' };
+  const spread = {
+    maxSkew: 1,
+    topologyKey: 'kubernetes.io/hostname',
+    whenUnsatisfiable: 'DoNotSchedule',
+    nodeTaintsPolicy: 'Honor',
+  };
   return {
     metadata: { labels: { app } },
     spec: {
       terminationGracePeriodSeconds: 0,
-      affinity: { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] } } },
+      tolerations,
+      affinity: {
+        nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] } },
+      },
       topologySpreadConstraints: [{ ...spread, labelSelector: { matchLabels: { app } } }],
       containers: [container],
     },
@@ -50,14 +67,23 @@ export function webTemplate(app: string, nodeNames: readonly string[], more: obj
 
 export function loadBalancer(name: string, port: number, spec: object = {}): object {
   const ports = [{ port, targetPort: 8080 }];
-  return { apiVersion: 'v1', kind: 'Service', metadata: { name }, spec: { type: 'LoadBalancer', selector: { app: 'web' }, ports, ...spec } };
+  return {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name },
+    spec: { type: 'LoadBalancer', selector: { app: 'web' }, ports, ...spec },
+  };
 }
 
 export const webPort = 8000;
 
 /** The namespace, the Deployment `web` with a pod on each of these nodes, and its LoadBalancer. */
-export function webObjects(nodeNames: readonly string[]): readonly object[] {
-  const spec = { replicas: nodeNames.length, selector: { matchLabels: { app: 'web' } }, template: webTemplate('web', nodeNames) };
+export function webObjects(nodeNames: readonly string[], extras?: PodExtras): readonly object[] {
+  const spec = {
+    replicas: nodeNames.length,
+    selector: { matchLabels: { app: 'web' } },
+    template: webTemplate('web', nodeNames, extras),
+  };
   return [
     { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } },
     { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' }, spec },

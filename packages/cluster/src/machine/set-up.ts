@@ -10,6 +10,7 @@ import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
 import { learnersDue, listMembers, markCandidate } from '../components/host/membership/members.ts';
 import { faultTolerance } from '../components/host/membership/voters.ts';
 import { checkPodNetwork } from '../node/pod-network.ts';
+import { nodeCredential } from '../plan/planning.ts';
 import { type MachineRecord, readMachineRecord, writeMachineRecord } from '../state/machine-record.ts';
 import { prepareStateDirectory } from '../state/state-directory.ts';
 import { createJoinString } from '../trust/tokens.ts';
@@ -162,7 +163,8 @@ async function complete(options: SetUpOptions): Promise<void> {
   await awaitProcesses(options);
   const record = requireRecord(state);
   await awaitNode(record, options);
-  if (record.origin === 'join') options.report(await checkPodNetwork({ state, nodeName: record.nodeName, signal }));
+  const node = { kubeconfig: state.kubeconfigOf(nodeCredential), nodeName: record.nodeName, signal };
+  if (record.origin === 'join') options.report(await checkPodNetwork(node));
   if (record.role === 'server') {
     const body = { metadata: { labels: { [serverLabel]: '' } } };
     const label = { type: 'application/merge-patch+json', body } as const;

@@ -1,16 +1,15 @@
 /** The pod network of a host, as `join` and `leave` see it: a check that it works, and its removal. */
 import { rmSync } from 'node:fs';
 import { type Node, internalAddressOf, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
-import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type Dial, OperatingError, sleep, systemClock } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
 import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
-import { nodeCredential } from '../plan/planning.ts';
-import type { StateDirectory } from '../state/state-directory.ts';
 import { cniDirectory, dataPlanePorts } from './requirements.ts';
 
 export interface PodNetworkCheck {
-  readonly state: StateDirectory;
+  /** Path of the node's kubeconfig. */
+  readonly kubeconfig: string;
   readonly nodeName: string;
   readonly signal: AbortSignal;
 }
@@ -25,16 +24,17 @@ const retryMs = 100;
  * @returns a line for the user
  * @throws OperatingError `POD_NETWORK_BLOCKED`, which names the nodes and the port
  */
-export async function checkPodNetwork({ state, nodeName, signal }: PodNetworkCheck): Promise<string> {
+export async function checkPodNetwork({ kubeconfig, nodeName, signal }: PodNetworkCheck): Promise<string> {
   const foreign = cniConfigFile(cniDirectory);
   if (foreign !== undefined) return `the pod network is left to the CNI plugins of ${foreign}, and was not checked`;
-  const client = createApiClient({ ...(await loadKubeconfig(state.kubeconfigOf(nodeCredential))), transport: 'rest' });
+  const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
   const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
   const deadlineMs = systemClock.monotonicMs() + timeoutMs;
   try {
     for (;;) {
-      const { items } = await client.resource(nodes).list({ signal });
-      const peers = items.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
+      const peers = (await listNodes(client, signal)).filter(
+        (node) => node.metadata.name !== nodeName && isReadyHost(node),
+      );
       if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
       const silent = await silentAmong(peers, sockets.dial);
       if (silent.length === 0) return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
@@ -44,6 +44,19 @@ export async function checkPodNetwork({ state, nodeName, signal }: PodNetworkChe
   } finally {
     sockets.close();
     client.close();
+  }
+}
+
+/** The API load balancer may be changing its server, and a server that has just started may not be ready. */
+async function listNodes(client: ApiClient, signal: AbortSignal): Promise<readonly Node[]> {
+  const deadlineMs = systemClock.monotonicMs() + timeoutMs;
+  for (;;) {
+    try {
+      return (await client.resource(nodes).list({ signal })).items;
+    } catch (error) {
+      if (signal.aborted || systemClock.monotonicMs() > deadlineMs) throw error;
+    }
+    await sleep(systemClock, retryMs, signal);
   }
 }
 

@@ -5,7 +5,6 @@
 import { type EndpointSlice, type Node, type Service, internalAddressOf } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { readyOf } from '../node-lifecycle/conditions.ts';
 import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
 
 /** @param reservedPorts ports that no Service gets, such as `6443/TCP` */
@@ -48,7 +47,9 @@ function nodeLoadBalancers(reservedPorts: readonly string[], { services, slicesO
 
 /** The nodes that answer now. If none does, all are listed, because an empty status would give up the ports. */
 function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonly EndpointSlice[]): readonly Node[] {
-  const ready = nodes.filter((node) => readyOf(node)?.status === 'True');
+  const ready = nodes.filter(({ status }) =>
+    status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True'),
+  );
   const endpoints = slices.flatMap((slice) => slice.endpoints).filter(({ conditions }) => conditions?.ready !== false);
   const hasEndpoint = ({ metadata }: Node): boolean => endpoints.some(({ nodeName }) => nodeName === metadata.name);
   const serving = spec.externalTrafficPolicy === 'Local' ? ready.filter(hasEndpoint) : ready;
