@@ -23,6 +23,8 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'interop/envtest.test.ts',
     ],
   },
+  // Its images of PostgreSQL, MongoDB and a JVM have several hundred MB.
+  { reason: 'builds large images: make test-long', files: ['containers/real-programs.long.test.ts'] },
   // This depends on the kernel. `test/tools/in-vm.sh` runs it under Debian's.
   { reason: 'the kernel does not track connections of SCTP', files: ['dataplanes.test.ts'] },
 ];

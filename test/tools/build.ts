@@ -36,10 +36,13 @@ function buildGo(program: GoProgram, path: string): void {
   run('go', [...(program === 'envtest' ? ['test', '-c'] : ['build']), flags, '-o', path, goPackages[program]]);
 }
 
+function createEnvironment(manifest: string, directory: string): void {
+  run('micromamba', ['create', '--yes', '--quiet', '--prefix', directory, '--file', manifest]);
+}
+
 const install: Readonly<Record<Library, (manifest: string, directory: string) => void>> = {
-  kubernetes: (manifest, directory) => {
-    run('micromamba', ['create', '--yes', '--quiet', '--prefix', directory, '--file', manifest]);
-  },
+  kubernetes: createEnvironment,
+  mongodb: createEnvironment,
   'python-kubernetes': (manifest, directory) => {
     const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
     run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
@@ -57,7 +60,8 @@ const install: Readonly<Record<Library, (manifest: string, directory: string) =>
 
 /** Returns the program that installs `tool`, and where to get that. */
 function installerOf(tool: Tool): readonly [program: string, source: string] {
-  if (tool === 'kubernetes') return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
+  if (tool === 'kubernetes' || tool === 'mongodb')
+    return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
   if (tool === 'python-kubernetes') return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
   return tool === 'test-runners' ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];

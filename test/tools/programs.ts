@@ -27,6 +27,7 @@ export type GoProgram = keyof typeof goPackages;
 /** Library → the file beside this one that pins its version. Each is installed as a folder. */
 export const libraryManifests = {
   kubernetes: 'kubernetes/environment.yml',
+  mongodb: 'mongodb/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
   'test-runners': 'node/package.json',

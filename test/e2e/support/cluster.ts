@@ -41,6 +41,8 @@ export interface ClusterShape {
   readonly keepPods?: boolean;
   /** Whether a test that root runs keeps root's rights for the cluster. Default: the cluster runs as `nobody`. */
   readonly keepsRoot?: boolean;
+  /** The user and group that root runs the cluster as, in place of `nobody`. */
+  readonly uid?: number;
   /** A manifest for `--apply`. */
   readonly apply?: string;
   /** The Node that runs it all. Default: the one at hand. */
@@ -184,7 +186,7 @@ function configOf(shape: ClusterShape, octet: number): unknown {
 /** Starts a cluster and waits until it says that it is ready. */
 export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promise<Cluster> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-e2e-'));
-  const user = shape.keepsRoot === true ? {} : unprivilegedUser(flotillaCommand);
+  const user = shape.keepsRoot === true ? {} : unprivilegedUser(flotillaCommand, shape.uid);
   const configFile = join(directory, 'e2e.yaml');
   const configFlags = shape.isDefault === true ? [] : ['--config', configFile];
   const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : 'e2e');

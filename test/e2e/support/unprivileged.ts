@@ -12,10 +12,10 @@ export interface RunAs {
 
 const nobody = 65_534;
 
-/** `nobody` when we are root and that user can run Flotilla from where it lies; else who we are. */
-export function unprivilegedUser(command: string): RunAs {
+/** The user `uid` (default: `nobody`) when we are root and that user can run Flotilla from where it lies; else who we are. */
+export function unprivilegedUser(command: string, uid = nobody): RunAs {
   if (process.getuid?.() !== 0) return {};
-  const user = { uid: nobody, gid: nobody };
+  const user = { uid, gid: uid };
   const tried = spawnSync(process.execPath, [command, 'version'], { ...user, stdio: 'ignore' });
   return tried.status === 0 ? user : {};
 }

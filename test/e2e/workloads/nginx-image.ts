@@ -1,7 +1,6 @@
 /** Debian's nginx as an image, laid out as nginx's own: it listens on port 80 and logs to its standard streams. */
-import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { buildImage, busyboxEntries, type LayerEntry } from '@flotilla/oci/test/support/image-bench';
+import { programEntries } from './program-entries.ts';
 
 /** The ids of `www-data` in Debian. */
 const owner = { uid: 33, gid: 33 };
@@ -22,7 +21,7 @@ export function buildNginxImage(directory: string, { name, page, user }: NginxRe
   const command = [program, '-g', 'daemon off;'];
   return buildImage(directory, name, {
     layers: [
-      [...busyboxEntries(), ...[program, ...librariesOf(program), ...settings].map(copyOf), ...surroundings],
+      [...busyboxEntries(), ...programEntries(program, ...settings), ...surroundings],
       // Only the user to whom nginx changes may read it, beside root.
       [{ name: 'var/www/html/index.html', text: page, mode: 0o400, ...owner }],
     ],
@@ -40,12 +39,3 @@ const surroundings: readonly LayerEntry[] = [
   { name: 'var/log/nginx/access.log', type: 'symlink', linkname: '/dev/stdout' },
   { name: 'var/log/nginx/error.log', type: 'symlink', linkname: '/dev/stderr' },
 ];
-
-function copyOf(path: string): LayerEntry {
-  return { name: path.slice(1), text: readFileSync(path), mode: 0o755 };
-}
-
-function librariesOf(file: string): readonly string[] {
-  const { stdout } = spawnSync('ldd', [file], { encoding: 'utf8' });
-  return [...stdout.matchAll(/(\/\S+) \(0x/g)].flatMap(([, path]) => path ?? []);
-}

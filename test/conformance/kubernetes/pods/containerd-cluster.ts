@@ -36,6 +36,7 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
     'client-ca-file': join(pki, 'ca.crt'),
     'eviction-hard': 'memory.available<1',
     'image-gc-high-threshold': 100,
+    'allow-localhost-registries': true,
     'stop-pods-on-exit': true,
     'log-level': 'error',
     ...moreFlags,

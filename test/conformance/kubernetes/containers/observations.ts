@@ -1,0 +1,138 @@
+/** Runs the probing image (`observe.pl`) in a cluster, and collects what it observes. */
+import { readFileSync } from 'node:fs';
+import { type ImageRecipe, busyboxEntries } from '@flotilla/oci/test/support/image-bench';
+import type { Cluster } from '../../../e2e/support/cluster.ts';
+import { apply, kubectlOutput, podsOf, pollApi, untilReady } from '../../../e2e/support/objects.ts';
+import { programEntries } from '../../../e2e/workloads/program-entries.ts';
+import { outsideAddress } from './outside.ts';
+
+/** `POD PROCESS KEY` → value, e.g. `restricted exec status:CapBnd` → `0000000000000000`. */
+export type Observations = ReadonlyMap<string, string>;
+
+export function probingImage(): ImageRecipe {
+  const script = new URL('../../../../test/conformance/kubernetes/containers/observe.pl', import.meta.url);
+  const entries = [
+    ...busyboxEntries(),
+    ...programEntries('/usr/bin/perl'),
+    { name: 'bin/perl', type: 'symlink', linkname: '/usr/bin/perl' } as const,
+    { name: 'observe.pl', text: readFileSync(script) },
+    { name: 'bin/no-format', text: 'true\n', mode: 0o755 },
+    { name: 'etc/passwd', text: 'root:x:0:0::/root:/bin/sh\n' },
+    { name: 'etc/nsswitch.conf', text: 'hosts: files dns\n' },
+    { name: 'tmp/', mode: 0o1777 },
+  ];
+  return { layers: [entries] };
+}
+
+const filtered = { seccompProfile: { type: 'RuntimeDefault' } };
+
+/** Pod → what its container sets. */
+const variants = {
+  default: {
+    securityContext: filtered,
+    env: [{ name: 'OUTSIDE', value: outsideAddress }],
+    resources: { limits: { cpu: '1500m', memory: '256Mi' }, requests: { cpu: '10m', memory: '16Mi' } },
+  },
+  restricted: {
+    workingDir: '/new/directory',
+    securityContext: {
+      ...filtered,
+      runAsUser: 1234,
+      runAsGroup: 1235,
+      allowPrivilegeEscalation: false,
+      readOnlyRootFilesystem: true,
+      capabilities: { drop: ['ALL'] },
+    },
+  },
+  capable: {
+    securityContext: {
+      ...filtered,
+      capabilities: { add: ['SYS_ADMIN', 'SYS_NICE', 'SYS_PTRACE'], drop: ['SYS_CHROOT'] },
+    },
+  },
+  unconfined: { securityContext: { seccompProfile: { type: 'Unconfined' } }, stdin: true, tty: true },
+};
+
+/** Container → a command that ends it. */
+const endings = {
+  exits: ['perl', '-e', 'exit 3'],
+  crashes: ['perl', '-e', 'unpack "p", pack "Q", 8'],
+  // Kubernetes would expand `$$` to `$`.
+  'signals-itself': ['perl', '-e', 'kill "KILL", ${$}; exit 4'],
+  'signals-its-group': ['perl', '-e', '$SIG{TERM} = sub { exit 5 }; kill "TERM", 0; sleep'],
+  'is-missing': ['no-such-program'],
+  'is-not-executable': ['/observe.pl'],
+  'has-no-format': ['no-format'],
+};
+
+const processes = ['main', 'hook', 'probe', 'exec'];
+
+export async function observe(cluster: Cluster, image: string): Promise<Observations> {
+  const command = (name: string): readonly string[] => ['perl', '/observe.pl', `/out/${name}`];
+  const observers = Object.entries(variants).map(([name, settings]) =>
+    podOf(name, 'observer', [
+      {
+        name: 'main',
+        image,
+        command: command('main'),
+        lifecycle: { postStart: { exec: { command: command('hook') } } },
+        startupProbe: { exec: { command: command('probe') }, timeoutSeconds: 100, periodSeconds: 1 },
+        volumeMounts: [{ name: 'out', mountPath: '/out' }],
+        ...settings,
+      },
+    ]),
+  );
+  const ending = [
+    ...Object.entries(endings).map(([name, command]) => ({ name, image, command })),
+    {
+      name: 'names-no-profile',
+      image,
+      command: ['perl', '-ne', '/^Seccomp:\\s(\\d)/ and exit $1', '/proc/self/status'],
+    },
+  ];
+  await apply(cluster, ...observers, podOf('ending', 'ending', ending));
+  await untilReady(cluster, observers.length, 'app=observer');
+  const found = new Map([...(await exitCodes(cluster)), ...(await execExitCodes(cluster))]);
+  for (const pod of Object.keys(variants)) {
+    const files = processes.map((name) => `/out/${name}`);
+    const lines = await kubectlOutput(cluster, 'exec', '-i', pod, '--', ...command('exec'), ...files);
+    for (const [, key, value = ''] of lines.matchAll(/^\/out\/(.*)\t(.*)$/gm)) found.set(`${pod} ${key}`, value);
+  }
+  return found;
+}
+
+function podOf(name: string, app: string, containers: readonly object[]): object {
+  const spec = {
+    restartPolicy: 'Never',
+    terminationGracePeriodSeconds: 0,
+    dnsPolicy: 'None',
+    dnsConfig: { nameservers: [outsideAddress], searches: ['example.test'] },
+    hostAliases: [{ ip: '203.0.113.9', hostnames: ['alias'] }],
+    volumes: [{ name: 'out', emptyDir: {} }],
+    containers,
+  };
+  return { apiVersion: 'v1', kind: 'Pod', metadata: { name, labels: { app } }, spec };
+}
+
+async function exitCodes(cluster: Cluster): Promise<Observations> {
+  await pollApi(
+    'all containers have ended',
+    async () => (await podsOf(cluster, 'app=ending'))[0]?.status?.phase === 'Failed',
+  );
+  const [pod] = await podsOf(cluster, 'app=ending');
+  return new Map(
+    pod?.status?.containerStatuses?.map(({ name, state }) => [
+      `ending main exit:${name}`,
+      `${state?.terminated?.exitCode} ${state?.terminated?.reason}`,
+    ]),
+  );
+}
+
+async function execExitCodes(cluster: Cluster): Promise<Observations> {
+  const found = new Map<string, string>();
+  for (const name of ['crashes', 'signals-itself', 'signals-its-group', 'is-missing'] as const) {
+    const { code } = await cluster.kubectl('exec', 'default', '--', ...endings[name]);
+    found.set(`default exec exec-exit:${name}`, String(code));
+  }
+  return found;
+}
