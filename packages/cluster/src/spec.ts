@@ -39,6 +39,8 @@ export interface Machine {
   readonly worker?: WorkerRole;
   readonly gateway?: GatewayRole;
   readonly host?: HostRole;
+  /** It runs nothing, but keeps its place, so that the other machines keep their addresses. */
+  readonly isRemoved?: boolean;
   /** Number of simulated nodes that it registers. */
   readonly simulatedNodes?: number;
 }

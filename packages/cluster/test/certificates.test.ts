@@ -32,7 +32,7 @@ function freshDirectory(t: { teardown(end: () => void): void }): string {
 
 function ensure(
   directory: string,
-  options: { specs?: readonly CertificateSpec[]; nowMs?: number } = {},
+  options: { specs?: readonly CertificateSpec[]; nowMs?: number; keepsAuthorities?: boolean } = {},
 ): Promise<readonly string[]> {
   return ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now(), ...options });
 }
@@ -81,12 +81,21 @@ void t.test('they are used again, and made anew only for a reason', async (t) =>
   const otherName = specs.map((spec) => (spec.id === 'admin' ? { ...spec, subject: { commonName: 'other' } } : spec));
   t.same(await ensure(directory, { specs: otherName }), ['admin'], 'another name');
 
-  t.same(await ensure(directory, { specs: otherName, nowMs: Date.now() + 300 * dayMs }), []);
+  t.same(await ensure(directory, { specs: otherName, nowMs: Date.now() + 240 * dayMs }), []);
   t.same(
-    await ensure(directory, { specs: otherName, nowMs: Date.now() + 340 * dayMs }),
+    await ensure(directory, { specs: otherName, nowMs: Date.now() + 245 * dayMs }),
     ['server', 'admin'],
-    'near their end',
+    'after two thirds of their life',
   );
+  t.same(await ensure(directory, { specs: otherName }), ['server', 'admin'], 'when the clock has gone back');
+});
+
+void t.test('a CA that other machines trust is kept, whatever the clock says', async (t) => {
+  const directory = freshDirectory(t);
+  await ensure(directory);
+  const nowMs = Date.now() + 3_600 * dayMs;
+  t.same(await ensure(directory, { nowMs, keepsAuthorities: true }), ['server', 'admin']);
+  t.same(await ensure(directory, { nowMs }), ['ca', 'server', 'admin']);
 });
 
 void t.test('a damaged file, a key that does not fit and a lost CA are repaired', async (t) => {

@@ -1,5 +1,5 @@
 /** Container runtimes: sandbox, process and containerd. */
-export { checkContainerd, openContainerdRuntime } from './containerd/open-containerd.ts';
+export { checkContainerd, endContainerdPods, openContainerdRuntime } from './containerd/open-containerd.ts';
 export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
 export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';

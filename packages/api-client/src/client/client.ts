@@ -127,7 +127,7 @@ export function createApiClient(options: ApiClientOptions): ApiClient {
 export interface RenewableClient {
   readonly client: ApiClient;
   /** Later calls use this certificate and key, given as PEM. */
-  renew(credential: { readonly cert: string; readonly key: string }): void;
+  readonly renew: (credential: { readonly cert: string; readonly key: string }) => void;
 }
 
 /** A client whose certificate can be rotated while in use. It cannot campaign (see replaceable-transport.ts). */

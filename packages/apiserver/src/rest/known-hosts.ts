@@ -1,6 +1,7 @@
 /**
- * Validates the `Host` header against the serving certificate's names. A client that verifies the certificate always
- * uses one of them; a DNS rebinding attack does not.
+ * Validates the `Host` header against the serving certificate's names. A client that verifies the certificate nearly
+ * always uses one of them; a DNS rebinding attack does not. That attack needs a name, so any address is accepted: a
+ * client may come through NAT, and verify a `tls-server-name`.
  */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -11,8 +12,7 @@ export interface KnownHosts {
 
 export function knownHosts(certificatePem: string | Uint8Array): KnownHosts {
   const certificate = new X509Certificate(certificatePem);
-  const covers = (host: string): boolean =>
-    (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
+  const covers = (host: string): boolean => isIP(host) !== 0 || certificate.checkHost(host) !== undefined;
   // Nearly all requests name the same host, and checking the certificate is slow.
   let lastKnown: string | undefined;
   return {

@@ -84,7 +84,7 @@ export const apiServerOptionTable = {
   'tls-cert-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Serving certificate and its chain; the Host header of a request must match one of its names',
+    help: 'Serving certificate and its chain; a name in the Host header of a request must be one of its names',
   },
   'tls-private-key-file': { kind: 'string', placeholder: 'FILE', help: 'Private key for --tls-cert-file' },
   ...accessOptionTable,

@@ -1,8 +1,10 @@
 /** Loads the server, CA and credentials of a kubeconfig context, and generates single-context kubeconfigs. */
+import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, messageOf } from '../errors.ts';
 import { isRecord } from '../is-record.ts';
+import { type Timer, systemClock } from '../time/clock.ts';
 
 /** Server address and credentials. Certificates and keys are PEM-encoded. */
 export interface KubeconfigOptions {
@@ -63,6 +65,43 @@ export async function loadKubeconfig(
     return await optionsOf(config, { contextName: options.context, directory: dirname(path) });
   } catch (cause) {
     throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${path}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+const reloadPeriodMs = 5_000;
+
+/**
+ * Calls `onRenewed` whenever the client certificate of a kubeconfig changes, in the file or in one that it names. It does
+ * not keep the process alive.
+ * @param loaded what `loadKubeconfig` returned
+ * @returns undefined if the kubeconfig has no client certificate
+ */
+export function followKubeconfig(
+  path: string,
+  loaded: KubeconfigOptions,
+  onRenewed: (credential: { readonly cert: string; readonly key: string }) => void,
+): Timer | undefined {
+  let current = loaded.tls?.cert;
+  if (current === undefined) return undefined;
+  const reload = async (): Promise<void> => {
+    // While the files are missing or half replaced, the certificate in use stays.
+    const [result] = await Promise.allSettled([loadKubeconfig(path).then(checkedPair)]);
+    if (current === undefined || result.status === 'rejected' || result.value.cert === current) return;
+    current = result.value.cert;
+    onRenewed(result.value);
+  };
+  const timer = systemClock.every(reloadPeriodMs, () => void reload(), { unref: true });
+  return {
+    cancel() {
+      current = undefined;
+      timer.cancel();
+    },
+  };
+
+  function checkedPair({ tls }: KubeconfigOptions): { readonly cert: string; readonly key: string } {
+    const { cert = '', key = '' } = tls ?? {};
+    if (cert === current || new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return { cert, key };
+    throw new Error('the key does not match the certificate');
   }
 }
 

@@ -47,7 +47,8 @@ export function createLogger(options: LoggerOptions): Logger {
         timestamp: () => `,"time":"${new Date().toISOString()}"`,
         formatters: { level: (label) => ({ level: label }) },
       },
-      destination({ fd: options.fd ?? 2, sync: true }),
+      // A full disk must not stop the component. The lines wait for the next write, and beyond the limit are dropped.
+      destination({ fd: options.fd ?? 2, sync: true, maxLength: 1024 * 1024 }).on('error', () => undefined),
     ),
   );
 }

@@ -152,6 +152,11 @@ export const brainOptionTable = {
     help: 'Disable fsync: a machine crash may lose acknowledged writes and leave the cluster inconsistent',
   },
   'max-learners': { kind: 'integer', default: 1, min: 0, help: 'Maximum number of learners in the cluster' },
+  'follow-peer-urls': {
+    kind: 'boolean',
+    default: false,
+    help: 'Dial each member at the --initial-advertise-peer-urls with which it connects, even before `member update`; set it on all members',
+  },
   'strict-reconfig-check': {
     kind: 'boolean',
     default: true,
@@ -229,6 +234,7 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly maxLearners: number;
   /** Rejects membership changes that would endanger the quorum. */
   readonly strictReconfigCheck: boolean;
+  readonly followsPeerUrls: boolean;
   readonly listenClientUrls: readonly string[];
   /** If any are given, clients get HTTP/1.1 only on these URLs, and these URLs serve nothing else. */
   readonly listenClientHttpUrls: readonly string[];
@@ -316,6 +322,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     forceNewCluster: values['force-new-cluster'],
     unsafeNoFsync: values['unsafe-no-fsync'],
     maxLearners: values['max-learners'],
+    followsPeerUrls: values['follow-peer-urls'],
     strictReconfigCheck: values['strict-reconfig-check'],
     listenClientUrls: values['listen-client-urls'],
     listenClientHttpUrls: values['listen-client-http-urls'],

@@ -24,12 +24,19 @@ export interface PeerListOptions {
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
+  /**
+   * Whether a member is dialed at the URLs that it announces instead of those in the state. Updating the state needs a
+   * quorum, which may need the member that has moved. Default: false.
+   */
+  readonly followsUrls?: boolean;
 }
 
 export class PeerList {
   readonly #options: PeerListOptions;
   #peers = new Map<NodeId, Peer>();
   readonly #strangers = new Map<NodeId, Peer>();
+  /** Member → what it has announced, with `followsUrls`. */
+  readonly #announced = new Map<NodeId, Peer>();
   /** Removed members → the time until which they are kept. */
   readonly #leaving = new Map<NodeId, number>();
   /** Member → the monotonic time since which it has been reachable. */
@@ -45,8 +52,9 @@ export class PeerList {
 
   /** This member's own URLs. */
   get peerUrls(): readonly string[] {
-    const { membership, machine } = this.#options;
+    const { membership, machine, followsUrls = false } = this.#options;
     const { self } = membership;
+    if (followsUrls) return self.peerUrls;
     return machine.store.membership.members.get(self.id)?.peerUrls ?? self.peerUrls;
   }
 
@@ -68,7 +76,7 @@ export class PeerList {
     if (this.#stopped) return;
     const { membership, transport } = this.#options;
     const others = this.members.filter(({ id }) => id !== membership.self.id);
-    const peers = new Map<NodeId, Peer>(others.map((peer) => [peer.id, peer]));
+    const peers = new Map<NodeId, Peer>(others.map((peer) => [peer.id, this.#announced.get(peer.id) ?? peer]));
     for (const id of this.#strangers.keys()) if (peers.has(id) || this.#isGone(id)) this.#strangers.delete(id);
     for (const peer of this.#peers.values()) if (this.#isKept(peer.id)) peers.set(peer.id, peers.get(peer.id) ?? peer);
     for (const peer of this.#strangers.values()) peers.set(peer.id, peer);
@@ -79,6 +87,10 @@ export class PeerList {
   /** A member counts as removed only if a voter confirms it. Until a voter knows, the others may need its vote. */
   standing(peer: Peer): 'member' | 'removed' {
     if (this.mayDismiss(peer.id)) return 'removed';
+    if (this.#options.followsUrls === true && this.#peers.has(peer.id)) {
+      this.#announced.set(peer.id, peer);
+      this.refresh();
+    }
     // A removed member may still have a vote. After a restart it is unknown here, because its record is gone.
     if (!this.#peers.has(peer.id) && !this.#isGone(peer.id) && this.#strangers.size < maxStrangers) {
       this.#strangers.set(peer.id, peer);

@@ -17,7 +17,7 @@ import {
 import { Agent, request as httpsRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { OperatingError, limitConnections, messageOf } from '@flotilla/base';
-import { loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { ownCommand } from '../terminal/hints.ts';
 
 export interface DashboardProxy {
@@ -35,7 +35,8 @@ const upgradeHeaders = { connection: 'Upgrade', upgrade: 'websocket' };
  * @throws OperatingError `DASHBOARD_UNUSABLE`, and those of `loadKubeconfig`.
  */
 export async function startDashboardProxy(kubeconfig: string, port = 0): Promise<DashboardProxy> {
-  const { server: apiServer, tls, token } = await loadKubeconfig(kubeconfig);
+  const access = await loadKubeconfig(kubeconfig);
+  const { server: apiServer, tls, token } = access;
   if (!apiServer.startsWith('https://'))
     throw new OperatingError('DASHBOARD_UNUSABLE', `the server of ${kubeconfig} must begin with https://`);
   const agent = new Agent({
@@ -78,9 +79,11 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
       { cause },
     );
   }
+  const renewals = followKubeconfig(kubeconfig, access, (credential) => Object.assign(agent.options, credential));
   return {
     link: `http://127.0.0.1:${(server.address() as AddressInfo).port}${prefix}dashboard/`,
     close() {
+      renewals?.cancel();
       server.close();
       connections.destroyAll();
       agent.destroy();

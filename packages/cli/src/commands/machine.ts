@@ -1,7 +1,8 @@
 /** `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
-import { resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
-import { type StateDirectory, defaultMachineState, stateDirectoryAt } from '@flotilla/cluster';
+import { type StateDirectory, defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
 import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
@@ -75,6 +76,8 @@ export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
 }
 
 export async function join(text: string, flags: SetUpFlags, program: ProgramContext): Promise<void> {
+  // Every user of the machine can read the command line, which has the token.
+  process.title = 'flotilla join';
   const { parseJoinString } = await load();
   await setUp({ type: 'join', ...machineFlags(flags), join: parseJoinString(text) }, flags, program);
 }
@@ -136,14 +139,20 @@ export async function leave(flags: StateFlags & { readonly force?: boolean }, pr
 }
 
 export async function removeNode(name: string, flags: RemoveFlags, program: ProgramContext): Promise<void> {
-  const { removeMachine, removeWorker } = await load();
+  const [{ removeLocalNode, removeMachine, removeWorker }, { withClient }] = await Promise.all([load(), import('./with-client.ts')]);
   const removal = { name, force: flags.force ?? false };
   const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
   const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);
   if (machine) await removeMachine(removal, context);
   else {
-    const { withClient } = await import('./with-client.ts');
-    await withClient(chooseKubeconfig({ ...flags, env: program.env }), (api) => removeWorker(api, removal, context));
+    const kubeconfig = chooseKubeconfig({ ...flags, env: program.env });
+    // A local cluster's kubeconfig lies in its state directory.
+    const state = stateDirectoryAt(dirname(resolve(kubeconfig)));
+    const running = readRunning(state.running);
+    await withClient(kubeconfig, (api) => {
+      if (existsSync(state.machine)) return removeMachine(removal, { ...context, state });
+      return running ? removeLocalNode({ api, running }, removal, context) : removeWorker(api, removal, context);
+    });
   }
   program.screen.write(`node ${name} is removed\n`);
 }

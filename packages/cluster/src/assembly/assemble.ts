@@ -38,11 +38,12 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
   let spec = firstSpec;
   let outputs: Outputs = {};
   let shared: Shared = {};
+  let renewals = 0;
   let onFailure: LaunchContext['onFailure'];
   const failed = new Promise<never>((_, reject) => (onFailure = reject));
   markHandled(failed);
 
-  const reconcile = (): void => manager.apply(planComponents(spec, { outputs }));
+  const reconcile = (): void => manager.apply(planComponents(spec, { outputs, renewals }));
   const manager = createComponentManager<ComponentPlan, Instance>({
     clock: options.clock,
     launch(plan) {
@@ -55,6 +56,10 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
       shared = { ...shared, ...instance.shared };
       outputs = { ...outputs, ...instance.outputs };
       if (instance.outputs) reconcile();
+      void instance.renewed?.then(() => {
+        renewals++;
+        reconcile();
+      });
     },
   });
   reconcile();

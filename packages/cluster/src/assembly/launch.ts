@@ -26,7 +26,7 @@ import { loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
 import { optionsFlag } from './daemon.ts';
 
-export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared'> {
+export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared' | 'renewed'> {
   readonly pid: number | undefined;
   readonly state: ProcessState;
   readonly restarts: number;
@@ -134,6 +134,9 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     },
     get outputs() {
       return started?.outputs;
+    },
+    get renewed() {
+      return started?.renewed;
     },
     get shared() {
       return started?.shared;

@@ -13,6 +13,7 @@ import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
+import { readRemovedNodes, removedNodesSignal } from '../state/removed-nodes.ts';
 import {
   type RunningCluster,
   type RunningProcess,
@@ -68,11 +69,12 @@ export async function withLocalCluster(
   const startedAtMs = clock.wallMs();
   const state = stateDirectory(options.config.name, options.stateBase);
   const config = await prepare(options, state);
-  const specWith = (runtime: RuntimeSpec): ClusterSpec => ({
-    ...localSpec(config, { stateDirectory: state.root, runtime }),
+  let runtime: RuntimeSpec = { type: config.runtime === 'process' ? 'process' : 'sandbox' };
+  const currentSpec = (): ClusterSpec => ({
+    ...localSpec(config, { stateDirectory: state.root, runtime, removedNodes: readRemovedNodes(state) }),
     grpcEngine: options.grpcEngine,
   });
-  const spec = specWith({ type: config.runtime === 'process' ? 'process' : 'sandbox' });
+  const spec = currentSpec();
   let record = runningRecord({ spec, state, outputs: {} }, configFile);
   const report = (progress: Progress): void => {
     if (progress.type === 'runtime') record = { ...record, pods: progress.summary };
@@ -84,17 +86,27 @@ export async function withLocalCluster(
   replaceFile(state.etcdctl, etcdctlEnvironment(record.brainEndpoints, record.storeCredential));
   const onEvent = (event: ProcessEvent, serves: string | undefined): void => report({ type: 'process', event, serves });
   const assembly = assembleCluster(spec, { ...options, onEvent });
+  const useRuntime = (chosen: RuntimeSpec): void => {
+    runtime = chosen;
+    assembly.apply(currentSpec());
+  };
+  const stopRemovedNodes = (): void => {
+    assembly.apply(currentSpec());
+    writeRunning(state.running, { ...record, processes: assembly.processes });
+  };
+  process.on(removedNodesSignal, stopRemovedNodes);
 
   async function run(): Promise<void> {
     if (config.processes === 'one') await preloadControlPlane();
-    report({ type: 'runtime', summary: await chooseRuntime(assembly, { config, configFile, specWith }) });
+    report({ type: 'runtime', summary: await chooseRuntime(assembly, { config, configFile, useRuntime }) });
     // Loaded late, while the processes start.
     const { untilReady } = await import('./readiness.ts');
     const waiting = { clock, logs: state.log('*'), waitingFor: () => assembly.starting };
     await untilStarted(assembly.ready(['apiserver']), waiting);
     await untilStarted(assembly.ready(), waiting);
     const admin = provided(assembly.shared.admin, "the administrator's client");
-    await untilReady({ ...waiting, admin, config, startedAtMs, signal });
+    const kubelets = config.kubelets.filter(({ name }) => !readRemovedNodes(state).includes(name));
+    await untilReady({ ...waiting, admin, config: { ...config, kubelets }, startedAtMs, signal });
     signal.throwIfAborted();
     report({ type: 'ready' });
     await whileUp({ state, admin, processes: () => assembly.processes });
@@ -103,6 +115,7 @@ export async function withLocalCluster(
   try {
     await unlessAborted(Promise.race([run(), assembly.failed]), signal);
   } finally {
+    process.off(removedNodesSignal, stopRemovedNodes);
     await endAll([() => assembly.close(), () => removeRunning(state.running)]);
   }
 }
@@ -146,7 +159,7 @@ async function preloadControlPlane(): Promise<void> {
 }
 
 interface RuntimeChoice extends Pick<LocalClusterOptions, 'config' | 'configFile'> {
-  readonly specWith: (runtime: RuntimeSpec) => ClusterSpec;
+  readonly useRuntime: (runtime: RuntimeSpec) => void;
 }
 
 const plainPods = 'pods are plain processes that share this machine’s ports and files';
@@ -157,7 +170,7 @@ const sandboxedPods = 'pods have a network, files and processes of their own';
  * @returns what pods have, for the user
  * @throws OperatingError `SANDBOX_UNAVAILABLE` if the config needs the sandbox
  */
-async function chooseRuntime(assembly: Assembly, { config, configFile, specWith }: RuntimeChoice): Promise<string> {
+async function chooseRuntime(assembly: Assembly, { config, configFile, useRuntime }: RuntimeChoice): Promise<string> {
   if (config.runtime === 'process') return plainPods;
   try {
     await assembly.ready(['namespaces']);
@@ -170,7 +183,7 @@ async function chooseRuntime(assembly: Assembly, { config, configFile, specWith 
       throw new OperatingError(error.code, `${field}: ${error.message}`, { cause: error });
     }
     await checkPortsFree(kubeletPorts(config), configFile);
-    assembly.apply(specWith({ type: 'process', advice: `for a sandbox, ${error.remedy}` }));
+    useRuntime({ type: 'process', advice: `for a sandbox, ${error.remedy}` });
     return `${plainPods}: a sandbox did not start (${error.reason}). To have one, ${error.remedy}`;
   }
 }

@@ -1,6 +1,7 @@
 /** Clients of the store and the API server with the administrator's credentials. */
 import { readFileSync } from 'node:fs';
-import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { createRenewableClient } from '@flotilla/api-client';
+import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import type { StoreTlsFiles } from '../spec.ts';
 import type { AdminClients, Component } from './component.ts';
@@ -27,14 +28,23 @@ export const adminClients: Component<AdminOptions> = {
 
 export async function openAdminClients({ kubeconfig, store }: AdminOptions): Promise<AdminClients & { close(): void }> {
   const access = await loadKubeconfig(kubeconfig);
-  const etcd = openStoreClient(store);
-  const api = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin', fieldManager: 'flotilla' });
+  let etcd = openStoreClient(store);
+  const { client: api, renew } = createRenewableClient({ ...access, transport: 'grpc', grpcEngine: 'builtin', fieldManager: 'flotilla' });
+  // The certificate for the store is renewed just before the kubeconfig's.
+  const renewals = followKubeconfig(kubeconfig, access, (credential) => {
+    renew(credential);
+    etcd.close();
+    etcd = openStoreClient(store);
+  });
   return {
     access,
     api,
-    etcd,
+    get etcd() {
+      return etcd;
+    },
     endpoints: store.endpoints,
     close() {
+      renewals?.cancel();
       api.close();
       etcd.close();
     },

@@ -1,7 +1,8 @@
 /** Flags and client lifecycle for the daemons that are clients of an API server. */
 import { hostname } from 'node:os';
-import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type ApiClient, type RenewableClient, createApiClient, createRenewableClient } from '@flotilla/api-client';
 import { type Logger, OperatingError, type OptionTable, type Running, endAfter, endAll } from '@flotilla/base';
+import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { HealthServer } from '@flotilla/base/metrics';
 import { type StartedDaemon, logLevelOption } from './component.ts';
 
@@ -35,21 +36,36 @@ export interface ClientOptions {
   /** Default: `builtin`. */
   readonly grpcEngine?: string;
   readonly fieldManager: string;
+  /** A term ends with its connection, so a candidate keeps its first certificate. Default: the client follows its kubeconfig. */
+  readonly campaigns?: true;
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` without a kubeconfig, and whatever `start` throws */
 export async function startWithClient(
-  { kubeconfig, transport, grpcEngine, fieldManager }: ClientOptions,
+  { kubeconfig, transport, grpcEngine, fieldManager, campaigns }: ClientOptions,
   start: (client: ApiClient) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
-  const server = await loadKubeconfig(requiredKubeconfig(kubeconfig));
-  const client = createApiClient({
+  const file = requiredKubeconfig(kubeconfig);
+  const server = await loadKubeconfig(file);
+  const options = {
     ...server,
     transport: transportNamed(transport),
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
-  });
-  return startOwning(client, start);
+  } as const;
+  return startOwning(campaigns ? createApiClient(options) : following(file, server, createRenewableClient(options)), start);
+}
+
+/** Returns the client, which from now on takes over each renewed certificate of its kubeconfig. */
+export function following(kubeconfig: string, loaded: KubeconfigOptions, { client, renew }: RenewableClient): ApiClient {
+  const timer = followKubeconfig(kubeconfig, loaded, renew);
+  return {
+    ...client,
+    close() {
+      timer?.cancel();
+      client.close();
+    },
+  };
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` */

@@ -53,6 +53,8 @@ export interface Started extends Partial<Running> {
   readonly ready?: Promise<void> | undefined;
   /** Time that its options allow for a graceful shutdown. Default: 0. */
   readonly shutdownMs?: number | undefined;
+  /** Resolves when it has replaced the cluster's certificates on disk. */
+  readonly renewed?: Promise<void> | undefined;
   readonly outputs?: Outputs | undefined;
   readonly shared?: Shared | undefined;
 }
@@ -98,6 +100,7 @@ export interface Shared {
 export interface AdminClients {
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
   readonly api: ApiClient;
+  /** Another client after the certificates have been renewed. */
   readonly etcd: EtcdClient;
   /** The client address of each member. */
   readonly endpoints: readonly string[];

@@ -24,7 +24,8 @@ export const controllers: Daemon<typeof table> = {
       transport: flags.transport,
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-controller-manager',
-    };
+      campaigns: true,
+    } as const;
     const rootCa = await readFlag(flags, 'root-ca-file');
     const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
     const certificateAuthority = await readAuthority(flags, 'cluster-signing');

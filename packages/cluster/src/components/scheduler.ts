@@ -17,7 +17,8 @@ export const scheduler: Daemon<typeof table> = {
       transport: flags['api-transport'],
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-scheduler',
-    };
+      campaigns: true,
+    } as const;
     const address = flags['health-address'];
     const served = address === undefined ? undefined : await metricsOf(address);
     const log = logger(logLevelOf(flags['log-level']));

@@ -26,10 +26,13 @@ const [apiService, dnsService] = [1, 10];
 
 export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   readonly runtime: RuntimeSpec;
+  /** Default: none. */
+  readonly removedNodes?: readonly string[];
 }
 
 /** @param config with all ports set */
-export function localSpec(config: ClusterConfig, { stateDirectory, runtime }: LocalSpecOptions): ClusterSpec {
+export function localSpec(config: ClusterConfig, options: LocalSpecOptions): ClusterSpec {
+  const { stateDirectory, runtime, removedNodes = [] } = options;
   const { name, brain, nodes, images, network, electionTtlSeconds } = config;
   const isSandbox = runtime.type === 'sandbox';
   const role = { apiPort: config.apiLoadBalancer.port, ingressAddress: addressAt(network.loadBalancerRange, -2) };
@@ -43,7 +46,7 @@ export function localSpec(config: ClusterConfig, { stateDirectory, runtime }: Lo
     machines: [
       { name: 'localhost', address: loopback, gateway: role },
       ...servers(config),
-      ...workers(config, runtime),
+      ...workers(config, runtime).map((worker) => ({ ...worker, isRemoved: removedNodes.includes(worker.name) })),
     ],
     store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs },
     authentication: 'certificates',

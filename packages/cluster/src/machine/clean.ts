@@ -1,30 +1,48 @@
 /** Removes all that Flotilla has put on a host, except the data of PersistentVolumes. Its supervisor must have stopped. */
-import { existsSync, readdirSync, rmdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { codeOf } from '@flotilla/base';
-import { removeTree } from '@flotilla/linux';
+import { existsSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { OperatingError, codeOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { isBelow, machineMounts, removeTree, toolEnvironment } from '@flotilla/linux';
+import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
+import { endPods } from '../components/worker/kubelet-runtime.ts';
 import { cleanNodeNetwork } from '../node/pod-network.ts';
+import { nodeCredential } from '../plan/planning.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import type { MachineContext } from './context.ts';
 
-/** The state directory may be one that holds other things too, so only what is known is removed. */
-export async function cleanMachine({ state, report }: MachineContext, record: MachineRecord): Promise<void> {
-  const { root, kubeconfig, etcdctl, pki, apiServers, running, volumes, machine, snapshots, generation } = state;
-  await cleanNodeNetwork();
-  const directories = [
-    state.node(''),
-    state.brain(''),
-    state.kubeconfigOf(''),
-    dirname(state.log('any')),
-    pki,
-    snapshots,
-  ];
+/** The state directory may hold other things too, so only what is known is removed. */
+export async function cleanMachine({ state, report }: MachineContext, { nodeName, runtime }: MachineRecord): Promise<void> {
+  const { root, kubeconfig, etcdctl, pki, logs, apiServers, running, volumes, machine, snapshots, generation } = state;
+  const node = state.node(nodeName);
+  // Without this file no kubelet has run, so the pods and the network are not ours.
+  if (existsSync(state.kubeconfigOf(nodeCredential))) {
+    await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
+    await unmountBelow(node);
+    await cleanNodeNetwork();
+  }
+  const directories = ['nodes', 'brain', 'images', 'shared-images', 'kubeconfigs'].map((name) => join(root, name));
   // The record goes last: until then the command can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, running, join(root, '.gitignore'), machine];
-  for (const path of [...directories, ...files]) await removeTree(path);
-  if (existsSync(volumes) && readdirSync(volumes).length > 0)
-    report(`the data of ${record.nodeName}'s volumes is kept in ${volumes}`);
+  for (const path of [...directories, logs, snapshots, pki, ...files]) await removeTree(path);
+  if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root]) removeIfEmpty(directory);
+}
+
+async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {
+  const problem = await checkContainerd(endpoint);
+  if (problem === undefined) await endContainerdPods(endpoint);
+  else report(`its pods were not removed, because ${problem}`);
+}
+
+/** A volume may be a bind mount of the user's files, which must not be deleted through it. */
+async function unmountBelow(directory: string): Promise<void> {
+  if (!existsSync(directory)) return;
+  const real = realpathSync(directory);
+  for (const { point } of machineMounts().filter((mount) => isBelow(mount.point, real)).reverse()) {
+    const { code, stderr } = await runProgram(['umount', '--lazy', point], { env: toolEnvironment() });
+    if (code !== 0) throw new OperatingError('CLEAN_FAILED', `${point} can't be unmounted: ${stderr.trim()}`);
+  }
 }
 
 function removeIfEmpty(directory: string): void {

@@ -1,8 +1,8 @@
 /** `@flotilla/cluster/machine`: the commands that change a host's place in a cluster. */
 export { parseJoinString } from '../trust/join-string.ts';
 export { leaveCluster } from './leave.ts';
-export { removeMachine, removeWorker } from './remove-node.ts';
+export { removeLocalNode, removeMachine, removeWorker } from './remove-node.ts';
 export type { MachineFlags, MachineRequest } from './request.ts';
-export { foregroundService, systemdService, unitText } from './service.ts';
+export { foregroundService, systemdService } from './service.ts';
 export { setUpMachine } from './set-up.ts';
 export type { SetUpOptions, SetUpResult } from './set-up.ts';

@@ -1,12 +1,17 @@
-/** `flotilla node remove` in a cluster of machines. */
+/** `flotilla node remove`, in a cluster of machines and in a local one. */
+import { dirname } from 'node:path';
 import { pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { checkRemoval, listMembers, removeMember } from '../components/host/membership/members.ts';
 import { faultTolerance } from '../components/host/membership/voters.ts';
+import { processIdentity } from '../state/process-identity.ts';
+import { addRemovedNode, removedNodesSignal } from '../state/removed-nodes.ts';
+import { type RunningCluster, type RunningProcess, readRunning } from '../state/running-file.ts';
+import { stateDirectoryAt } from '../state/state-directory.ts';
 import { revokeNode } from '../trust/enrollment.ts';
 import { type ClusterClients, withClients } from './clients.ts';
-import { type MachineContext, requireRecord } from './context.ts';
+import { type MachineContext, requireRecord, waitUntil } from './context.ts';
 import { drainNode, findNode, podsOn } from './drain.ts';
 import { serverLabel } from './leave.ts';
 
@@ -39,6 +44,29 @@ export async function removeWorker(api: ClusterClients['api'], removal: NodeRemo
     );
   }
   await removeNode({ api, store: undefined }, removal, context);
+}
+
+/** Drains a node of a local cluster, and has the supervisor stop it for good. */
+export async function removeLocalNode(
+  { api, running }: { readonly api: ClusterClients['api']; readonly running: RunningCluster },
+  removal: NodeRemoval,
+  context: Removing,
+): Promise<void> {
+  const { name, force } = removal;
+  const state = stateDirectoryAt(dirname(running.kubeconfig));
+  const isKubelet = (one: RunningProcess): boolean => one.component === 'kubelet' && one.name === name;
+  const kubelet = running.processes.find(isKubelet);
+  if (kubelet) {
+    if (!force) await drainNode(api, name, context);
+    addRemovedNode(state, name);
+    process.kill(running.pid, removedNodesSignal);
+    const { pid = running.pid } = kubelet;
+    const runs = (): boolean =>
+      readRunning(state.running)?.processes.some(isKubelet) === true || (pid !== running.pid && processIdentity(pid) !== undefined);
+    await waitUntil(context, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
+    context.report(`stopped ${name}; it stays out of the cluster as long as ${state.removedNodes} names it`);
+  }
+  await removeNode({ api, store: undefined }, { name, force: force || kubelet !== undefined }, context);
 }
 
 /** Deletes the node's pods without waiting, StatefulSets' too: the user has said that the machine is gone. */

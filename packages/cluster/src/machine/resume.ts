@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '@flotilla/base';
 import { adminCredential } from '../components/host/node-credential.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
-import { rememberApiServers } from '../state/api-servers.ts';
+import { readApiServers, rememberApiServers } from '../state/api-servers.ts';
 import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
 import { authorityHash } from '../trust/cluster-info.ts';
 import { enrollNode } from '../trust/enrollment.ts';
@@ -21,6 +21,7 @@ type Resuming = MachineContext & { readonly service: MachineService };
 export async function resumeMachine(record: MachineRecord, request: MachineRequest, context: Resuming): Promise<void> {
   const { state, service, report } = context;
   const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
+  const known = readApiServers(state.apiServers);
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
     refuse(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
@@ -29,7 +30,7 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   const hasChanged = !isDeepStrictEqual(record, requireRecord(state));
   if (hasChanged) writeMachineRecord(state, record);
   report(`resuming ${record.role} ${record.nodeName}`);
-  await service.start({ restart: hasChanged });
+  await service.start({ restart: hasChanged || readApiServers(state.apiServers).length > known.length });
   try {
     await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
   } catch (error) {

@@ -111,7 +111,7 @@ async function systemctl(...args: readonly string[]): Promise<string> {
 const quoted = (text: string): string => JSON.stringify(text).replaceAll('%', '%%');
 const argument = (text: string): string => quoted(text).replaceAll('$', '$$$$');
 
-export function unitText({ root }: Pick<StateDirectory, 'root'>): string {
+function unitText({ root }: Pick<StateDirectory, 'root'>): string {
   return `# Written by \`flotilla init\` or \`flotilla join\`. Change it with \`systemctl edit flotilla\`.
 [Unit]
 Description=Flotilla
@@ -127,8 +127,8 @@ EnvironmentFile=-/etc/default/flotilla
 ExecStart=${quoted(process.execPath)} ${argument(packageFiles.command)} resume --state-dir ${argument(root)}
 Restart=always
 RestartSec=1
-# The supervisor stops its own processes in order. Pods keep running.
-KillMode=process
+# The supervisor stops its own processes in order. Pods are in a cgroup beside the unit's, and keep running.
+KillMode=mixed
 Delegate=yes
 TasksMax=infinity
 LimitNOFILE=1048576

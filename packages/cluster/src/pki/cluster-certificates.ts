@@ -1,8 +1,9 @@
 /**
  * The certificates of a cluster: one CA, and each component's serving and client certificates. They are issued at the
- * first start, reused at the next, and reissued when they are about to expire, no longer match the spec, or were not
- * signed by the current CA.
+ * first start, reused at the next, and reissued after two thirds of their life, and when they are not valid yet, no
+ * longer match the spec, or were not signed by the current CA.
  */
+import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -37,6 +38,8 @@ export interface ClusterCertificatesOptions {
   readonly specs: readonly CertificateSpec[];
   /** Ids of further CAs to create, which sign none of the specs. */
   readonly authorities?: readonly string[];
+  /** Whether others trust the CAs, as the other machines do: one that exists is then never replaced. Default: false. */
+  readonly keepsAuthorities?: boolean;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
 }
@@ -44,9 +47,11 @@ export interface ClusterCertificatesOptions {
 const dayMs = 24 * 60 * 60 * 1000;
 const authorityLifeMs = 3650 * dayMs;
 const leafLifeMs = 365 * dayMs;
-const renewBeforeMs = 30 * dayMs;
+export const renewBeforeMs = leafLifeMs / 3;
 /** Clocks of other machines may be behind. */
 const backdateMs = 60 * 60 * 1000;
+/** A CA that is kept must still be valid after a clock that was ahead has been corrected. */
+const authorityBackdateMs = 365 * dayMs;
 
 const clusterAuthority = 'ca';
 
@@ -56,17 +61,17 @@ export function certificateFiles(directory: string, id: string): CertificateFile
 
 /** @returns the ids of the certificates that it issued */
 export async function ensureClusterCertificates(options: ClusterCertificatesOptions): Promise<readonly string[]> {
-  const { directory, clusterName, specs, authorities = [], nowMs } = options;
+  const { directory, clusterName, specs, authorities = [], keepsAuthorities = false, nowMs } = options;
   const made: string[] = [];
   const filesOf = (id: string): CertificateFiles => certificateFiles(directory, id);
-  const validity = (lifeMs: number): Pick<CertificateRequest, 'notBefore' | 'notAfter'> => ({
-    notBefore: new Date(nowMs - backdateMs),
+  const validity = (lifeMs: number, earlierMs = backdateMs): Pick<CertificateRequest, 'notBefore' | 'notAfter'> => ({
+    notBefore: new Date(nowMs - earlierMs),
     notAfter: new Date(nowMs + lifeMs),
   });
-  const save = (id: string, pair: KeyPair): KeyPair => {
+  const save = (id: string, pair: KeyPair, { flush } = { flush: false }): KeyPair => {
     // A crash in between leaves a key that does not fit: seen on the next start, and both are made anew.
-    replaceFile(filesOf(id).key, pair.key);
-    replaceFile(filesOf(id).certificate, pair.certificate);
+    replaceFile(filesOf(id).key, pair.key, { flush });
+    replaceFile(filesOf(id).certificate, pair.certificate, { flush });
     made.push(id);
     return pair;
   };
@@ -77,11 +82,11 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
       subject: { commonName: `flotilla-${id} ${clusterName}` },
       purpose: { type: 'authority' },
     };
+    const present = readPair(filesOf(id));
     // An authority must outlive whatever it signs now.
-    return (
-      usablePair(filesOf(id), spec, nowMs + leafLifeMs + renewBeforeMs) ??
-      save(id, await makeCertificate({ ...spec, ...validity(authorityLifeMs) }))
-    );
+    if (present && (keepsAuthorities || isUsable(present, spec, { nowMs, forMs: leafLifeMs + renewBeforeMs }))) return present;
+    const pair = await makeCertificate({ ...spec, ...validity(authorityLifeMs, authorityBackdateMs) });
+    return save(id, pair, { flush: keepsAuthorities });
   };
 
   for (const id of new Set([
@@ -91,24 +96,29 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
   ])) {
     const authority = await authorityCalled(id);
     for (const spec of specs.filter(({ issuer = clusterAuthority }) => issuer === id)) {
-      if (usablePair(filesOf(spec.id), spec, nowMs + renewBeforeMs, authority)) continue;
+      const present = readPair(filesOf(spec.id));
+      if (present && isUsable(present, spec, { nowMs, forMs: renewBeforeMs, issuer: authority })) continue;
       save(spec.id, await makeCertificate({ ...spec, ...validity(leafLifeMs) }, authority));
     }
   }
   return made;
 }
 
-/** The pair on disk if it is whole, fits the spec, lasts beyond `untilMs` and was signed by `issuer`. */
-function usablePair(
-  files: CertificateFiles,
-  spec: CertificateSpec,
-  untilMs: number,
-  issuer?: KeyPair,
-): KeyPair | undefined {
+function readPair(files: CertificateFiles): KeyPair | undefined {
   if (!existsSync(files.certificate) || !existsSync(files.key)) return undefined;
-  const pair = { certificate: readFileSync(files.certificate, 'utf8'), key: readFileSync(files.key, 'utf8') };
-  const { subject, purpose } = spec;
+  return { certificate: readFileSync(files.certificate, 'utf8'), key: readFileSync(files.key, 'utf8') };
+}
+
+interface Wanted {
+  readonly nowMs: number;
+  /** How long from now it must stay valid. */
+  readonly forMs: number;
+  /** Default: itself. */
+  readonly issuer?: KeyPair;
+}
+
+function isUsable(pair: KeyPair, { subject, purpose }: CertificateSpec, { nowMs, forMs, issuer = pair }: Wanted): boolean {
   const hosts = 'hosts' in purpose ? purpose.hosts : [];
-  const authorities = (issuer ?? pair).certificate;
-  return isUsableCertificate(pair, { subject, hosts, authorities, untilMs }) ? pair : undefined;
+  const fits = isUsableCertificate(pair, { subject, hosts, authorities: issuer.certificate, untilMs: nowMs + forMs });
+  return fits && Date.parse(new X509Certificate(pair.certificate).validFrom) <= nowMs;
 }

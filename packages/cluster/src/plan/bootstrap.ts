@@ -4,6 +4,8 @@
  */
 import { join } from 'node:path';
 import type { AdminOptions } from '../components/admin.ts';
+import type { CertificateRenewalOptions } from '../components/certificate-renewal.ts';
+import type { LogRotationOptions } from '../components/log-rotation.ts';
 import type { CertificatesOptions, KubeconfigsOptions, TokensOptions } from '../components/credentials.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
@@ -20,6 +22,7 @@ import {
   finishesItsStart,
   gatewayOf,
   hasOwnMember,
+  isHost,
   kubeconfigOf,
   sharedCertificate,
   clientEndpoints,
@@ -32,11 +35,11 @@ const holdsKeys = ({ spec, machine }: PlanInput): boolean =>
 
 /** The work for the store's CA; none if the store has no CA of its own. */
 function storeAuthority(
-  { spec, state }: PlanInput,
+  { spec, state, machine }: PlanInput,
   specs: readonly (CertificateSpec & { readonly id: StoreCertificateId })[],
 ): CertificatesOptions['authorities'] {
   if (spec.store.type !== 'replicated' || !spec.store.tls) return [];
-  return [{ directory: state.storePki, clusterName: `${spec.name} store`, specs }];
+  return [{ directory: state.storePki, clusterName: `${spec.name} store`, specs, keepsAuthorities: machine.host !== undefined }];
 }
 
 /** These come first and apart, because the members' election is the longest step of a start. All members share them. */
@@ -63,6 +66,7 @@ export function planCertificates(input: PlanInput): readonly Planned<Certificate
       clusterName: spec.name,
       specs: [...certificates, ...identities.map(clientCertificate)],
       authorities: machine.host ? [kubeletAuthority] : [],
+      keepsAuthorities: machine.host !== undefined,
     },
   ];
   const keys = {
@@ -107,14 +111,27 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
     clusterName: spec.name,
     server: apiUrl(input, identity),
     authority: certificate(input, 'ca').certificate,
-    // A TLS server name can't be an IP address, so components use the name that they would use in a pod.
-    tlsServerName: hasCertificates && identity !== admin ? 'kubernetes.default.svc' : undefined,
+    // A TLS server name can't be an IP address, so components use the name that they would use in a pod. With it, a
+    // host's kubeconfig works at any address that leads to a server.
+    tlsServerName: hasCertificates && (identity !== admin || isHost(spec)) ? 'kubernetes.default.svc' : undefined,
     user: identity === admin ? admin.user : identity.id,
     credential: hasCertificates ? certificate(input, identity.id) : { tokenFile: tokenFile(input), uid: identity.id },
   }));
   // The URLs depend on the runtime or, without a load balancer, on the API server's port.
   const waitsFor = ['certificates', 'tokens', gatewayOf(spec) ? 'namespaces' : 'apiserver'];
   return [{ waitsFor, options: { kubeconfigs } }];
+}
+
+export function planCertificateRenewal(input: PlanInput): readonly Planned<CertificateRenewalOptions>[] {
+  const jobs = [...planMemberCertificates(input), ...planCertificates(input)];
+  const authorities = jobs.flatMap(({ options }) => options.authorities);
+  const kubeconfigs = planKubeconfigs(input).flatMap(({ options }) => options.kubeconfigs);
+  return jobs.length === 0 ? [] : [{ waitsFor: ['member-certificates', 'kubeconfigs'], options: { authorities, kubeconfigs } }];
+}
+
+export function planLogRotation({ spec, state, machine }: PlanInput): readonly Planned<LogRotationOptions>[] {
+  const options = { directory: state.logs, maxBytes: 10 * 1024 * 1024 };
+  return spec.supervision.logFiles && machine === spec.machines[0] ? [{ options }] : [];
 }
 
 export function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {

@@ -24,6 +24,8 @@ export interface CatalogEntry<C = AnyComponent, Options = object> {
   readonly summary?: string;
   /** The process that it shares on a host. Default: a daemon has its own, and the others run in the supervisor's. */
   readonly group?: ProcessGroup;
+  /** Whether it reads its certificates only when it starts. */
+  readonly restartsOnRenewal?: true;
   readonly load: () => Promise<C>;
   /** The users that it needs in the API server. */
   readonly identities?: (spec: ClusterSpec) => readonly Identity[];
@@ -83,6 +85,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'apiserver',
+    restartsOnRenewal: true,
     group: 'control-plane',
     summary: 'run one API server',
     load: async () => (await import('../components/apiserver.ts')).apiServer,
@@ -91,6 +94,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'scheduler',
+    restartsOnRenewal: true,
     group: 'control-plane',
     summary: 'run one scheduler; several elect a leader',
     load: async () => (await import('../components/scheduler.ts')).scheduler,
@@ -99,6 +103,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'controllers',
+    restartsOnRenewal: true,
     group: 'control-plane',
     summary: 'run one controller manager; several elect a leader',
     load: async () => (await import('../components/controllers.ts')).controllers,
@@ -107,6 +112,7 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'node-credential',
+    restartsOnRenewal: true,
     group: 'agent',
     load: async () => (await import('../components/host/node-credential.ts')).nodeCredential,
     plan: host.planNodeCredential,
@@ -156,6 +162,17 @@ export const catalog: readonly CatalogEntry[] = [
     load: async () => (await import('../components/nodes.ts')).simulatedNodes,
     identities: worker.simulatedNodesIdentities,
     plan: worker.planSimulatedNodes,
+  }),
+  entry({
+    kind: 'certificate-renewal',
+    restartsOnRenewal: true,
+    load: async () => (await import('../components/certificate-renewal.ts')).certificateRenewal,
+    plan: bootstrap.planCertificateRenewal,
+  }),
+  entry({
+    kind: 'log-rotation',
+    load: async () => (await import('../components/log-rotation.ts')).logRotation,
+    plan: bootstrap.planLogRotation,
   }),
   entry({
     kind: 'admin',
@@ -221,21 +238,23 @@ export interface PlanOptions {
   readonly machines?: readonly string[] | undefined;
   /** Default: none yet. */
   readonly outputs?: Outputs;
+  /** How often the certificates have been renewed since the start. Default: 0. */
+  readonly renewals?: number;
   /** Default: `catalog`. */
   readonly entries?: readonly CatalogEntry[];
 }
 
 /** Returns the components of some machines of a cluster, in the order of the catalog. Pure. */
 export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): readonly ComponentPlan[] {
-  const { machines: names, outputs = {}, entries = catalog } = options;
+  const { machines: names, outputs = {}, renewals = 0, entries = catalog } = options;
   const state = stateDirectoryAt(spec.stateDirectory);
   const identities = entries
     .flatMap((one) => one.identities?.(spec) ?? [])
     .filter(({ onNode = false }) => !(onNode && isHost(spec)));
   const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
-  const machines = spec.machines.filter(({ name }) => names?.includes(name) ?? true);
+  const machines = spec.machines.filter(({ name, isRemoved = false }) => !isRemoved && (names?.includes(name) ?? true));
   const { processes, logFiles } = spec.supervision;
-  const plans = entries.flatMap(({ kind, summary, group, plan }) =>
+  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, plan }) =>
     machines
       .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
       .map(({ name = kind, ...planned }): ComponentPlan => {
@@ -251,6 +270,7 @@ export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): re
           name,
           kind,
           isDaemon,
+          generation: restartsOnRenewal ? renewals : 0,
           placement: hasProcess ? 'process' : 'in-process',
           logFile: isDaemon && logFiles ? state.log(name) : undefined,
         };

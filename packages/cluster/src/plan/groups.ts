@@ -28,7 +28,7 @@ export function groupedPlans(plans: readonly ComponentPlan[], { state, groupOf }
     if (members.length === 0) return [];
     const daemon = { name: group, kind: group, isDaemon: true, placement: 'process', argv: [], stopGraceMs } as const;
     const options = { plans: JSON.stringify(members) };
-    return [{ ...daemon, ...dependencies[group], options, logFile: state.log(group) }];
+    return [{ ...daemon, ...dependencies[group], options, generation: 0, logFile: state.log(group) }];
   });
   return [...plans.filter((plan) => groupOf(plan) === undefined), ...groups];
 }

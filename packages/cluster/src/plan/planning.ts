@@ -51,6 +51,8 @@ export interface Planned<Options> {
 export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, 'options' | 'enter' | 'serves'> {
   readonly argv: readonly string[];
   readonly isDaemon: boolean;
+  /** A plan that differs only in this restarts its component. */
+  readonly generation: number;
   readonly placement: 'in-process' | 'process';
   readonly logFile: string | undefined;
 }

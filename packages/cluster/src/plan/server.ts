@@ -53,8 +53,8 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     'heartbeat-interval': spec.store.heartbeatIntervalMs,
     'election-timeout': spec.store.electionTimeoutMs,
     ...memberTls(input),
-    // A host checks for itself (machine/membership.ts). etcd's checks let a dead member block its own replacement.
-    ...(machine.host && { 'strict-reconfig-check': false, 'max-learners': 32 }),
+    // A host checks for itself (membership/voters.ts). etcd's checks let a dead member block its own replacement.
+    ...(machine.host && { 'strict-reconfig-check': false, 'max-learners': 32, 'follow-peer-urls': true }),
   };
   const serves = `${machine.address}:${clientPort}`;
   return [{ name, options, serves, waitsFor: ['member-certificates'], stopGraceMs: serverGraceMs }];

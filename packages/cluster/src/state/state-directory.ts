@@ -17,12 +17,13 @@
  *   registries.sock      the socket through which kubelets reach image registries
  *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
+ *   removed-nodes        the nodes of the config that `flotilla node remove` has taken out
  *   machine.json         a host's role, name and address, and the format version of this directory
  *   api-servers.json     the API servers that a host knows
  *   generation           the newest generation of the cluster that a host has seen, once it was restored
  *   snapshots/           a server's snapshots of the store
  */
-import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import { checkOwnDirectory } from './ownership.ts';
@@ -45,6 +46,8 @@ export interface StateDirectory {
   readonly apiServers: string;
   readonly generation: string;
   readonly snapshots: string;
+  readonly removedNodes: string;
+  readonly logs: string;
   readonly volumes: string;
   brain(member: string): string;
   node(name: string): string;
@@ -86,6 +89,8 @@ export function stateDirectoryAt(root: string): StateDirectory {
     apiServers: join(root, 'api-servers.json'),
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),
+    removedNodes: join(root, 'removed-nodes'),
+    logs: join(root, 'logs'),
     volumes: join(root, 'volumes'),
     brain: (member) => join(root, 'brain', member),
     node: (name) => join(root, 'nodes', name),
@@ -98,7 +103,7 @@ const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki,
 
 /** Creates the directories that must exist before anything starts. Only the owner may enter them. */
 export function makeStateDirectory(state: StateDirectory): void {
-  for (const directory of [state.root, ...credentialDirectories(state), join(state.root, 'logs')])
+  for (const directory of [state.root, ...credentialDirectories(state), state.logs])
     makeDirectory(directory);
 }
 
@@ -138,8 +143,10 @@ interface ReplaceOptions {
   readonly flush?: boolean;
 }
 
-/** Replaces a file atomically: a reader sees the old or the new content. */
+/** Replaces a file atomically: a reader sees the old or the new content. An equal one stays, so a restart needs no free disk space. */
 export function replaceFile(file: string, content: string, { mode = 0o600, flush = false }: ReplaceOptions = {}): void {
+  const hasMode = ((statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & 0o777) === mode;
+  if (hasMode && readFileSync(file, 'utf8') === content) return;
   const temporary = `${file}.${process.pid}.new`;
   writeFileSync(temporary, content, { mode, flush });
   renameSync(temporary, file);

@@ -26,11 +26,13 @@ export interface RenewalOptions {
 /** Waits between attempts that failed: an approver that refuses now may be told to agree later. */
 const retries = { initialMs: 1_000, maxMs: 300_000 };
 
+/** A timer can't wait for a date: the clock may jump, and a laptop may sleep. */
+const clockCheckMs = 20_000;
+
 /** Renews the certificate until the signal is aborted. */
 export async function keepRenewed(options: RenewalOptions, signal: AbortSignal): Promise<void> {
-  const { clock, randomness } = options;
   for (let current = options.kept; !signal.aborted;) {
-    if (current) await sleep(clock, Math.max(0, renewalTimeMs(current, randomness) - clock.wallMs()), signal);
+    if (current) await untilDue(current, options, signal);
     current = await getCertificate(options, signal);
   }
 }
@@ -58,8 +60,14 @@ export async function getCertificate(
   return undefined;
 }
 
-function renewalTimeMs({ certificate }: KeyPair, randomness: Randomness): number {
+/** Also ends when the clock has gone back to before the certificate's start. */
+async function untilDue({ certificate }: KeyPair, { clock, randomness }: RenewalOptions, signal: AbortSignal): Promise<void> {
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [fromMs, toMs] = [Date.parse(validFrom), Date.parse(validTo)];
-  return fromMs + (toMs - fromMs) * (0.7 + 0.2 * randomness.next());
+  const dueMs = fromMs + (toMs - fromMs) * (0.7 + 0.2 * randomness.next());
+  // A certificate from a signer whose clock is ahead must not be replaced again and again.
+  const earliestMs = Math.min(fromMs, clock.wallMs());
+  for (let nowMs = clock.wallMs(); earliestMs <= nowMs && nowMs < dueMs && !signal.aborted; nowMs = clock.wallMs()) {
+    await sleep(clock, Math.min(dueMs - nowMs, clockCheckMs), signal);
+  }
 }

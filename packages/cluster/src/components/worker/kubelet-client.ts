@@ -11,7 +11,7 @@ import {
   servingCertificate,
 } from '@flotilla/kubelet';
 import type { KubeletFlags } from './kubelet.ts';
-import { requiredKubeconfig, transportNamed } from '../api-client.ts';
+import { following, requiredKubeconfig, transportNamed } from '../api-client.ts';
 
 interface NodeInput {
   readonly nodeName: string;
@@ -55,7 +55,8 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   const issuers = flags['tls-cert-file'] === undefined ? undefined : authorities;
   const keptServing = servesOwn ? keptCertificate(serving, { ...good, authorities: issuers }) : undefined;
   return {
-    client,
+    // Whoever wrote the kubeconfig can replace a certificate that has expired, which the kubelet can't rotate.
+    client: following(kubeconfig, credential, { client, renew }),
     keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },
     ownCertificates: {
       client: renewsClient
