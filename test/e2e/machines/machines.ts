@@ -1,7 +1,8 @@
 /** Clusters of `flotilla init` and `flotilla join` on test hosts. */
-import { readFileSync } from 'node:fs';
-import { type Node, nodes } from '@flotilla/api';
+import { existsSync, readFileSync } from 'node:fs';
+import { type Node, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import type { RunningCluster, RunningProcess } from '@flotilla/cluster';
 import type { Daemon } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
@@ -18,8 +19,8 @@ export interface Machine {
   start(): void;
   /** Resolves when that command says that the machine is in the cluster. */
   ready(): Promise<void>;
-  /** The pid on the host of `agent`, `control-plane` or `brain`. */
-  pidOf(component: string): number | undefined;
+  /** `agent`, `control-plane` or `brain`, with its pid on the host. */
+  processOf(component: string): RunningProcess | undefined;
 }
 
 export interface MachineCluster {
@@ -42,10 +43,10 @@ export function startMachine(host: Host, ...args: readonly string[]): Machine {
     },
     start: () => void (daemon = run()),
     ready: async () => void (await daemon.printed(/^This machine is /m)),
-    pidOf(component) {
+    processOf(component) {
       const running = readFileSync(host.path(`${stateDirectory}/running.json`), 'utf8');
-      const { processes } = JSON.parse(running) as { processes: { component: string; pid?: number }[] };
-      return processes.find((one) => one.component === component)?.pid;
+      const { processes } = JSON.parse(running) as RunningCluster;
+      return processes.find((one) => one.component === component);
     },
   };
 }
@@ -59,7 +60,7 @@ export function createToken({ host }: Machine, role: 'server' | 'worker'): Promi
   return host.sh('flotilla token create --role "$1"', role);
 }
 
-export function adminClient(hosts: Hosts, { host }: Machine): Promise<ApiClient> {
+export function adminClient(hosts: Hosts, { host }: Pick<Machine, 'host'>): Promise<ApiClient> {
   return hosts.apiClient(host, `${stateDirectory}/kubeconfig`);
 }
 
@@ -87,6 +88,31 @@ export function isReady({ status }: Node): boolean {
 
 export async function nodeNames(api: ApiClient): Promise<readonly string[]> {
   return (await api.resource(nodes).list()).items.map(({ metadata }) => metadata.name);
+}
+
+const sleeper = ['sleep', '7654321'];
+
+/** Runs the pod `sleeper-NODE`, which stays however long its node is silent. */
+export async function startSleeper(api: ApiClient, { host }: Pick<Machine, 'host'>, image = 'none'): Promise<void> {
+  const metadata = { namespace: 'default', name: `sleeper-${host.name}` };
+  const containers = [{ name: 'sleep', image, command: sleeper }];
+  const spec = { nodeName: host.name, containers, terminationGracePeriodSeconds: 1, tolerations: [{ operator: 'Exists' }] };
+  await api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
+  await eventually(`${metadata.name} runs`, async () => (await api.resource(pods).get(metadata)).status?.phase === 'Running');
+}
+
+export function sleeperPid({ host }: Pick<Machine, 'host'>): number | undefined {
+  const commandOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'latin1') : '');
+  return host.pids().find((pid) => commandOf(`/proc/${pid}/cmdline`) === `${sleeper.join('\0')}\0`);
+}
+
+/** Lists what Flotilla has on a host: files, processes, links, namespaces, rules and mounts. Empty on a clean one. */
+export function tracesOn(host: Host): Promise<string> {
+  return host.sh(`exec 2>/dev/null; set +e
+    find ${stateDirectory} /etc/cni -type f
+    ps -eo args | grep -E '[f]lotilla|[7]654321' | grep -v '^sh -ec'
+    ip -brief link | grep -vE '^(lo|eth0)'; ip netns list; nft list tables
+    grep ${stateDirectory} /proc/mounts; true`);
 }
 
 /** Like `until`, for a time in which servers come and go: an error counts as "not yet". */

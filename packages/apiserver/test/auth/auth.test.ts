@@ -115,10 +115,10 @@ t.test('a kubelet writes what is its own', async (t) => {
   t.equal((await kubelet.remove(`${pods}/mine`, { gracePeriodSeconds: 0 })).code, 200);
 });
 
-t.test('a request must name a host of the certificate', async (t) => {
+t.test('a request must name a host of the certificate, or an address', async (t) => {
   const evil = await admin.send('/version', { headers: { host: 'evil.example.com' } });
   t.match({ code: evil.code, json: evil.json }, { code: 421, json: { kind: 'Status', status: 'Failure' } });
-  for (const host of ['localhost', 'localhost:1234', '127.0.0.1:6443']) {
+  for (const host of ['localhost', 'localhost:1234', '127.0.0.1:6443', '203.0.113.7:6443']) {
     t.equal((await admin.send('/version', { headers: { host } })).code, 200, host);
   }
 });

@@ -1,4 +1,5 @@
 /** `@flotilla/cluster/machine`: the commands that change a host's place in a cluster. */
+export { faultTolerance, promotionsDue, removalProblem } from '../components/host/membership/voters.ts';
 export { parseJoinString } from '../trust/join-string.ts';
 export { leaveCluster } from './leave.ts';
 export { removeLocalNode, removeMachine, removeWorker } from './remove-node.ts';

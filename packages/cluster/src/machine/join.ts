@@ -23,7 +23,7 @@ import { withClients } from './clients.ts';
 import type { MachineContext } from './context.ts';
 import { readDatastore } from './datastore.ts';
 import { hostSpec, ownMember } from './host-spec.ts';
-import { clockProblems, memberPorts, portProblems, refuse, storeReachProblems } from './preflight.ts';
+import { clockProblems, memberPorts, peerReachProblems, portProblems, refuse, storeReachProblems } from './preflight.ts';
 import { type JoinRequest, newRecord } from './request.ts';
 
 /** It is outside the state directory, so that a server token still works after a failed join has been undone. */
@@ -111,11 +111,12 @@ async function issueCertificates(record: MachineRecord, { state, clock, env }: M
 
 /** Adds a server's member to the store as a learner, and runs `start`, which must wait for that member. */
 export function withLearner(record: MachineRecord, context: MachineContext, start: () => Promise<void>): Promise<void> {
-  const { state, report } = context;
+  const { state, signal, report } = context;
   return withClients(context, record, async ({ store }) => {
     if (!store) return await start();
     await withMembersLock(store, async () => {
       const initialCluster = await addLearner(store, ownMember(record));
+      refuse(await peerReachProblems(record.address, signal));
       await removeTree(dirname(state.brain(record.nodeName)));
       writeMachineRecord(state, { ...record, initialCluster });
       report('joined the store as a learner');

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
-import { OperatingError, codeOf, messageOf, parseIpv4Range } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
 import { missingPackages } from '@flotilla/linux';
 import { checkContainerd } from '@flotilla/runtime';
 import { machinePorts } from '../config/machine-spec.ts';
@@ -134,4 +134,20 @@ function connectProblem(host: string, port: number): Promise<string | undefined>
     socket.once('connect', () => end()).once('timeout', () => end('timed out'));
     socket.once('error', (error) => end(codeOf(error) ?? messageOf(error)));
   });
+}
+
+/** Call it once the store has added this machine's member, and before that starts: the other members then dial it. */
+export async function peerReachProblems(address: string, signal: AbortSignal): Promise<readonly string[]> {
+  const { storePeers: port } = machinePorts;
+  const server = createServer((socket) => socket.destroy()).listen(port, address);
+  const timeout = timeoutSignal(2 * connectTimeoutMs);
+  try {
+    await once(server, 'connection', { signal: AbortSignal.any([signal, timeout]) });
+    return [];
+  } catch (error) {
+    if (!timeout.aborted) throw error;
+    return [`the other servers can't reach TCP port ${port} of ${address}: open it, or give another --address`];
+  } finally {
+    server.close();
+  }
 }

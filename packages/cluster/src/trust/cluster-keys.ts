@@ -16,8 +16,8 @@ export interface KeysRequest extends ClusterInfo {
   readonly join: JoinString;
   readonly nodeName: string;
   readonly state: StateDirectory;
-  /** Holds the claim to which the token is bound. It is created if needed. */
-  readonly claimFile: string;
+  /** Holds the claim to which the token is bound. It is created if needed. Default: one in `state.pki`. */
+  readonly claimFile?: string;
   readonly signal: AbortSignal;
 }
 
@@ -32,7 +32,7 @@ export async function fetchClusterKeys({
   join,
   nodeName,
   state,
-  claimFile,
+  claimFile = joinPath(state.pki, 'server-token.claim'),
   signal,
 }: KeysRequest): Promise<void> {
   const file = (name: string): string => joinPath(state.pki, name);

@@ -1,0 +1,68 @@
+import { once } from 'node:events';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer, get } from 'node:https';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setTimeout } from 'node:timers/promises';
+import { silentLogger, systemClock } from '@flotilla/base';
+import { certificateFiles, ensureClusterCertificates, loadComponent, startComponent } from '@flotilla/cluster';
+import t, { type Test } from 'tap';
+
+async function start(t: Test, kind: string, options: object): Promise<void> {
+  const context = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
+  const started = await startComponent(await loadComponent(kind), { options, argv: [] }, context);
+  t.teardown(() => started.close?.());
+}
+
+async function freePort(): Promise<number> {
+  const server = createTcpServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  return port;
+}
+
+void t.test('the loopback balancer cuts the connections to a silent server, and returns to its own', async (t) => {
+  const [directory, servername] = [t.testdir(), 'kubernetes.default.svc'];
+  const specs = [{ id: 'api', subject: { commonName: 'api' }, purpose: { type: 'server', hosts: [servername] } }] as const;
+  await ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now() });
+  const [authorityFile, files] = [certificateFiles(directory, 'ca').certificate, certificateFiles(directory, 'api')];
+  const silent = new Set<string>();
+  const serve = async (name: string): Promise<string> => {
+    const tls = { cert: readFileSync(files.certificate), key: readFileSync(files.key) };
+    const server = createServer(tls, ({ url }, response) => {
+      if (url === '/watch') response.write(name);
+      else if (!silent.has(name)) response.end(name);
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  };
+  const [own, other, port] = await Promise.all([serve('own'), serve('other'), freePort()]);
+  const serversFile = join(directory, 'api-servers.json');
+  await start(t, 'loopback-balancer', { port, serversFile, own, authorityFile });
+  const ask = (path: string): Promise<string> =>
+    new Promise((resolve, reject) => {
+      const options = { host: '127.0.0.1', port, path, servername, ca: readFileSync(authorityFile), agent: false };
+      get(options, (response) => resolve(text(response))).on('error', reject);
+    });
+
+  t.equal(await ask('/'), 'own');
+  const watch = ask('/watch');
+  writeFileSync(serversFile, JSON.stringify([other, own]));
+  silent.add('own');
+  await t.rejects(watch);
+  t.equal(await ask('/'), 'other');
+  silent.clear();
+  while ((await ask('/')) !== 'own') await setTimeout(100);
+});
+
+void t.test('a log that has grown is rotated, and two old ones are kept', async (t) => {
+  const directory = t.testdir({ 'big.log': 'the newest', 'big.log.1': 'older', 'big.log.2': 'oldest', 'small.log': 'few' });
+  const read = (name: string): string => readFileSync(join(directory, name), 'utf8');
+  await start(t, 'log-rotation', { directory, maxBytes: 5 });
+  while (read('big.log') !== '') await setTimeout(10);
+  t.same(['big.log.1', 'big.log.2', 'small.log'].map(read), ['the newest', 'older', 'few']);
+  t.notOk(existsSync(join(directory, 'small.log.1')));
+});

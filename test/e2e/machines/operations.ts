@@ -1,0 +1,66 @@
+/** Killed processes, restarts, and machines that go. It takes the cluster apart, so it comes last. */
+import { existsSync } from 'node:fs';
+import type { Test } from 'tap';
+import {
+  type Machine,
+  type MachineCluster,
+  eventually,
+  membersOf,
+  nodeNames,
+  sleeperPid,
+  startSleeper,
+  stateDirectory,
+  tracesOn,
+} from './machines.ts';
+
+export async function testOperations(t: Test, { servers, worker, api }: MachineCluster): Promise<void> {
+  const [a, b, c] = servers;
+  await Promise.all([b, c, worker].map((machine) => startSleeper(api, machine)));
+
+  await t.test('killed processes come back, and a restart of Flotilla restarts no pod', async (t) => {
+    const before = [b, worker].map(sleeperPid);
+    await Promise.all([killAndAwait(b, 'control-plane'), killAndAwait(b, 'brain'), killAndAwait(worker, 'agent')]);
+    t.equal(await worker.daemon.stop(), 0);
+    worker.start();
+    await worker.ready();
+    t.match(worker.daemon.output(), 'resuming worker w');
+    t.equal(await a.host.sh('kubectl --kubeconfig "$1" exec sleeper-w -- echo alive', `${stateDirectory}/kubeconfig`), 'alive');
+    t.same([b, worker].map(sleeperPid), before);
+  });
+
+  await t.test('a worker leaves: its pods are evicted, and nothing of Flotilla stays on it', async (t) => {
+    t.match(await worker.host.flotilla('leave'), { code: 0, stdout: /draining node w[^]*has left its cluster/ });
+    t.equal(await worker.daemon.exited, 0);
+    t.equal(await tracesOn(worker.host), '');
+    t.notOk((await nodeNames(api)).includes('w'));
+  });
+
+  await t.test('with a dead server, only that one can be removed', async (t) => {
+    await c.host.powerOff();
+    await eventually('the other two serve', async () => (await membersOf(a)).length === 3);
+    t.match(await b.host.flotilla('leave'), { code: 1, stderr: /would depend on c, which does not answer/ });
+    t.match(await a.host.flotilla('node', 'remove', 'a'), { code: 1, stderr: /a is this machine/ });
+    t.match(await a.host.flotilla('node', 'remove', 'x'), { code: 1, stderr: /there is no node x/ });
+    t.match(await a.host.flotilla('node', 'remove', 'c'), { code: 0, stdout: /2 voters, and tolerates no failure/ });
+    t.same(await membersOf(a), ['a voter', 'b voter']);
+    t.notMatch(await a.host.sh('flotilla get pods'), 'sleeper-c');
+  });
+
+  await t.test('a server leaves, and the last one only by force', async (t) => {
+    t.match(await b.host.flotilla('leave'), { code: 0 });
+    t.equal(await tracesOn(b.host), '');
+    t.same(await membersOf(a), ['a voter']);
+    t.match(await a.host.flotilla('leave'), { code: 1, stderr: /a is the last server/ });
+    t.match(await a.host.flotilla('leave', '--force'), { code: 0 });
+    t.notOk(existsSync(a.host.path(`${stateDirectory}/pki`)));
+  });
+}
+
+async function killAndAwait(machine: Machine, component: string): Promise<void> {
+  const { pid } = machine.processOf(component) ?? {};
+  await machine.host.sh('kill -9 "$1"', String(pid));
+  await eventually(`${component} is back on ${machine.host.name}`, () => {
+    const now = machine.processOf(component);
+    return Promise.resolve(now?.state === 'ready' && now.pid !== pid);
+  });
+}

@@ -1,0 +1,192 @@
+/** `init` and `join` where something is wrong or unusual. The scenarios that need a cluster of their own run at full size. */
+import { existsSync, readFileSync } from 'node:fs';
+import { sized } from '@flotilla/base/test/support/test-run';
+import t, { type Test } from 'tap';
+import { sourceFile } from '../../hosts/commands.ts';
+import type { Host } from '../../hosts/host.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { busyboxImage } from '../../hosts/containers.ts';
+import { missingTools } from '../support/tools.ts';
+import {
+  type Machine,
+  adminClient,
+  createToken,
+  eventually,
+  membersOf,
+  nodeNames,
+  printedJoinString,
+  sleeperPid,
+  startMachine,
+  startSleeper,
+  stateDirectory,
+  tracesOn,
+} from './machines.ts';
+
+const skip = hostsMissing();
+
+function scenario(title: string, run: (t: Test, hosts: Hosts) => Promise<void>, ...tools: readonly string[]): void {
+  if (!sized({ small: false, full: true })) return;
+  void t.test(title, { skip: skip || missingTools(...tools) }, async (t) => run(t, await openHosts(t)));
+}
+
+async function started(host: Host, ...args: readonly string[]): Promise<Machine> {
+  const machine = startMachine(host, ...args);
+  await machine.ready();
+  return machine;
+}
+
+void t.test('the checks name every cause, and change nothing', { skip }, async (t) => {
+  const host = await (await openHosts(t)).add('a');
+  const refusal = async (...args: readonly string[]): Promise<string> => {
+    const { code, stderr } = await host.flotilla(...args);
+    return code === 1 ? stderr : `exit code ${code}`;
+  };
+  t.match(await refusal('init'), /systemd does not run this machine: add --foreground/);
+  t.match(await refusal('init', '--foreground', '--address', '10.9.9.9'), /give --address one of 192\.0\.2\.11 \(eth0\)/);
+  const unreachable = `flotilla-worker:abcdef.0123456789abcdef@192.0.2.1:6443/sha256:${'0'.repeat(64)}`;
+  t.match(await refusal('join', unreachable, '--foreground'), /192\.0\.2\.1:6443: .*ECONNREFUSED/);
+
+  await host.sh('ip address add 10.100.0.5/24 dev eth0');
+  const init = await refusal('init', '--foreground', '--datastore-endpoint', 'nonsense');
+  t.match(init, /the Service range 10\.96\.0\.0\/12 overlaps this machine's network 10\.100\.0\.0\/24 on eth0/);
+  t.match(init, /--datastore-endpoint nonsense can't be used/);
+
+  await host.sh('busybox httpd -p 6443');
+  const local = await refusal('init', '--foreground', '--runtime', 'containerd', '--node-name', 'A_1');
+  for (const cause of [/"A_1" can't be a node's name/, /TCP port 6443, for the API server, is in use/, /containerd does not answer/]) {
+    t.match(local, cause);
+  }
+  t.equal(await tracesOn(host), '');
+
+  await host.sh('mkdir "$1"; echo \'{"format": 999}\' >"$1/machine.json"', stateDirectory);
+  t.match(await refusal('init', '--foreground'), /was written by a newer Flotilla \(format 999/);
+});
+
+scenario('a join that fails or is interrupted is undone, and one that is killed resumes', async (t, hosts) => {
+  const [first, host] = await Promise.all([hosts.add('a'), hosts.add('b')]);
+  const a = await started(first, 'init');
+  const [api, token] = await Promise.all([adminClient(hosts, a), createToken(a, 'server')]);
+  const checkUndone = async ({ daemon }: Machine, cause: RegExp): Promise<void> => {
+    t.equal(await daemon.exited, 1);
+    t.match(daemon.output(), cause);
+    t.same([await membersOf(a), await nodeNames(api), await tracesOn(host)], [['a voter'], ['a'], ''], daemon.output());
+  };
+  await checkUndone(startMachine(host, 'join', token, '--node-name', 'a'), /the node name "a" is taken/);
+  for (const [protocol, port] of [['tcp', 2380], ['udp', 4789]] as const) {
+    const unblock = await hosts.blockPort(host, protocol, port);
+    await checkUndone(startMachine(host, 'join', token), new RegExp(`${protocol} port ${port}`, 'i'));
+    await unblock();
+  }
+  const steps = [/fetched the cluster's keys/, /as a learner/, /member is ready/, /the agent is ready/];
+  for (const step of steps) {
+    const b = startMachine(host, 'join', token);
+    await b.daemon.printed(step);
+    await b.daemon.stop('SIGINT');
+    await checkUndone(b, /join was interrupted\nAll changes were undone/);
+  }
+  for (const step of steps) {
+    const b = startMachine(host, 'join', token);
+    await b.daemon.printed(step);
+    await b.daemon.stop('SIGKILL');
+  }
+  const b = await started(host, 'join', token);
+  t.match(b.daemon.output(), /1 voter and 1 learner, and tolerates no failure/);
+  t.same(await membersOf(a), ['a voter', 'b learner']);
+
+  t.match(await first.flotilla('leave'), { code: 0 }, 'the only voter hands over to the learner');
+  t.same(await membersOf(b), ['b voter']);
+});
+
+scenario('a server whose address changes comes back, and a worker returns by join', async (t, hosts) => {
+  const [first, second, third, last] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), hosts.add('w')]);
+  const a = await started(first, 'init', '--address', first.address);
+  let worker = await started(last, 'join', await printedJoinString(a));
+  await startSleeper(await adminClient(hosts, a), worker);
+  const pod = sleeperPid(worker);
+  const hasAddress = async (at: Host, { name, address }: Host): Promise<boolean> =>
+    new RegExp(`^${name} +Ready .* ${address} `, 'm').test(await at.sh('flotilla get nodes -o wide'));
+
+  await first.changeAddress('192.0.2.50');
+  await eventually('the only server is back', () => hasAddress(first, first));
+  await worker.daemon.stop();
+  worker = await started(last, 'join', await createToken(a, 'worker'));
+  await eventually('the worker is back', () => hasAddress(first, last));
+  t.equal(sleeperPid(worker), pod);
+  await worker.daemon.stop();
+
+  const b = await started(second, 'join', await createToken(a, 'server'));
+  await started(third, 'join', await createToken(a, 'server'));
+  await third.powerOff();
+  await second.changeAddress('192.0.2.51');
+  await eventually('a server is back although the quorum needs it', () => hasAddress(first, second));
+  await eventually('the store has its new URL', async () =>
+    (await second.sh(`. ${stateDirectory}/etcdctl.env; etcdctl member list`)).includes('https://192.0.2.51:2380'),
+  );
+  t.same(await membersOf(b), ['a voter', 'b voter', 'c voter']);
+});
+
+scenario(
+  'certificates are renewed while running, also after they have expired',
+  async (t, hosts) => {
+    const host = await hosts.add('a', { movableClock: true });
+    const a = await started(host, 'init');
+    await startSleeper(await adminClient(hosts, a), a);
+    const pod = sleeperPid(a);
+    const certificate = (): string => readFileSync(host.path(`${stateDirectory}/pki/apiserver.crt`), 'utf8');
+    for (const days of [250, 700, 0]) {
+      const before = certificate();
+      host.shiftClock(days * 86_400);
+      await eventually(`all works on day ${days}`, async () => {
+        if (certificate() === before || a.processOf('agent')?.state !== 'ready') return false;
+        return (await host.sh('flotilla logs sleeper-a; . "$1"/etcdctl.env; etcdctl endpoint health 2>&1', stateDirectory)).includes('is healthy');
+      });
+    }
+    t.equal(sleeperPid(a), pod);
+  },
+  'cc',
+);
+
+scenario(
+  'a cluster runs on an existing etcd and on containerd',
+  async (t, hosts) => {
+    const [first, second] = await Promise.all([hosts.add('a'), hosts.add('b')]);
+    const url = 'http://192.0.2.1:2379';
+    const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
+    await hosts.outside.start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls]).printed(/serving insecure client/);
+    await hosts.startContainerd(second);
+    const a = await started(first, 'init', '--datastore-endpoint', url);
+    const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
+    t.notOk([first, second].some((host) => existsSync(host.path(`${stateDirectory}/brain`))));
+    await startSleeper(await adminClient(hosts, b), b, busyboxImage);
+    t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
+    t.match(await second.flotilla('leave', '--force'), { code: 0 });
+    t.equal(await second.sh('ctr --namespace k8s.io containers list --quiet'), '');
+    t.match(await second.flotilla('init', '--foreground', '--datastore-endpoint', url), { stderr: /holds a cluster already/ });
+  },
+  'etcd',
+  'containerd',
+);
+
+scenario(
+  'under systemd, init installs a unit whose restart restarts no pod, and leave removes it',
+  async (t, hosts) => {
+    const host = await hosts.add('a');
+    const systemd = host.start(['sh', sourceFile('systemd.sh')]);
+    const [, pid = ''] = await systemd.printed(/^systemd is process (\d+)$/m);
+    const sh = (script: string): Promise<string> => host.sh('nsenter --target "$1" --all sh -ec "$2"', pid, script);
+    t.match(await sh('flotilla init'), /^flotilla join \S+$/m);
+    t.equal(await sh('systemd-analyze verify /etc/systemd/system/flotilla.service 2>&1'), '');
+    t.equal(await sh('systemctl is-enabled flotilla; systemctl is-active flotilla'), 'enabled\nactive');
+    await startSleeper(await adminClient(hosts, { host }), { host });
+    const pod = sleeperPid({ host });
+    for (const command of ['restart', 'kill --signal=KILL']) {
+      await sh(`systemctl ${command} flotilla`);
+      await eventually(`it serves after systemctl ${command}`, async () => (await sh('flotilla logs sleeper-a')) === '');
+    }
+    t.equal(sleeperPid({ host }), pod);
+    await sh('flotilla leave --force');
+    t.equal(await sh('ls /etc/systemd/system/*.wants /etc/systemd/system 2>&1 | grep flotilla || true'), '');
+    t.equal(sleeperPid({ host }), undefined);
+  },
+  'systemd-analyze',
+);

@@ -1,0 +1,27 @@
+# Boots systemd on a test host, in PID, mount and cgroup namespaces of its own, and prints its pid. It sees only empty targets, because the
+# distribution's units would change the real machine.
+set -e
+if [ "$1" = boot ]; then
+  umount --lazy /sys/fs/cgroup
+  mount -t cgroup2 cgroup2 /sys/fs/cgroup
+  mount -t tmpfs tmpfs /etc/systemd/system
+  mkdir /run/units
+  for target in default sysinit basic multi-user network-online shutdown; do echo '[Unit]' >/run/units/$target.target; done
+  # It would raise fs.file-max and fs.nr_open.
+  mount --bind -o ro /proc/sys /proc/sys
+  export container=test SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/units SYSTEMD_GENERATOR_PATH=/none SYSTEMD_ENVIRONMENT_GENERATOR_PATH=/none
+  exec /lib/systemd/systemd --log-target=null --show-status=no --default-standard-output=null
+fi
+
+cgroup=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)/systemd
+mkdir "$cgroup"
+echo $$ >"$cgroup/cgroup.procs"
+unshare --pid --fork --mount-proc --cgroup sh "$0" boot &
+until [ -S /run/systemd/private ]; do
+  kill -0 $!
+  sleep 0.1
+done
+read -r pid _ <"/proc/$!/task/$!/children" || true
+nsenter --target "$pid" --mount --pid umount /proc/sys
+echo "systemd is process $pid"
+wait
