@@ -97,7 +97,7 @@ void t.test('faults of machines', { skip: hostsMissing() }, async (t) => {
 
   await t.test('a killed API server moves no pod', async (t) => {
     const victim = await leader();
-    await victim.host.sh(`kill -9 ${victim.pidOf('control-plane')}`);
+    await victim.host.sh(`kill -9 ${victim.processOf('control-plane')?.pid}`);
     await delay(watchMs);
     t.same(await podStates(api), before);
   });

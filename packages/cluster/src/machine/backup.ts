@@ -40,7 +40,7 @@ export async function withScratch<T>(directory: string, use: (directory: string)
 
 async function withOwnMember<T>(context: MachineContext, use: (etcd: EtcdClient) => Promise<T>): Promise<T> {
   const record = requireMember(context.state);
-  const store = await openStore(context, { record, first: record.address });
+  const store = openStore(context, { record, first: record.address });
   if (!store) throw new Error('a server without a datastore has a member');
   return await use(store.etcd).finally(() => store.etcd.close());
 }

@@ -1,6 +1,7 @@
 /** Reads the spec of this host from its state directory. */
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { join } from 'node:path';
 import { generationNames, ownGeneration } from '../backup/generation.ts';
 import { machinePorts, machineSpec } from '../config/machine-spec.ts';
 import type { OwnMember } from '../components/host/membership/members.ts';
@@ -36,4 +37,9 @@ export function ownMember({ nodeName, address }: Pick<MachineRecord, 'nodeName' 
 export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address'>): string {
   const { name, peerUrl } = ownMember(record);
   return `${name}=${peerUrl}`;
+}
+
+/** True once the member has learned that it was removed from the store. */
+export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineRecord): boolean {
+  return existsSync(join(state.brain(nodeName), 'removed'));
 }

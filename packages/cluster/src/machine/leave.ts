@@ -2,17 +2,18 @@
 import { existsSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
 import { OperatingError, endAll, messageOf, timeoutSignal } from '@flotilla/base';
-import { checkRemoval, removeLearner, removeMember } from '../components/host/membership/members.ts';
+import type { Member } from '@flotilla/etcd-client';
+import { checkRemoval, listMembers, removeLearner, removeMember } from '../components/host/membership/members.ts';
 import { nodeCertificateFile } from '../components/host/node-credential.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { type MachineRecord, readMachineRecord } from '../state/machine-record.ts';
 import { readRunning } from '../state/running-file.ts';
 import { revokeNode, revokeOwnNode } from '../trust/enrollment.ts';
 import { cleanMachine } from './clean.ts';
-import { type ClusterClients, withClients } from './clients.ts';
+import { type ClusterClients, withClients, withNodeClient } from './clients.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { readDatastore } from './datastore.ts';
-import { drainNode } from './drain.ts';
+import { drainNode, findNode } from './drain.ts';
 import { ownMember } from './host-spec.ts';
 import { emptyDatastore } from './init.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
@@ -37,15 +38,28 @@ export async function leaveCluster(context: MachineContext, { force }: { readonl
     return left === undefined ? undefined : report(left);
   }
   try {
-    await withClients(context, record, (clients) => withdraw(clients, { record, force }, context));
+    const leave = (await hasIdentity(record, context)) ? withdraw : withdrawMember;
+    await withClients(context, record, (clients) => leave(clients, { record, force }, context));
   } catch (error) {
     context.signal.throwIfAborted();
-    const isRemoved = isReason(error, 'Unauthorized');
-    if (!isRemoved && !force) throw withForceHint(error);
-    if (!isRemoved) report(notToldText(record, error));
+    if (!force) throw withForceHint(error);
+    report(notToldText(record, error));
   }
   await stopMachine(context);
   await cleanMachine(context, record);
+}
+
+/** False for a node that has been removed. Its name may belong to another machine by now. */
+function hasIdentity(record: MachineRecord, context: MachineContext): Promise<boolean> {
+  return withNodeClient(context, record, async (api) => {
+    try {
+      await findNode(api, record.nodeName, context.signal);
+      return true;
+    } catch (error) {
+      if (isReason(error, 'Unauthorized')) return false;
+      throw error;
+    }
+  });
 }
 
 function withForceHint(error: unknown): unknown {
@@ -85,6 +99,14 @@ async function withdraw(
   report(`node ${nodeName} is removed from the cluster`);
 }
 
+/** For a node that the cluster no longer accepts. `kubectl delete node` leaves a server's member in the store. */
+async function withdrawMember({ store }: ClusterClients, { record }: Leaving, { report }: MachineContext): Promise<void> {
+  const { name, peerUrl } = ownMember(record);
+  report(`the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${name}\` removes it`);
+  const isOwn = (member: Member): boolean => member.name === name && member.peerUrls.includes(peerUrl);
+  if (store && (await listMembers(store)).some(isOwn)) await removeMember(store, name);
+}
+
 /**
  * Undoes an `init` or `join` that is not complete. Its supervisor must have stopped.
  * @returns a sentence about what is left in the cluster, if anything is
@@ -119,6 +141,6 @@ async function undoJoin(record: MachineRecord, context: MachineContext): Promise
       if (hasStoreAccess)
         await withClients(context, record, async ({ store }) => store && removeLearner(store, ownMember(record)));
     },
-    () => withClients(context, { ...record, role: 'worker' }, ({ api }) => revokeOwnNode(api, record.nodeName)),
+    () => withNodeClient(context, record, (api) => revokeOwnNode(api, record.nodeName)),
   ]);
 }

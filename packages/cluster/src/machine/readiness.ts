@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { MachineRecord } from '../state/machine-record.ts';
 import { type RunningProcess, readRunning } from '../state/running-file.ts';
-import { withClients } from './clients.ts';
+import { withNodeClient } from './clients.ts';
 import { type MachineContext, requireRecord, waitUntil } from './context.ts';
 import { findNode, whyNotReady } from './drain.ts';
 import type { MachineService } from './service.ts';
@@ -55,7 +55,7 @@ function lastWarning({ state }: MachineContext, { name, component }: RunningProc
 export async function awaitNode(record: MachineRecord, context: MachineContext): Promise<void> {
   const { nodeName } = record;
   await waitUntil(context, () =>
-    withClients(context, record, async ({ api }) => whyNotReady(await findNode(api, nodeName, context.signal))),
+    withNodeClient(context, record, async (api) => whyNotReady(await findNode(api, nodeName, context.signal))),
   );
   context.report(`node ${nodeName} is Ready`);
 }

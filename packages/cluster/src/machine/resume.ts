@@ -2,14 +2,16 @@
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '@flotilla/base';
+import { listMembers } from '../components/host/membership/members.ts';
 import { adminCredential } from '../components/host/node-credential.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { readApiServers, rememberApiServers } from '../state/api-servers.ts';
 import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
 import { authorityHash } from '../trust/cluster-info.ts';
 import { enrollNode } from '../trust/enrollment.ts';
-import { findServer } from './clients.ts';
+import { type ClusterClients, findServer, withClients } from './clients.ts';
 import { type MachineContext, requireRecord, waitUntil } from './context.ts';
+import { isMemberRemoved } from './host-spec.ts';
 import { refuse } from './preflight.ts';
 import { awaitProcesses } from './readiness.ts';
 import type { MachineRequest } from './request.ts';
@@ -17,10 +19,13 @@ import type { MachineService } from './service.ts';
 
 type Resuming = MachineContext & { readonly service: MachineService };
 
+const removedText = 'this server was removed from its cluster: `flotilla leave` cleans it, and it can then join again';
+
 /** A join string adds its servers to those that the machine knows, so that it finds a cluster that has moved. */
 export async function resumeMachine(record: MachineRecord, request: MachineRequest, context: Resuming): Promise<void> {
   const { state, service, report } = context;
   const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
+  refuse(isMemberRemoved(state, record) ? [removedText] : []);
   const known = readApiServers(state.apiServers);
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
@@ -44,7 +49,10 @@ async function renewIdentity(request: MachineRequest, authority: string, context
   const { state, signal } = context;
   let server = '';
   await waitUntil(context, async () => void (server = await findServer(context, requireRecord(state))));
-  const { nodeName } = requireRecord(state);
+  const record = requireRecord(state);
+  const { nodeName } = record;
+  const isMember = async ({ store }: ClusterClients) => !store || (await listMembers(store)).some(({ name }) => name === nodeName);
+  if (record.role === 'server' && !(await withClients(context, record, isMember))) refuse([removedText]);
   const token = request.type === 'join' && request.join.role === 'worker' ? request.join.token : undefined;
   const credential = token === undefined ? adminCredential(state) : { token };
   await enrollNode({ server: `https://${server}`, authority, credential, nodeName, state, signal });

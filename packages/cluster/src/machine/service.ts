@@ -4,6 +4,7 @@ import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import { packageFiles } from '../package-files.ts';
+import { processIdentity } from '../state/process-identity.ts';
 import { readRunning } from '../state/running-file.ts';
 import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
 import { type MachineContext, waitUntil } from './context.ts';
@@ -82,15 +83,16 @@ export async function stopMachine({ state, clock }: Pick<MachineContext, 'state'
     rmSync(unitFile);
     if (hasSystemd()) await systemctl('daemon-reload');
   }
-  const pid = readRunning(state.running)?.pid;
-  if (pid === undefined) return;
+  const running = readRunning(state.running);
+  if (!running) return;
+  const { pid, identity } = running;
   try {
     process.kill(pid, 'SIGTERM');
   } catch (error) {
     if (codeOf(error) !== 'ESRCH') throw error;
   }
   const stillRuns = () =>
-    Promise.resolve(readRunning(state.running) && `the supervisor (process ${pid}) has not stopped`);
+    Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
   await waitUntil({ clock, signal: new AbortController().signal }, stillRuns);
 }
 

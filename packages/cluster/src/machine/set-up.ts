@@ -14,7 +14,7 @@ import { nodeCredential } from '../plan/planning.ts';
 import { type MachineRecord, readMachineRecord, writeMachineRecord } from '../state/machine-record.ts';
 import { prepareStateDirectory } from '../state/state-directory.ts';
 import { createJoinString } from '../trust/tokens.ts';
-import { withClients } from './clients.ts';
+import { type ClusterClients, withClients } from './clients.ts';
 import { type MachineContext, requireRecord, waitUntil } from './context.ts';
 import { saveDatastore } from './datastore.ts';
 import { resumedCluster } from './host-spec.ts';
@@ -171,9 +171,8 @@ async function complete(options: SetUpOptions): Promise<void> {
   if (record.role === 'server') {
     const body = { metadata: { labels: { [serverLabel]: '' } } };
     const label = { type: 'application/merge-patch+json', body } as const;
-    await withClients(options, record, ({ api }) =>
-      api.resource(nodes).patch({ name: record.nodeName }, label, { signal }),
-    );
+    const patch = ({ api }: ClusterClients) => api.resource(nodes).patch({ name: record.nodeName }, label, { signal });
+    await waitUntil(options, async () => void (await withClients(options, record, patch)));
   }
   signal.throwIfAborted();
   writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });

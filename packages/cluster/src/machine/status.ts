@@ -97,7 +97,7 @@ async function askMembers(
   record: MachineRecord,
   context: MachineContext,
 ): Promise<readonly MemberReport[] | undefined> {
-  const store = await openStore(context, { record, first: record.address });
+  const store = openStore(context, { record, first: record.address });
   if (!store) return undefined;
   const [asked] = await Promise.allSettled([observeMembers(store).finally(() => store.etcd.close())]);
   return asked.status === 'fulfilled' ? asked.value : undefined;

@@ -13,7 +13,7 @@ import { etcdctlEnvironment, readRunning, removeRunning, writeRunning } from '..
 import { type StateDirectory, prepareStateDirectory, replaceFile } from '../state/state-directory.ts';
 import { presentAddress } from './addresses.ts';
 import { type MachineContext, requireRecord } from './context.ts';
-import { hostSpec, resumedCluster } from './host-spec.ts';
+import { hostSpec, isMemberRemoved, resumedCluster } from './host-spec.ts';
 
 export type { MachineContext };
 
@@ -75,7 +75,13 @@ async function runAtAddress(record: MachineRecord, context: MachineContext & { l
       logger.warn('failed to write running.json', { reason: messageOf(error) });
     }
   };
+  const retire = (): void => {
+    report('this server was removed from the store, and runs nothing more; `flotilla leave` cleans it');
+    // After the event: the process that has ended is about to be restarted.
+    queueMicrotask(() => assembly.apply({ ...spec, machines: [] }));
+  };
   const onEvent = (event: ProcessEvent): void => {
+    if (event.type === 'ended' && isMemberRemoved(state, record)) return retire();
     if (event.type === 'ended') lastExits.set(event.name, event.how);
     publish();
     const text =

@@ -10,7 +10,8 @@ export type ProcessGroup = 'control-plane' | 'agent';
 
 /** A group depends on components outside it as a whole. Its members' own dependencies order them inside it. */
 const dependencies: Readonly<Record<ProcessGroup, Pick<ComponentPlan, 'waitsFor' | 'uses'>>> = {
-  'control-plane': { waitsFor: ['kubeconfigs'], uses: ['brain'] },
+  // A server whose member is refused, as after a restore elsewhere, must not serve through the other members.
+  'control-plane': { waitsFor: ['kubeconfigs', 'brain'], uses: [] },
   agent: { waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] },
 };
 

@@ -55,6 +55,8 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     ...memberTls(input),
     // A host checks for itself (membership/voters.ts). etcd's checks let a dead member block its own replacement.
     ...(machine.host && { 'strict-reconfig-check': false, 'max-learners': 32, 'follow-peer-urls': true }),
+    // A host with several addresses may dial from another than its member's.
+    ...(machine.host && { 'peer-skip-client-san-verification': true }),
   };
   const serves = `${machine.address}:${clientPort}`;
   return [{ name, options, serves, waitsFor: ['member-certificates'], stopGraceMs: serverGraceMs }];

@@ -22,7 +22,7 @@ export interface OwnMember {
 }
 
 const lockKey = '/flotilla/members/lock';
-const lockTtlSeconds = 10;
+const lockTtlSeconds = 15;
 const lockPollMs = 100;
 const candidatePrefix = '/flotilla/members/candidates/';
 const candidateKey = ({ id }: Member): string => candidatePrefix + id.toString(16);
