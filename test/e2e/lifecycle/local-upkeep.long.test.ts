@@ -1,10 +1,11 @@
 /** What a local cluster shares with one of machines: certificates that renew while it runs, and `node remove`. */
-import { writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
 import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
 
 const config = `
 name: upkeep
@@ -19,27 +20,37 @@ kubelets: [{ name: node-1 }, { name: node-2 }]
 network: { podRange: 127.20.0.0/16, serviceRange: 127.21.0.0/16 }
 `;
 
-void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc', 'kubectl', 'etcdctl') }, async (t) => {
+void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, async (t) => {
   const host = await (await openHosts(t)).add('laptop', { movableClock: true });
   writeFileSync(host.path('/var/lib/root/upkeep.yaml'), config);
   const sh = (script: string): Promise<string> => host.sh(`cd; export KUBECONFIG=.flotilla/upkeep/kubeconfig; ${script}`);
-  const run = (name: string): string =>
-    `kubectl run ${name} --image=none --command -- sh -c 'echo $$; exec sleep 100000'; kubectl wait pod/${name} --for=condition=Ready --timeout=100s`;
+  // Programs in Go, such as kubectl, do not see the moved clock.
+  const runPod = async (name: string): Promise<void> => {
+    const containers = [{ name, image: 'none', command: ['sh', '-c', 'date +%N; exec sleep 100000'] }];
+    const pod = JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: { containers } });
+    await sh(`echo '${pod}' | flotilla apply -f -`);
+    await eventually(`${name} runs`, async () => (await sh(`flotilla logs ${name}`)) !== '');
+  };
   await sh('flotilla up --config upkeep.yaml --detach');
 
   await t.test('loses a node for good by `node remove`', async (t) => {
     t.match(await sh('flotilla node remove node-2'), /node node-2 is removed/);
     t.notMatch(await sh('flotilla status'), 'node-2');
     await sh('flotilla down; flotilla up --config upkeep.yaml --detach');
-    t.equal(await sh('kubectl get nodes -o name'), 'node/node-1');
+    t.equal(await sh('flotilla get nodes | cut -d " " -f 1'), 'NAME\nnode-1');
   });
 
   await t.test('works a year later, and has restarted no pod', async (t) => {
-    await sh(run('old'));
-    const log = await sh('kubectl logs old');
+    await runPod('old');
+    const log = await sh('flotilla logs old');
+    const file = host.path('/var/lib/root/.flotilla/upkeep/nodes/node-1/pki/kubelet-server-current.pem');
+    const servingCertificate = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
+    await until('the kubelet has requested its serving certificate', () => servingCertificate() !== '');
+    const before = servingCertificate();
     host.shiftClock(366 * 86_400);
-    await eventually('logs are served again', async () => (await sh('kubectl logs old')) === log);
-    t.equal(await sh('kubectl get pod old -o jsonpath={..restartCount}'), '0');
-    await t.resolves(sh(`${run('new')}; . .flotilla/upkeep/etcdctl.env; etcdctl endpoint health; flotilla status`));
+    await until('the kubelet has a new serving certificate', () => servingCertificate() !== before);
+    await eventually('logs are served again', async () => (await sh('flotilla logs old')) === log);
+    await runPod('new');
+    t.match(await sh('flotilla status'), /leader/);
   });
 });

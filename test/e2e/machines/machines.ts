@@ -110,7 +110,7 @@ export function sleeperPid({ host }: Pick<Machine, 'host'>): number | undefined 
 export function tracesOn(host: Host): Promise<string> {
   return host.sh(`exec 2>/dev/null; set +e
     find ${stateDirectory} /etc/cni -type f
-    ps -eo args | grep -E '[f]lotilla|[7]654321' | grep -v '^sh -ec'
+    ps -eo args | grep -vE '^(sh -ec|ps|grep) ' | grep -E '^(\\S*node|flotilla) |${stateDirectory}|7654321'
     ip -brief link | grep -vE '^(lo|eth0)'; ip netns list; nft list tables
     grep ${stateDirectory} /proc/mounts; true`);
 }

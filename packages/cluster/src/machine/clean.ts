@@ -7,16 +7,15 @@ import { isBelow, machineMounts, removeTree, toolEnvironment } from '@flotilla/l
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
 import { endPods } from '../components/worker/kubelet-runtime.ts';
 import { cleanNodeNetwork } from '../node/pod-network.ts';
-import { nodeCredential } from '../plan/planning.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import type { MachineContext } from './context.ts';
+import { hasNodeRun } from './host-spec.ts';
 
 /** The state directory may hold other things too, so only what is known is removed. */
 export async function cleanMachine({ state, report }: MachineContext, { nodeName, runtime }: MachineRecord): Promise<void> {
   const { root, kubeconfig, etcdctl, pki, logs, apiServers, running, volumes, machine, snapshots, generation } = state;
   const node = state.node(nodeName);
-  // Without this file no kubelet has run, so the pods and the network are not ours.
-  if (existsSync(state.kubeconfigOf(nodeCredential))) {
+  if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
     await unmountBelow(node);
     await cleanNodeNetwork();

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { generationNames, ownGeneration } from '../backup/generation.ts';
 import { machinePorts, machineSpec } from '../config/machine-spec.ts';
 import type { OwnMember } from '../components/host/membership/members.ts';
+import { nodeCredential } from '../plan/planning.ts';
 import type { ClusterSpec } from '../spec.ts';
 import { readApiServers, splitHostPort } from '../state/api-servers.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
@@ -42,4 +43,9 @@ export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address
 /** True once the member has learned that it was removed from the store. */
 export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineRecord): boolean {
   return existsSync(join(state.brain(nodeName), 'removed'));
+}
+
+/** False as long as no agent has started, and so nothing has changed the machine's network or run a pod. */
+export function hasNodeRun(state: StateDirectory): boolean {
+  return existsSync(state.kubeconfigOf(nodeCredential));
 }

@@ -22,7 +22,7 @@ import { overlappingRanges } from './addresses.ts';
 import { withClients } from './clients.ts';
 import type { MachineContext } from './context.ts';
 import { readDatastore } from './datastore.ts';
-import { hostSpec, ownMember } from './host-spec.ts';
+import { hasNodeRun, hostSpec, ownMember } from './host-spec.ts';
 import { clockProblems, memberPorts, peerReachProblems, portProblems, refuse, storeReachProblems } from './preflight.ts';
 import { type JoinRequest, newRecord } from './request.ts';
 
@@ -57,11 +57,11 @@ export async function checkJoin(
     tls: { ca: cluster.authority },
     token: request.join.token,
   });
-  const settings = await checkedSettings(api, signal).finally(() => api.close());
+  const settings = await checkedSettings(api, context).finally(() => api.close());
   return { cluster, record: { ...record, settings } };
 }
 
-async function checkedSettings(api: ApiClient, signal: AbortSignal): Promise<ClusterSettings> {
+async function checkedSettings(api: ApiClient, { state, signal }: MachineContext): Promise<ClusterSettings> {
   const { podCidr, serviceCidr } = (await api.resource(configMaps).get(flotillaConfig, { signal })).data ?? {};
   if (podCidr === undefined || serviceCidr === undefined) {
     throw new OperatingError(
@@ -70,7 +70,8 @@ async function checkedSettings(api: ApiClient, signal: AbortSignal): Promise<Clu
     );
   }
   const settings = { podCidr, serviceCidr };
-  const overlaps = await overlappingRanges(settings);
+  // The routes that an earlier attempt has added are the cluster's own.
+  const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
   refuse(overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`));
   return settings;
 }
@@ -96,7 +97,7 @@ export async function obtainCredentials(
   if (!readDatastore(state))
     refuse([...(await portProblems(memberPorts)), ...(await storeReachProblems(new URL(cluster.server).hostname))]);
   await issueCertificates(record, context);
-  const settings = await withClients(context, record, ({ api }) => checkedSettings(api, signal));
+  const settings = await withClients(context, record, ({ api }) => checkedSettings(api, context));
   await enrollNode({ ...node, credential: adminCredential(state) });
   return { ...record, settings };
 }
