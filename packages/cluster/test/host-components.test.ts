@@ -24,8 +24,11 @@ async function freePort(): Promise<number> {
 }
 
 void t.test('the loopback balancer cuts the connections to a silent server, and returns to its own', async (t) => {
-  const [directory, servername] = [t.testdir(), 'kubernetes.default.svc'];
-  const specs = [{ id: 'api', subject: { commonName: 'api' }, purpose: { type: 'server', hosts: [servername] } }] as const;
+  const [stateDirectory, servername] = [t.testdir({ pki: {} }), 'kubernetes.default.svc'];
+  const directory = join(stateDirectory, 'pki');
+  const specs = [
+    { id: 'api', subject: { commonName: 'api' }, purpose: { type: 'server', hosts: [servername] } },
+  ] as const;
   await ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now() });
   const [authorityFile, files] = [certificateFiles(directory, 'ca').certificate, certificateFiles(directory, 'api')];
   const silent = new Set<string>();
@@ -40,8 +43,8 @@ void t.test('the loopback balancer cuts the connections to a silent server, and 
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   };
   const [own, other, port] = await Promise.all([serve('own'), serve('other'), freePort()]);
-  const serversFile = join(directory, 'api-servers.json');
-  await start(t, 'loopback-balancer', { port, serversFile, own, authorityFile });
+  const serversFile = join(stateDirectory, 'api-servers.json');
+  await start(t, 'loopback-balancer', { port, stateDirectory, own });
   const ask = (path: string): Promise<string> =>
     new Promise((resolve, reject) => {
       const options = { host: '127.0.0.1', port, path, servername, ca: readFileSync(authorityFile), agent: false };
@@ -59,7 +62,12 @@ void t.test('the loopback balancer cuts the connections to a silent server, and 
 });
 
 void t.test('a log that has grown is rotated, and two old ones are kept', async (t) => {
-  const directory = t.testdir({ 'big.log': 'the newest', 'big.log.1': 'older', 'big.log.2': 'oldest', 'small.log': 'few' });
+  const directory = t.testdir({
+    'big.log': 'the newest',
+    'big.log.1': 'older',
+    'big.log.2': 'oldest',
+    'small.log': 'few',
+  });
   const read = (name: string): string => readFileSync(join(directory, name), 'utf8');
   await start(t, 'log-rotation', { directory, maxBytes: 5 });
   while (read('big.log') !== '') await setTimeout(10);

@@ -23,7 +23,8 @@ network: { podRange: 127.20.0.0/16, serviceRange: 127.21.0.0/16 }
 void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, async (t) => {
   const host = await (await openHosts(t)).add('laptop', { movableClock: true });
   writeFileSync(host.path('/var/lib/root/upkeep.yaml'), config);
-  const sh = (script: string): Promise<string> => host.sh(`cd; export KUBECONFIG=.flotilla/upkeep/kubeconfig; ${script}`);
+  const sh = (script: string): Promise<string> =>
+    host.sh(`cd; export KUBECONFIG=.flotilla/upkeep/kubeconfig; ${script}`);
   // Programs in Go, such as kubectl, do not see the moved clock.
   const runPod = async (name: string): Promise<void> => {
     const containers = [{ name, image: 'none', command: ['sh', '-c', 'date +%N; exec sleep 100000'] }];

@@ -96,9 +96,17 @@ const sleeper = ['sleep', '7654321'];
 export async function startSleeper(api: ApiClient, { host }: Pick<Machine, 'host'>, image = 'none'): Promise<void> {
   const metadata = { namespace: 'default', name: `sleeper-${host.name}` };
   const containers = [{ name: 'sleep', image, command: sleeper }];
-  const spec = { nodeName: host.name, containers, terminationGracePeriodSeconds: 1, tolerations: [{ operator: 'Exists' }] };
+  const spec = {
+    nodeName: host.name,
+    containers,
+    terminationGracePeriodSeconds: 1,
+    tolerations: [{ operator: 'Exists' }],
+  };
   await api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
-  await eventually(`${metadata.name} runs`, async () => (await api.resource(pods).get(metadata)).status?.phase === 'Running');
+  await eventually(
+    `${metadata.name} runs`,
+    async () => (await api.resource(pods).get(metadata)).status?.phase === 'Running',
+  );
 }
 
 export function sleeperPid({ host }: Pick<Machine, 'host'>): number | undefined {

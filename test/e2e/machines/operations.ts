@@ -24,7 +24,10 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
     worker.start();
     await worker.ready();
     t.match(worker.daemon.output(), 'resuming worker w');
-    t.equal(await a.host.sh('kubectl --kubeconfig "$1" exec sleeper-w -- echo alive', `${stateDirectory}/kubeconfig`), 'alive');
+    t.equal(
+      await a.host.sh('kubectl --kubeconfig "$1" exec sleeper-w -- echo alive', `${stateDirectory}/kubeconfig`),
+      'alive',
+    );
     t.same([b, worker].map(sleeperPid), before);
   });
 

@@ -42,7 +42,10 @@ void t.test('the checks name every cause, and change nothing', { skip }, async (
     return code === 1 ? stderr : `exit code ${code}`;
   };
   t.match(await refusal('init'), /systemd does not run this machine: add --foreground/);
-  t.match(await refusal('init', '--foreground', '--address', '10.9.9.9'), /give --address one of 192\.0\.2\.11 \(eth0\)/);
+  t.match(
+    await refusal('init', '--foreground', '--address', '10.9.9.9'),
+    /give --address one of 192\.0\.2\.11 \(eth0\)/,
+  );
   const unreachable = `flotilla-worker:abcdef.0123456789abcdef@192.0.2.1:6443/sha256:${'0'.repeat(64)}`;
   t.match(await refusal('join', unreachable, '--foreground'), /192\.0\.2\.1:6443: .*ECONNREFUSED/);
 
@@ -53,7 +56,11 @@ void t.test('the checks name every cause, and change nothing', { skip }, async (
 
   await host.sh('busybox httpd -p 6443');
   const local = await refusal('init', '--foreground', '--runtime', 'containerd', '--node-name', 'A_1');
-  for (const cause of [/"A_1" can't be a node's name/, /TCP port 6443, for the API server, is in use/, /containerd does not answer/]) {
+  for (const cause of [
+    /"A_1" can't be a node's name/,
+    /TCP port 6443, for the API server, is in use/,
+    /containerd does not answer/,
+  ]) {
     t.match(local, cause);
   }
   t.equal(await tracesOn(host), '');
@@ -72,7 +79,10 @@ scenario('a join that fails or is interrupted is undone, and one that is killed 
     t.same([await membersOf(a), await nodeNames(api), await tracesOn(host)], [['a voter'], ['a'], ''], daemon.output());
   };
   await checkUndone(startMachine(host, 'join', token, '--node-name', 'a'), /the node name "a" is taken/);
-  for (const [protocol, port] of [['tcp', 2380], ['udp', 4789]] as const) {
+  for (const [protocol, port] of [
+    ['tcp', 2380],
+    ['udp', 4789],
+  ] as const) {
     const unblock = await hosts.blockPort(host, protocol, port);
     await checkUndone(startMachine(host, 'join', token), new RegExp(`${protocol} port ${port}`, 'i'));
     await unblock();
@@ -98,7 +108,12 @@ scenario('a join that fails or is interrupted is undone, and one that is killed 
 });
 
 scenario('a server whose address changes comes back, and a worker returns by join', async (t, hosts) => {
-  const [first, second, third, last] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), hosts.add('w')]);
+  const [first, second, third, last] = await Promise.all([
+    hosts.add('a'),
+    hosts.add('b'),
+    hosts.add('c'),
+    hosts.add('w'),
+  ]);
   const a = await started(first, 'init', '--address', first.address);
   let worker = await started(last, 'join', await printedJoinString(a));
   await startSleeper(await adminClient(hosts, a), worker);
@@ -153,7 +168,9 @@ scenario(
     const [first, second] = await Promise.all([hosts.add('a'), hosts.add('b')]);
     const url = 'http://192.0.2.1:2379';
     const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
-    await hosts.outside.start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls]).printed(/serving insecure client/);
+    await hosts.outside
+      .start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls])
+      .printed(/serving insecure client/);
     await hosts.startContainerd(second);
     const a = await started(first, 'init', '--datastore-endpoint', url);
     const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
@@ -162,7 +179,9 @@ scenario(
     t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
     t.match(await second.flotilla('leave', '--force'), { code: 0 });
     t.equal(await second.sh('ctr --namespace k8s.io containers list --quiet'), '');
-    t.match(await second.flotilla('init', '--foreground', '--datastore-endpoint', url), { stderr: /holds a cluster already/ });
+    t.match(await second.flotilla('init', '--foreground', '--datastore-endpoint', url), {
+      stderr: /holds a cluster already/,
+    });
   },
   'etcd',
   'containerd',
@@ -182,7 +201,10 @@ scenario(
     const pod = sleeperPid({ host });
     for (const command of ['restart', 'kill --signal=KILL']) {
       await sh(`systemctl ${command} flotilla`);
-      await eventually(`it serves after systemctl ${command}`, async () => (await sh('flotilla logs sleeper-a')) === '');
+      await eventually(
+        `it serves after systemctl ${command}`,
+        async () => (await sh('flotilla logs sleeper-a')) === '',
+      );
     }
     t.equal(sleeperPid({ host }), pod);
     await sh('flotilla leave --force');

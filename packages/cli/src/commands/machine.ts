@@ -139,7 +139,10 @@ export async function leave(flags: StateFlags & { readonly force?: boolean }, pr
 }
 
 export async function removeNode(name: string, flags: RemoveFlags, program: ProgramContext): Promise<void> {
-  const [{ removeLocalNode, removeMachine, removeWorker }, { withClient }] = await Promise.all([load(), import('./with-client.ts')]);
+  const [{ removeLocalNode, removeMachine, removeWorker }, { withClient }] = await Promise.all([
+    load(),
+    import('./with-client.ts'),
+  ]);
   const removal = { name, force: flags.force ?? false };
   const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
   const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);

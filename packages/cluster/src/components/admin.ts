@@ -29,7 +29,12 @@ export const adminClients: Component<AdminOptions> = {
 export async function openAdminClients({ kubeconfig, store }: AdminOptions): Promise<AdminClients & { close(): void }> {
   const access = await loadKubeconfig(kubeconfig);
   let etcd = openStoreClient(store);
-  const { client: api, renew } = createRenewableClient({ ...access, transport: 'grpc', grpcEngine: 'builtin', fieldManager: 'flotilla' });
+  const { client: api, renew } = createRenewableClient({
+    ...access,
+    transport: 'grpc',
+    grpcEngine: 'builtin',
+    fieldManager: 'flotilla',
+  });
   // The certificate for the store is renewed just before the kubeconfig's.
   const renewals = followKubeconfig(kubeconfig, access, (credential) => {
     renew(credential);

@@ -53,11 +53,18 @@ export async function startWithClient(
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
   } as const;
-  return startOwning(campaigns ? createApiClient(options) : following(file, server, createRenewableClient(options)), start);
+  return startOwning(
+    campaigns ? createApiClient(options) : following(file, server, createRenewableClient(options)),
+    start,
+  );
 }
 
 /** Returns the client, which from now on takes over each renewed certificate of its kubeconfig. */
-export function following(kubeconfig: string, loaded: KubeconfigOptions, { client, renew }: RenewableClient): ApiClient {
+export function following(
+  kubeconfig: string,
+  loaded: KubeconfigOptions,
+  { client, renew }: RenewableClient,
+): ApiClient {
   const timer = followKubeconfig(kubeconfig, loaded, renew);
   return {
     ...client,

@@ -21,7 +21,9 @@ export const logRotation: Component<LogRotationOptions> = {
     const group = createTaskGroup();
     group.run('log rotation', async (signal) => {
       while (!signal.aborted) {
-        await rotateLogs(options).catch((error: unknown) => logger().warn('failed to rotate a log', { reason: messageOf(error) }));
+        await rotateLogs(options).catch((error: unknown) =>
+          logger().warn('failed to rotate a log', { reason: messageOf(error) }),
+        );
         await sleep(clock, periodMs, signal);
       }
     });

@@ -12,7 +12,10 @@ import type { MachineContext } from './context.ts';
 import { hasNodeRun } from './host-spec.ts';
 
 /** The state directory may hold other things too, so only what is known is removed. */
-export async function cleanMachine({ state, report }: MachineContext, { nodeName, runtime }: MachineRecord): Promise<void> {
+export async function cleanMachine(
+  { state, report }: MachineContext,
+  { nodeName, runtime }: MachineRecord,
+): Promise<void> {
   const { root, kubeconfig, etcdctl, pki, logs, apiServers, running, volumes, machine, snapshots, generation } = state;
   const node = state.node(nodeName);
   if (hasNodeRun(state)) {
@@ -38,7 +41,9 @@ async function removeContainerdPods(endpoint: string, report: MachineContext['re
 async function unmountBelow(directory: string): Promise<void> {
   if (!existsSync(directory)) return;
   const real = realpathSync(directory);
-  for (const { point } of machineMounts().filter((mount) => isBelow(mount.point, real)).reverse()) {
+  for (const { point } of machineMounts()
+    .filter((mount) => isBelow(mount.point, real))
+    .reverse()) {
     const { code, stderr } = await runProgram(['umount', '--lazy', point], { env: toolEnvironment() });
     if (code !== 0) throw new OperatingError('CLEAN_FAILED', `${point} can't be unmounted: ${stderr.trim()}`);
   }

@@ -43,19 +43,30 @@ export async function withClients<T>(
 }
 
 /** Like `withClients`, with the node's credential on a server too. */
-export async function withNodeClient<T>(context: MachineContext, record: MachineRecord, use: (api: ApiClient) => Promise<T>): Promise<T> {
+export async function withNodeClient<T>(
+  context: MachineContext,
+  record: MachineRecord,
+  use: (api: ApiClient) => Promise<T>,
+): Promise<T> {
   const pair = readFileSync(nodeCertificateFile(context.state, record.nodeName), 'utf8');
   const api = openApi(context.state, await findServer(context, record), { cert: pair, key: pair });
   return await use(api).finally(() => api.close());
 }
 
-function openApi({ pki }: StateDirectory, server: string, credential: { readonly cert: string; readonly key: string }): ApiClient {
+function openApi(
+  { pki }: StateDirectory,
+  server: string,
+  credential: { readonly cert: string; readonly key: string },
+): ApiClient {
   const tls = { ca: readFileSync(certificateFiles(pki, 'ca').certificate), ...credential, serverName: apiServerName };
   return createApiClient({ server: `https://${server}`, tls, transport: 'rest' });
 }
 
 /** @returns `host:port`. @throws OperatingError `CLUSTER_UNREACHABLE` */
-export async function findServer({ state, clock, signal }: MachineContext, { role, address }: MachineRecord): Promise<string> {
+export async function findServer(
+  { state, clock, signal }: MachineContext,
+  { role, address }: MachineRecord,
+): Promise<string> {
   const own = role === 'server' ? [`${address}:${machinePorts.api}`] : [];
   const others = readApiServers(state.apiServers).filter((server) => !own.includes(server));
   const probe = openApiProbe(state, probeTimeoutMs);
@@ -83,6 +94,9 @@ export function openStore(
   if (record.role !== 'server' || readDatastore(state)) return undefined;
   const hosts = new Set([first, ...readApiServers(state.apiServers).map((server) => splitHostPort(server).host)]);
   const endpoints = [...hosts].map((host) => `https://${host}:${machinePorts.storeClients}`);
-  const tls = { authority: certificateFiles(state.storePki, 'ca').certificate, ...certificateFiles(state.storePki, 'admin') };
+  const tls = {
+    authority: certificateFiles(state.storePki, 'ca').certificate,
+    ...certificateFiles(state.storePki, 'admin'),
+  };
   return { etcd: openStoreClient({ endpoints, tls, prefersFirst: true }), tls, clock, signal };
 }

@@ -23,7 +23,14 @@ import { withClients } from './clients.ts';
 import type { MachineContext } from './context.ts';
 import { readDatastore } from './datastore.ts';
 import { hasNodeRun, hostSpec, ownMember } from './host-spec.ts';
-import { clockProblems, memberPorts, peerReachProblems, portProblems, refuse, storeReachProblems } from './preflight.ts';
+import {
+  clockProblems,
+  memberPorts,
+  peerReachProblems,
+  portProblems,
+  refuse,
+  storeReachProblems,
+} from './preflight.ts';
 import { type JoinRequest, newRecord } from './request.ts';
 
 /** It is outside the state directory, so that a server token still works after a failed join has been undone. */

@@ -100,9 +100,15 @@ async function withdraw(
 }
 
 /** For a node that the cluster no longer accepts. `kubectl delete node` leaves a server's member in the store. */
-async function withdrawMember({ store }: ClusterClients, { record }: Leaving, { report }: MachineContext): Promise<void> {
+async function withdrawMember(
+  { store }: ClusterClients,
+  { record }: Leaving,
+  { report }: MachineContext,
+): Promise<void> {
   const { name, peerUrl } = ownMember(record);
-  report(`the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${name}\` removes it`);
+  report(
+    `the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${name}\` removes it`,
+  );
   const isOwn = (member: Member): boolean => member.name === name && member.peerUrls.includes(peerUrl);
   if (store && (await listMembers(store)).some(isOwn)) await removeMember(store, name);
 }

@@ -62,7 +62,8 @@ export async function removeLocalNode(
     process.kill(running.pid, removedNodesSignal);
     const { pid = running.pid } = kubelet;
     const runs = (): boolean =>
-      readRunning(state.running)?.processes.some(isKubelet) === true || (pid !== running.pid && processIdentity(pid) !== undefined);
+      readRunning(state.running)?.processes.some(isKubelet) === true ||
+      (pid !== running.pid && processIdentity(pid) !== undefined);
     await waitUntil(context, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
     context.report(`stopped ${name}; it stays out of the cluster as long as ${state.removedNodes} names it`);
   }

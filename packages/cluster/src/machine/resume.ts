@@ -51,7 +51,8 @@ async function renewIdentity(request: MachineRequest, authority: string, context
   await waitUntil(context, async () => void (server = await findServer(context, requireRecord(state))));
   const record = requireRecord(state);
   const { nodeName } = record;
-  const isMember = async ({ store }: ClusterClients) => !store || (await listMembers(store)).some(({ name }) => name === nodeName);
+  const isMember = async ({ store }: ClusterClients) =>
+    !store || (await listMembers(store)).some(({ name }) => name === nodeName);
   if (record.role === 'server' && !(await withClients(context, record, isMember))) refuse([removedText]);
   const token = request.type === 'join' && request.join.role === 'worker' ? request.join.token : undefined;
   const credential = token === undefined ? adminCredential(state) : { token };

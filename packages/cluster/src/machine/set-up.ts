@@ -96,7 +96,9 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
   options.report(`resuming the ${command} that did not finish`);
   await stopMachine(options);
   // The processes of a supervisor that was killed are still ending. The checks report a port that stays in use.
-  const ports = [...preflight.portsOf(record.role), ...preflight.memberPorts].filter(({ protocol }) => protocol === 'tcp');
+  const ports = [...preflight.portsOf(record.role), ...preflight.memberPorts].filter(
+    ({ protocol }) => protocol === 'tcp',
+  );
   await Promise.allSettled([waitUntil(options, async () => (await preflight.portProblems(ports))[0], 10_000)]);
   return record;
 }

@@ -84,7 +84,8 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
     };
     const present = readPair(filesOf(id));
     // An authority must outlive whatever it signs now.
-    if (present && (keepsAuthorities || isUsable(present, spec, { nowMs, forMs: leafLifeMs + renewBeforeMs }))) return present;
+    if (present && (keepsAuthorities || isUsable(present, spec, { nowMs, forMs: leafLifeMs + renewBeforeMs })))
+      return present;
     const pair = await makeCertificate({ ...spec, ...validity(authorityLifeMs, authorityBackdateMs) });
     return save(id, pair, { flush: keepsAuthorities });
   };
@@ -117,7 +118,11 @@ interface Wanted {
   readonly issuer?: KeyPair;
 }
 
-function isUsable(pair: KeyPair, { subject, purpose }: CertificateSpec, { nowMs, forMs, issuer = pair }: Wanted): boolean {
+function isUsable(
+  pair: KeyPair,
+  { subject, purpose }: CertificateSpec,
+  { nowMs, forMs, issuer = pair }: Wanted,
+): boolean {
   const hosts = 'hosts' in purpose ? purpose.hosts : [];
   const fits = isUsableCertificate(pair, { subject, hosts, authorities: issuer.certificate, untilMs: nowMs + forMs });
   return fits && Date.parse(new X509Certificate(pair.certificate).validFrom) <= nowMs;

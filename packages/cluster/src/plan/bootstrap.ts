@@ -39,7 +39,14 @@ function storeAuthority(
   specs: readonly (CertificateSpec & { readonly id: StoreCertificateId })[],
 ): CertificatesOptions['authorities'] {
   if (spec.store.type !== 'replicated' || !spec.store.tls) return [];
-  return [{ directory: state.storePki, clusterName: `${spec.name} store`, specs, keepsAuthorities: machine.host !== undefined }];
+  return [
+    {
+      directory: state.storePki,
+      clusterName: `${spec.name} store`,
+      specs,
+      keepsAuthorities: machine.host !== undefined,
+    },
+  ];
 }
 
 /** These come first and apart, because the members' election is the longest step of a start. All members share them. */
@@ -126,7 +133,9 @@ export function planCertificateRenewal(input: PlanInput): readonly Planned<Certi
   const jobs = [...planMemberCertificates(input), ...planCertificates(input)];
   const authorities = jobs.flatMap(({ options }) => options.authorities);
   const kubeconfigs = planKubeconfigs(input).flatMap(({ options }) => options.kubeconfigs);
-  return jobs.length === 0 ? [] : [{ waitsFor: ['member-certificates', 'kubeconfigs'], options: { authorities, kubeconfigs } }];
+  return jobs.length === 0
+    ? []
+    : [{ waitsFor: ['member-certificates', 'kubeconfigs'], options: { authorities, kubeconfigs } }];
 }
 
 export function planLogRotation({ spec, state, machine }: PlanInput): readonly Planned<LogRotationOptions>[] {

@@ -6,7 +6,11 @@ import { type StateDirectory, replaceFile } from './state-directory.ts';
 export const removedNodesSignal = 'SIGUSR2';
 
 export function readRemovedNodes({ removedNodes: file }: StateDirectory): readonly string[] {
-  return existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter((name) => name !== '') : [];
+  return existsSync(file)
+    ? readFileSync(file, 'utf8')
+        .split('\n')
+        .filter((name) => name !== '')
+    : [];
 }
 
 export function addRemovedNode(state: StateDirectory, name: string): void {

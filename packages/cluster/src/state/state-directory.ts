@@ -103,8 +103,7 @@ const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki,
 
 /** Creates the directories that must exist before anything starts. Only the owner may enter them. */
 export function makeStateDirectory(state: StateDirectory): void {
-  for (const directory of [state.root, ...credentialDirectories(state), state.logs])
-    makeDirectory(directory);
+  for (const directory of [state.root, ...credentialDirectories(state), state.logs]) makeDirectory(directory);
 }
 
 /**

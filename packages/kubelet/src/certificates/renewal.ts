@@ -61,7 +61,11 @@ export async function getCertificate(
 }
 
 /** Also ends when the clock has gone back to before the certificate's start. */
-async function untilDue({ certificate }: KeyPair, { clock, randomness }: RenewalOptions, signal: AbortSignal): Promise<void> {
+async function untilDue(
+  { certificate }: KeyPair,
+  { clock, randomness }: RenewalOptions,
+  signal: AbortSignal,
+): Promise<void> {
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [fromMs, toMs] = [Date.parse(validFrom), Date.parse(validTo)];
   const dueMs = fromMs + (toMs - fromMs) * (0.7 + 0.2 * randomness.next());
