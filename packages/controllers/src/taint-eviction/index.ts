@@ -87,7 +87,9 @@ async function evict(
   // An unreachable kubelet can't confirm the end of the pod. A member of a StatefulSet must not run twice, so it waits all the same.
   const force = isUnreachable && controllerOf(pod)?.kind !== 'StatefulSet';
   if (isTerminating(pod) && !force) return;
-  await removePod(client, pod, { graceSeconds: force ? 0 : undefined, signal });
+  // Without a grace period the API server would remove the pod at once.
+  const usual = isUnreachable && pod.spec.terminationGracePeriodSeconds === 0 ? 1 : undefined;
+  await removePod(client, pod, { graceSeconds: force ? 0 : usual, signal });
 }
 
 function evictingTaints({ spec }: Node): readonly Taint[] {

@@ -1,5 +1,5 @@
 /** A dead machine's pods move soon, a live one's never, and work returns to a machine that is back. */
-import { type Pod, deployments, nodes } from '@flotilla/api';
+import { type Pod, deployments, isTerminating, nodes, pods } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, startCluster, webDeployment } from '../support/cluster.ts';
 
@@ -29,7 +29,7 @@ function silence(cluster: Cluster, ...names: readonly string[]): void {
 }
 
 const nameOf = ({ metadata }: Pod): string => metadata.name;
-const places = async (cluster: Cluster) => (await cluster.pods()).map(({ spec }) => spec.nodeName).sort();
+const places = async (cluster: Cluster) => (await cluster.pods()).map(({ spec }) => spec.nodeName ?? '').sort();
 
 t.test('pods move one grace period after the last heartbeat, whenever that came', async (t) => {
   for (const aliveMs of [0, 3_000, 6_500]) {
@@ -88,4 +88,16 @@ t.test('a node that is back gets its share again, and only replacements move', a
   t.same(await places(cluster), ['n1', 'n2', 'n3']);
   t.same((await cluster.pods()).filter(({ spec }) => spec.nodeName !== 'n3').map(nameOf), originals);
   t.same((await cluster.client.resource(nodes).get({ name: 'n3' })).metadata.annotations ?? {}, {});
+});
+
+t.test("a StatefulSet's pod on a silent node keeps its name, also if it has no grace period", async (t) => {
+  const cluster = await openCluster(t, 2);
+  const owner = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'db', controller: true };
+  const metadata = { namespace: 'default', name: 'db-0', ownerReferences: [owner] };
+  const spec = { ...webDeployment().spec.template.spec, nodeName: 'n2', terminationGracePeriodSeconds: 0 };
+  await cluster.client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
+  await cluster.pass(1_000);
+  silence(cluster, 'n2');
+  await cluster.pass(2 * graceMs);
+  t.ok(isTerminating(await cluster.client.resource(pods).get(metadata)));
 });

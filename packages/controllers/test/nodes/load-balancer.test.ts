@@ -104,7 +104,7 @@ t.test("without a cloud, a load balancer is its ports on the nodes' addresses, a
   );
   t.same([await ingressOf('second'), await ingressOf('api')], [[], []]);
   const warnings = (await client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
-  t.same(warnings.map(({ message }) => message).sort(), [
+  t.same(warnings.map(({ message }) => message ?? '').sort(), [
     'port 6443/TCP of the nodes is used by Flotilla itself; choose another port',
     'port 80/TCP of the nodes is used by Service default/web; choose another port',
   ]);
