@@ -40,3 +40,4 @@ export {
   stateDirectory,
   stateDirectoryAt,
 } from './state/state-directory.ts';
+export { machineTimings } from './config/machine-spec.ts';

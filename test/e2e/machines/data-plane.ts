@@ -125,7 +125,7 @@ async function testPods(t: Test, bench: Bench): Promise<void> {
   await t.test("nobody outside the cluster may use a machine's DNS server", async (t) => {
     const question = `dig +short +time=1 +tries="$1" -p 10053 @${bench.worker.host.address} kubernetes.default.svc.cluster.local`;
     t.equal(await bench.x.host.sh(question, '60').then((text) => text.split('\n').at(-1)), '10.96.0.1');
-    await t.rejects(hosts.outside.sh(question, '1'));
+    await t.rejects(hosts.outside.sh(question, '1'), /timed out/);
   });
 
   await t.test(

@@ -6,8 +6,10 @@ import { get } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { leases, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { timeoutSignal } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
-import t from 'tap';
+import { machineTimings } from '@flotilla/cluster';
+import t, { type Test } from 'tap';
 import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { type Machine, adminClient, eventually, startMachineCluster } from './machines.ts';
 import { kubectlOn, namespace, podsOn, readyPods, webObjects, webPort, webTemplate } from './web-workload.ts';
@@ -21,7 +23,7 @@ function startLoad(hosts: Hosts, addresses: readonly string[]): { stop(): Promis
   const failures: number[] = [];
   const requests: Promise<void>[] = [];
   const ask = async (host: string): Promise<void> => {
-    const signal = AbortSignal.timeout(1_000);
+    const signal = timeoutSignal(1_000);
     const socket = await hosts.sockets.dial({ host, port: webPort }, { signal });
     await new Promise((resolve, reject) => {
       get({ createConnection: () => socket, signal }, (response) => response.resume().once('end', resolve)).on(
@@ -58,14 +60,23 @@ async function restart(machine: Machine): Promise<void> {
   await machine.ready();
 }
 
-void t.test('faults of machines', { skip: hostsMissing() }, async (t) => {
-  if (sized({ small: true, full: false })) return t.pass('they are injected only at full size');
+void t.test('the timings leave room for a pause of 5 s, and for a move within 20 s', async (t) => {
+  const { monitorGraceSeconds: grace, electionTtlSeconds, podEvictionSeconds } = machineTimings;
+  const [heartbeatSeconds, storeElectionSeconds, podStartSeconds] = [grace / 4, 3, 3];
+  t.ok(5 + heartbeatSeconds + 1 < grace + podEvictionSeconds);
+  t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 20);
+});
+
+if (sized({ small: false, full: true })) void t.test('faults of machines', { skip: hostsMissing() }, testFaults);
+
+async function testFaults(t: Test): Promise<void> {
   const hosts = await openHosts(t);
   const { servers, worker, api } = await startMachineCluster(hosts);
   const machines = [...servers, worker];
   const names = machines.map(({ host }) => host.name);
   const addressesOf = (some: readonly Machine[]) => some.map(({ host }) => host.address);
   for (const { host } of machines) await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
+  // Its pods have no grace period, which makes it hardest to keep them from running twice.
   const db = {
     replicas: 4,
     podManagementPolicy: 'Parallel',
@@ -144,4 +155,4 @@ void t.test('faults of machines', { skip: hostsMissing() }, async (t) => {
     victim.start();
     await t.resolves(podsOn(client, 'web', names), 'work returns to the machine');
   });
-});
+}
