@@ -16,6 +16,7 @@ export interface PodNetworkCheck {
 
 /** Long enough for the other nodes to add their routes, and for one that has just died to become NotReady. */
 const timeoutMs = 15_000;
+const apiTimeoutMs = 90_000;
 const retryMs = 100;
 
 /**
@@ -29,16 +30,19 @@ export async function checkPodNetwork({ kubeconfig, nodeName, signal }: PodNetwo
   if (foreign !== undefined) return `the pod network is left to the CNI plugins of ${foreign}, and was not checked`;
   const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
   const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
-  const deadlineMs = systemClock.monotonicMs() + timeoutMs;
+  // A slow API server must not make the port look blocked, so only the probes count.
+  let probedMs = 0;
   try {
     for (;;) {
       const peers = (await listNodes(client, signal)).filter(
         (node) => node.metadata.name !== nodeName && isReadyHost(node),
       );
       if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
+      const startMs = systemClock.monotonicMs();
       const silent = await silentAmong(peers, sockets.dial);
+      probedMs += systemClock.monotonicMs() - startMs + retryMs;
       if (silent.length === 0) return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
-      if (systemClock.monotonicMs() > deadlineMs) throw blocked(nodeName, silent);
+      if (probedMs > timeoutMs) throw blocked(nodeName, silent);
       await sleep(systemClock, retryMs, signal);
     }
   } finally {
@@ -49,7 +53,7 @@ export async function checkPodNetwork({ kubeconfig, nodeName, signal }: PodNetwo
 
 /** The API load balancer may be changing its server, and a server that has just started may not be ready. */
 async function listNodes(client: ApiClient, signal: AbortSignal): Promise<readonly Node[]> {
-  const deadlineMs = systemClock.monotonicMs() + timeoutMs;
+  const deadlineMs = systemClock.monotonicMs() + apiTimeoutMs;
   for (;;) {
     try {
       return (await client.resource(nodes).list({ signal })).items;
