@@ -35,6 +35,28 @@ export interface AuthConfig {
   readonly registry_token?: string;
 }
 
+/** The API servers that serve a cluster's shared images, and a credential for them. This is our addition to CRI. */
+export interface ImageServers {
+  /** `host:port`, in the order in which they are tried. */
+  readonly addresses: readonly string[];
+  /** PEM. */
+  readonly tls: { readonly ca: string; readonly cert: string; readonly key: string };
+}
+
+/** Where to fetch an image instead of its registry. */
+export interface SharedSource {
+  /** Digest of the image's manifest. */
+  readonly digest: string;
+  readonly servers: ImageServers;
+}
+
+export interface PullImageRequest {
+  readonly image: ImageSpec;
+  readonly auth?: AuthConfig;
+  readonly sandbox_config?: PodSandboxConfig;
+  readonly shared?: SharedSource;
+}
+
 export interface FilesystemUsage {
   /** Nanoseconds since the epoch. */
   readonly timestamp: bigint;
@@ -53,10 +75,7 @@ export interface ImageService {
    * Pulls an image. `image_ref` identifies it exactly, for `createContainer`.
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
-  pullImage(
-    request: { readonly image: ImageSpec; readonly auth?: AuthConfig; readonly sandbox_config?: PodSandboxConfig },
-    options?: CallOptions,
-  ): Promise<{ readonly image_ref: string }>;
+  pullImage(request: PullImageRequest, options?: CallOptions): Promise<{ readonly image_ref: string }>;
   /** Succeeds if the image is not present. */
   removeImage(request: { readonly image: ImageSpec }): Promise<void>;
   imageFsInfo(): Promise<{ readonly image_filesystems: readonly FilesystemUsage[] }>;

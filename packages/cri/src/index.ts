@@ -1,5 +1,13 @@
 /** The container runtime interface: services, log format, streaming, compliance suite. */
-export { type AuthConfig, type FilesystemUsage, hostImage, type Image, type ImageService } from './cri-images.ts';
+export {
+  type AuthConfig,
+  type FilesystemUsage,
+  hostImage,
+  type Image,
+  type ImageServers,
+  type ImageService,
+  type SharedSource,
+} from './cri-images.ts';
 export type { ContainerStats, StatsService } from './cri-stats.ts';
 export type {
   CallOptions,

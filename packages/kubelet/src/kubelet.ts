@@ -19,13 +19,14 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import type { NodeRuntime } from '@flotilla/cri';
+import type { ImageServers, NodeRuntime } from '@flotilla/cri';
 import { claimDirectory } from '@flotilla/linux';
 import { createPodRoutes, type NodeIpv6, type PodRouteSettings } from '@flotilla/network';
 import { createPodAdmission } from './admission/admission.ts';
 import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
 import { configurationOf, kubeletDefaults } from './configuration.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
+import { createSharedImages } from './container/shared-images.ts';
 import { createEvictions } from './eviction/evictions.ts';
 import type { EvictionSettings } from './eviction/thresholds.ts';
 import type { Reserved } from './node/allocatable.ts';
@@ -89,6 +90,8 @@ export interface KubeletOptions {
   readonly imageFallback?: boolean;
   /** Containers that name no seccomp profile get `RuntimeDefault`, otherwise `Unconfined`. Default: true. */
   readonly seccompDefault?: boolean;
+  /** Returns the servers of the cluster's shared images, with the current credential. Default: no image is shared. */
+  readonly imageServers?: (() => Promise<ImageServers>) | undefined;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
   readonly eviction?: EvictionSettings;
@@ -205,6 +208,7 @@ function managePods(options: KubeletOptions, { events, clock, ...admitting }: Po
     staticPodPath,
     imageFallback,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
+    sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
     admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
     recordEvent: podEventRecorder(events),
     currentNode: admitting.currentNode,

@@ -179,6 +179,11 @@ export const kubeletOptions = {
     default: false,
     help: 'Let pods pull from any port of localhost. Otherwise --registries must name a registry on this machine',
   },
+  'image-servers': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'JSON list of the API servers (host:port) that serve shared images, which `flotilla init` and `join` maintain',
+  },
   'registry-proxy': {
     kind: 'string',
     help: 'Unix socket of an HTTP CONNECT proxy to registries, which `flotilla up` provides inside the cluster namespaces',

@@ -17,6 +17,7 @@ import { createContainerStops, type ContainerStops } from './container/container
 import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
 import { createResizer } from './container/resizer.ts';
+import type { SharedImages } from './container/shared-images.ts';
 import type { NodeDescription } from './node/node-description.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
 import { hookRunner } from './probe/check.ts';
@@ -45,6 +46,7 @@ export interface PodManagerOptions {
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
+  readonly sharedImages: SharedImages | undefined;
   readonly admission: PodAdmission;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
@@ -97,7 +99,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       wake,
     );
     const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });
-    const puller = createImagePuller({ images, client, recordEvent, clock });
+    const puller = createImagePuller({ images, sharedImages: options.sharedImages, client, recordEvent, clock });
     const startContainer = containerStarter({
       runtime,
       configs,

@@ -3,14 +3,15 @@ import { accessSync, constants, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock } from '@flotilla/base';
-import type { AuthConfig, Image } from '@flotilla/cri';
+import type { AuthConfig, Image, SharedSource } from '@flotilla/cri';
 import { isRootOfMachine, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
 import { loadImages } from './image-archive.ts';
 import { formatImageName, parseImageName } from './format/image-name.ts';
 import { pullImage } from './registry/pull.ts';
 import { openImageStore, type ImageRecord, type ImageStore, type StoredImage } from './store/image-store.ts';
 import type { Platform } from './format/manifest.ts';
-import { createRegistryClient } from './registry/client.ts';
+import { type RegistryClient, createRegistryClient } from './registry/client.ts';
+import { fromAnyServer } from './registry/image-servers.ts';
 import { readRegistrySettings, type RegistrySettings } from './registry/settings.ts';
 
 export interface ImageLibraryOptions {
@@ -51,6 +52,7 @@ export interface ImageLibrary {
 
 export interface PullingOptions {
   readonly auth?: AuthConfig | undefined;
+  readonly shared?: SharedSource | undefined;
   readonly signal: AbortSignal;
   readonly use?: (image: StoredImage) => Promise<unknown>;
 }
@@ -130,9 +132,10 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       );
     },
     find: (image) => describe(recordsOf(image), store.heldImages()),
-    async pull(image, { auth, signal, use }) {
-      const request = { name: parseImageName(image), auth, signal };
-      return (await pullImage({ store, registry, platform, clock }, request, use)).id;
+    async pull(image, { auth, shared, signal, use }) {
+      const request = { name: parseImageName(image), digest: shared?.digest, auth, signal };
+      const pullFrom = (from: RegistryClient) => pullImage({ store, registry: from, platform, clock }, request, use);
+      return (await (shared ? fromAnyServer(shared.servers, { clock, signal }, pullFrom) : pullFrom(registry))).id;
     },
     async load(file, name) {
       const records = await loadImages(file, { store, platform, name, clock });

@@ -13,7 +13,7 @@ import { temporaryDirectory } from './support/image-bench.ts';
 
 /** Returns `host:port`. */
 async function listen(t: Test, server: Server, host = '127.0.0.1'): Promise<string> {
-  t.teardown(() => void server.close().closeAllConnections());
+  t.teardown(() => server.close().closeAllConnections());
   await once(server.listen(0, host), 'listening');
   return `${host}:${(server.address() as AddressInfo).port}`;
 }

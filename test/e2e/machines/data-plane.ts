@@ -12,6 +12,7 @@ import {
   startMachine,
   stateDirectory,
 } from './machines.ts';
+import { testSharedImages } from './shared-images.ts';
 import {
   type Kubectl,
   kubectlOn,
@@ -45,6 +46,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await testVolumes(t, bench);
   await testSilentNode(t, bench);
   await testStoppedAgent(t, bench);
+  await testSharedImages(t, cluster, bench.x);
   await bench.kubectl('delete', 'namespace', namespace);
   await t.test('a machine that leaves keeps nothing of the pod network', async (t) => {
     t.match(await bench.x.host.flotilla('leave'), { code: 0 });
@@ -55,7 +57,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
 }
 
 async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
-  const { hosts, servers, worker, api } = cluster;
+  const { hosts, servers, api } = cluster;
   const [a] = servers;
   const host = await hosts.add('x', { segment: 1 });
   await hosts.startContainerd(host);
@@ -73,7 +75,7 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
     });
   }
   const x = await join();
-  for (const machine of [a, worker]) await machine.host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
+  await a.host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
   await x.ready();
   t.match(x.daemon.output(), /pods reach the pods of [abcw]/, 'join ends with a packet between pods');
   const kubectl = kubectlOn(a.host);

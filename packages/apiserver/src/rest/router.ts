@@ -12,6 +12,7 @@ import { versionInfo } from '../discovery/document.ts';
 import { type Answer, type Exchange, type StreamAnswer, jsonAnswer } from '../http/exchange.ts';
 import { type ResourcePath, parseResourcePath } from '../http/resource-path.ts';
 import { type createResources, isLongRunning, resourceAttributes } from './resources.ts';
+import { sharedImagesRoot } from './shared-images.ts';
 
 export interface Route extends RequestInfo {
   /** Called once the request has passed the filter chain. */
@@ -39,6 +40,8 @@ export interface RouterOptions {
   readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
   /** Undefined if servers can't join. */
   readonly serverKeys: ((exchange: Exchange) => Promise<Answer>) | undefined;
+  /** Undefined if the server shares no images. */
+  readonly sharedImages: Route['answer'] | undefined;
   readonly metrics: MetricsRegistry;
   readonly dashboardDirectory: string | undefined;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
@@ -91,7 +94,9 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     const path = parseResourcePath(kinds.current, withoutLastSlash(url.pathname, method));
     if (path) return resourceRoute(path, method, url);
     const attributes: Attributes = { type: 'path', verb: method.toLowerCase(), path: url.pathname };
-    return { attributes, apiVersion: '', isLongRunning: false, isMutating: false, width: 1, answer: pathAnswer };
+    const download = method === 'GET' && url.pathname.startsWith(sharedImagesRoot) ? options.sharedImages : undefined;
+    const answer = download ?? pathAnswer;
+    return { attributes, apiVersion: '', isLongRunning: answer === download, isMutating: false, width: 1, answer };
   };
 }
 

@@ -159,6 +159,11 @@ export const apiServerOptionTable = {
     min: 1,
     help: 'Added to --max-requests-inflight, the concurrency limit that all priority levels share',
   },
+  'shared-images-dir': {
+    kind: 'string',
+    placeholder: 'DIR',
+    help: 'Image store whose blobs nodes may fetch by digest, below /flotilla/images/',
+  },
   'request-timeout': {
     kind: 'integer',
     default: 60,
@@ -230,6 +235,7 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     },
     maxRequestsInFlight: flags['max-requests-inflight'],
     maxMutatingRequestsInFlight: flags['max-mutating-requests-inflight'],
+    sharedImagesDirectory: flags['shared-images-dir'],
     requestTimeoutMs: flags['request-timeout'] * 1_000,
   };
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));

@@ -64,6 +64,8 @@ export interface ApiServerOptions extends AccessOptions {
   readonly kinds?: LiveKinds;
   /** The directory with the dashboard's static files. Default: no dashboard. */
   readonly dashboardDirectory?: string;
+  /** An image store whose blobs are served below `/flotilla/images/`. Default: none. */
+  readonly sharedImagesDirectory?: string | undefined;
   /** Aborts a start that is waiting for the store. */
   readonly signal?: AbortSignal;
   readonly clock?: Clock;

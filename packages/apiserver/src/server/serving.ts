@@ -30,6 +30,7 @@ import { createResources } from '../rest/resources.ts';
 import { createRouter } from '../rest/router.ts';
 import { openSecurePort } from '../rest/secure-port.ts';
 import { serverKeysHandler } from '../rest/server-keys.ts';
+import { sharedImagesHandler } from '../rest/shared-images.ts';
 import { accountTokenHandler } from '../subresources/account-token.ts';
 import { bindingHandlers } from '../subresources/bindings.ts';
 import { componentStatusesHandler } from '../subresources/component-statuses.ts';
@@ -153,7 +154,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
 
 function restHandler(
   core: Core,
-  { tlsCert, dashboardDirectory, serverKeys }: ApiServerOptions,
+  { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory }: ApiServerOptions,
   {
     filters,
     dispatch,
@@ -172,6 +173,7 @@ function restHandler(
     health: createHealth({ etcd: storeCheck(core) }),
     tokenDocuments: access.tokenDocuments,
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
+    sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
     metrics,
     dashboardDirectory,
     members: (aborted) => storeMembers(core.rawClient, aborted),

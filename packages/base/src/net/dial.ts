@@ -4,7 +4,6 @@ import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { type LookupFunction, Socket, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { OperatingError } from '../errors.ts';
 import { isForbiddenTarget } from './special-addresses.ts';
 
 export interface DialTarget {
@@ -37,12 +36,14 @@ export const dialRemote: Dial = async ({ host, port }, options) => {
   return connected(connect({ host, port, noDelay: true, autoSelectFamily: true, lookup: known }), options);
 };
 
-/** Resolves a name. @throws OperatingError `ADDRESS_FORBIDDEN` if it leads to this machine's loopback or link */
+/** Resolves a name. Rejects with the code `ADDRESS_FORBIDDEN` if it leads to this machine's loopback or link */
 export async function remoteAddressesOf(host: string): Promise<readonly LookupAddress[]> {
   const addresses = await lookup(host, { all: true });
   const forbidden = addresses.find(({ address }) => isForbiddenTarget(address, { onLoopback: false }));
   if (!forbidden) return addresses;
-  throw new OperatingError('ADDRESS_FORBIDDEN', `${forbidden.address} is a loopback or link-local address`);
+  throw Object.assign(new Error(`${forbidden.address} is a loopback or link-local address`), {
+    code: 'ADDRESS_FORBIDDEN',
+  });
 }
 
 function connected(socket: Socket, { signal }: DialOptions = {}): Promise<Socket> {

@@ -1,19 +1,23 @@
 /** The subcommands and flags of `flotilla image`. */
 import type { Command } from 'commander';
+import { withState } from './cluster-flags.ts';
 import type { ImageFlags } from './image.ts';
 import type { ProgramContext } from './program.ts';
 
-export function addImageCommands(program: Command, { screen, signal }: ProgramContext): void {
+export function addImageCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
+  const context = { env, signal, report: say };
   const load = () => import('./image.ts');
   const group = program
     .command('image')
     .description('load, pull, list and remove the images that the nodes of this machine share');
   withDirectory(group.command('load <file>'))
-    .description('load images from an archive written by docker save, podman save or skopeo')
+    .description(
+      'load images from an archive written by docker save, podman save or skopeo; on a server, for all machines',
+    )
     .option('--name <name>', 'name for an untagged image in the archive')
     .action(async (file: string, flags: ImageFlags & { name?: string }) => {
-      for (const name of await (await load()).loadArchive(flags, file)) say(`loaded ${name}`);
+      for (const line of await (await load()).loadArchive(flags, file, context)) say(line);
     });
   withDirectory(group.command('pull <image>'))
     .description('pull an image from its registry')
@@ -23,15 +27,15 @@ export function addImageCommands(program: Command, { screen, signal }: ProgramCo
     });
   withDirectory(group.command('ls'))
     .description('list images')
-    .action(async (flags: ImageFlags) => say(await (await load()).listImages(flags)));
+    .action(async (flags: ImageFlags) => say(await (await load()).listImages(flags, context)));
   withDirectory(group.command('rm <images...>'))
     .description('remove images and all their tags; running containers are not affected')
     .action(async (images: string[], flags: ImageFlags) => {
-      await (await load()).removeImages(flags, images);
+      await (await load()).removeImages(flags, images, context);
       for (const image of images) say(`removed ${image}`);
     });
 }
 
 function withDirectory(command: Command): Command {
-  return command.option('--image-dir <directory>', "image store directory (default: the kubelet's)");
+  return withState(command).option('--image-dir <directory>', "image store directory (default: the kubelet's)");
 }

@@ -206,6 +206,12 @@ export const catalog: readonly CatalogEntry[] = [
     plan: host.planNodeReport,
   }),
   entry({
+    kind: 'image-sync',
+    group: 'control-plane',
+    load: async () => (await import('../components/host/image-sync.ts')).imageSync,
+    plan: host.planImageSync,
+  }),
+  entry({
     kind: 'join-objects',
     group: 'control-plane',
     load: async () => (await import('../components/join-objects.ts')).joinObjects,

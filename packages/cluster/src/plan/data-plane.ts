@@ -29,6 +29,7 @@ export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanIn
     // The DNS server would be an open resolver on a machine with a public address.
     'private-ports': [String(dataPlanePorts.dns)],
     'volume-directory': state.volumes,
+    'image-servers': state.apiServers,
   };
 }
 

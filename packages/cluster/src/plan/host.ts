@@ -1,4 +1,5 @@
-/** Plans what only a host has: the API load balancer on its loopback, the care of its credential and its member, snapshots and status reports. */
+/** Plans what only a host has: the API load balancer on its loopback, the care of its credential and its member, snapshots, shared images and status reports. */
+import type { ImageSyncOptions } from '../components/host/image-sync.ts';
 import type { LoopbackBalancerOptions } from '../components/host/loopback-balancer.ts';
 import type { MemberUpkeepOptions } from '../components/host/member-upkeep.ts';
 import type { NodeCredentialOptions } from '../components/host/node-credential.ts';
@@ -68,4 +69,9 @@ export function planNodeReport({ machine, state }: PlanInput): readonly Planned<
     stateDirectory: state.root,
   };
   return machine.host ? [{ ...apiClient, options }] : [];
+}
+
+export function planImageSync({ machine, state }: PlanInput): readonly Planned<ImageSyncOptions>[] {
+  const options = { directory: state.sharedImages, kubeconfig: state.kubeconfig, serversFile: state.apiServers };
+  return machine.host && machine.server ? [{ waitsFor: ['admin', 'apiserver'], options }] : [];
 }

@@ -128,7 +128,7 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
     'service-account-key-file': [state.serviceAccountKeys.publicKey],
     ...networkOptions(input),
-    ...(machine.host && secureApiServerOptions(state)),
+    ...(machine.host && { ...secureApiServerOptions(state), 'shared-images-dir': state.sharedImages }),
     ...spec.apiServer.options,
   };
   return [

@@ -9,6 +9,7 @@
  *   brain/<member>/      the data of a member
  *   nodes/<node>/        a kubelet's root directory
  *   volumes/<volume>/    the data of a local PersistentVolume
+ *   shared-images/       a server's copy of the images that administrators loaded
  *   logs/<process>.log   the output of a daemon
  *   drawn.json           ports that were drawn for `ports: auto`
  *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
@@ -49,6 +50,7 @@ export interface StateDirectory {
   readonly removedNodes: string;
   readonly logs: string;
   readonly volumes: string;
+  readonly sharedImages: string;
   brain(member: string): string;
   node(name: string): string;
   log(process: string): string;
@@ -92,6 +94,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     removedNodes: join(root, 'removed-nodes'),
     logs: join(root, 'logs'),
     volumes: join(root, 'volumes'),
+    sharedImages: join(root, 'shared-images'),
     brain: (member) => join(root, 'brain', member),
     node: (name) => join(root, 'nodes', name),
     log: (process) => join(root, 'logs', `${process}.log`),

@@ -11,6 +11,7 @@ import {
   serverTokens,
 } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
+import { sharedImagesMap } from '@flotilla/oci/shared-images';
 import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig } from './cluster-info.ts';
 import { workerTokenGroup } from './tokens.ts';
 
@@ -89,6 +90,8 @@ const rights: readonly WantedObject[] = [
   ...grant('flotilla:server-keys', group(serverTokens.group), [
     { verbs: ['post'], nonResourceURLs: [serverTokens.path] },
   ]),
+  ...readers('flotilla:shared-images', sharedImagesMap, [allNodes]),
+  ...grant('flotilla:shared-images', allNodes, [{ verbs: ['get'], nonResourceURLs: ['/flotilla/images/*'] }]),
   // A node's proxy and DNS server use the node's certificate, so that removing the node revokes all that it has.
   ...grant('flotilla:node-network', allNodes, [
     {

@@ -3,7 +3,15 @@ import type { Container, Pod } from '@flotilla/api';
 import type { ApiClient, EventDraft } from '@flotilla/api-client';
 import { OperatingError, codeOf, messageOf, type Clock } from '@flotilla/base';
 import type { AuthConfig, Image, ImageService, PodSandboxConfig } from '@flotilla/cri';
-import { type Credentials, credentialsFor, ownCredentials, parseDockerConfig, parseImageName } from '@flotilla/oci';
+import {
+  type Credentials,
+  type SharedImage,
+  credentialsFor,
+  ownCredentials,
+  parseDockerConfig,
+  parseImageName,
+} from '@flotilla/oci';
+import type { SharedImages } from './shared-images.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import { readConfigObject } from '../pod/config-objects.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -31,6 +39,8 @@ export interface ImagePuller {
 export interface ImagePullerOptions {
   /** Undefined for a runtime without images. */
   readonly images: ImageService | undefined;
+  /** Undefined if the cluster shares no images. */
+  readonly sharedImages: SharedImages | undefined;
   /** Reads the pod's `imagePullSecrets`. */
   readonly client: ApiClient;
   readonly recordEvent: RecordPodEvent;
@@ -43,19 +53,29 @@ const maxDelayMs = 300_000;
 /** For this long a pod shows why the pull failed. After that it shows the back-off. */
 const reasonShownMs = 5_000;
 
+interface PullRequest extends ImageRequest {
+  readonly shared: SharedImage | undefined;
+}
+
 interface FailedPull {
   readonly delayMs: number;
   readonly failedAtMs: number;
   readonly retry: Waiting;
 }
 
+/** Error code → waiting reason. */
+const inspectFailures: Readonly<Record<string, string>> = {
+  IMAGE_NAME_INVALID: 'InvalidImageName',
+  IMAGE_PULL_FAILED: 'ImageInspectError',
+};
+
 const noImages =
   'the process runtime has no images: set the image to "none" to run a program of the host, or start the cluster ' +
   'with `images.fallback` (kubelet: --image-fallback) to do so for every image';
 
 export function createImagePuller(options: ImagePullerOptions): ImagePuller {
-  const { images, recordEvent, clock } = options;
-  /** The last failed pull of each image; the next pull of that image waits for `delayMs`. */
+  const { images, sharedImages, recordEvent, clock } = options;
+  /** The last failed pull of each image name or shared digest; the next pull of that image waits for `delayMs`. */
   const failures = new Map<string, FailedPull>();
 
   /** Records the failure as events, unless the container does without its image. */
@@ -67,9 +87,13 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
   };
 
   /** Tries each matching credential until the registry accepts one. */
-  const pullWith = async (service: ImageService, request: ImageRequest): Promise<string> => {
+  const pullWith = async (service: ImageService, request: PullRequest): Promise<string> => {
     const { container, sandboxConfig, signal } = request;
     const image = { image: container.image ?? '' };
+    if (request.shared && sharedImages) {
+      const shared = { digest: request.shared.digest, servers: await sharedImages.servers() };
+      return (await service.pullImage({ image, shared }, { signal })).image_ref;
+    }
     const secrets = await readPullSecrets(options, request.pod, signal);
     const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
     const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
@@ -89,7 +113,7 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     throw failure;
   };
 
-  const pullNow = async (service: ImageService, request: ImageRequest): Promise<ImageOutcome> => {
+  const pullNow = async (service: ImageService, request: PullRequest): Promise<ImageOutcome> => {
     const { pod, container } = request;
     recordEvent(pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${container.image}"` });
     const startedAtMs = clock.monotonicMs();
@@ -102,9 +126,10 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     return { imageRef, image };
   };
 
-  const pull = async (request: ImageRequest): Promise<ImageOutcome> => {
+  const pull = async (request: PullRequest): Promise<ImageOutcome> => {
     const { image = '' } = request.container;
-    const failed = failures.get(image);
+    const key = request.shared?.digest ?? image;
+    const failed = failures.get(key);
     const sinceMs = clock.monotonicMs() - (failed?.failedAtMs ?? 0);
     if (failed && sinceMs < failed.delayMs) {
       if (sinceMs < reasonShownMs) return { retry: failed.retry };
@@ -115,14 +140,14 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     try {
       if (!images) throw new OperatingError('IMAGE_PULL_FAILED', noImages);
       const outcome = await pullNow(images, request);
-      failures.delete(image);
+      failures.delete(key);
       return outcome;
     } catch (error) {
       if (request.signal.aborted) throw error;
       const delayMs = failed ? Math.min(maxDelayMs, failed.delayMs * 2) : initialDelayMs;
       const reason = codeOf(error) === 'IMAGE_NAME_INVALID' ? 'InvalidImageName' : 'ErrImagePull';
       const retry = { reason, message: messageOf(error) };
-      failures.set(image, { delayMs, failedAtMs: clock.monotonicMs(), retry });
+      failures.set(key, { delayMs, failedAtMs: clock.monotonicMs(), retry });
       const message = `Failed to pull image "${image}": ${retry.message}`;
       return fail(request, retry, { type: 'Warning', reason: 'Failed', message });
     }
@@ -132,20 +157,24 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     async ensure(request) {
       const { image = '', imagePullPolicy: policy } = request.container;
       let present: Image | undefined;
+      let shared: SharedImage | undefined;
       try {
+        shared = await sharedImages?.find(image, request.pod, request.signal);
         present = (await images?.imageStatus({ image: { image } }))?.image;
       } catch (error) {
-        if (codeOf(error) !== 'IMAGE_NAME_INVALID') throw error;
+        const reason = inspectFailures[codeOf(error) ?? ''];
+        if (reason === undefined) throw error;
         const message = messageOf(error);
         const event = { type: 'Warning', reason: 'InspectFailed', message } as const;
-        return fail(request, { reason: 'InvalidImageName', message }, event);
+        return fail(request, { reason, message }, event);
       }
-      if (present && policy !== 'Always') {
+      // A shared image counts as loaded on every node, whatever the policy says.
+      if (present && (shared ? present.id === shared.id : policy !== 'Always')) {
         const message = `Container image "${image}" already present on machine`;
         recordEvent(request.pod, { type: 'Normal', reason: 'Pulled', message });
         return { imageRef: present.id, image: present };
       }
-      if (policy !== 'Never') return pull(request);
+      if (shared || policy !== 'Never') return pull({ ...request, shared });
       const message = `Container image "${image}" is not present with pull policy of Never`;
       const retry = { reason: 'ErrImageNeverPull', message: images ? message : `${message}: ${noImages}` };
       return fail(request, retry, { type: 'Warning', ...retry });

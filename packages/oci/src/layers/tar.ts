@@ -113,7 +113,7 @@ export function metadataOf({ block, records }: TarHeader): FileMetadata {
   return { mode: numberOf(block, 'mode') & 0o7777, uid: read('uid'), gid: read('gid'), mtime: read('mtime') };
 }
 
-/** The header of an entry without content. */
+/** A header with the size 0. */
 export function newHeader(type: string, path: string, { mode, ...others }: FileMetadata): TarHeader {
   const block = Buffer.alloc(blockBytes);
   block.write(ustarMagic, fields.magic[0], 'latin1');

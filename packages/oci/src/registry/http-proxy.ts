@@ -61,9 +61,14 @@ export interface TunnelOptions {
 /** Turns a connection to a proxy into one to the host of a URL. @throws OperatingError `PROXY_REFUSED` */
 export async function openTunnel(proxy: Socket, { to, headers, signal }: TunnelOptions): Promise<Socket> {
   const path = `${to.hostname}:${portOf(to)}`;
-  const options = { method: 'CONNECT', path, headers: { ...headers, host: path }, signal };
+  const options = { method: 'CONNECT', path, headers: { ...headers, host: path } };
   const call = request({ ...options, createConnection: () => proxy }).end();
-  const [response, socket, body] = (await once(call, 'connect')) as [IncomingMessage, Socket, Buffer];
+  // The request does not get the signal, which must not end the tunnel later.
+  const answer = await once(call, 'connect', { signal }).catch((error: unknown) => {
+    call.once('error', () => proxy.destroy()).destroy();
+    throw error;
+  });
+  const [response, socket, body] = answer as [IncomingMessage, Socket, Buffer];
   if (response.statusCode === 200) return socket;
   socket.destroy();
   // A body of one line is a reason; anything longer is a web page.

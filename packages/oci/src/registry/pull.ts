@@ -16,7 +16,7 @@ import {
   type Manifest,
   type Platform,
 } from '../format/manifest.ts';
-import type { RegistryClient, RegistryRequest } from './client.ts';
+import type { RegistryClient } from './client.ts';
 
 export interface PullOptions {
   readonly store: ImageStore;
@@ -27,6 +27,8 @@ export interface PullOptions {
 
 export interface PullRequest {
   readonly name: ImageName;
+  /** The manifest that the name stands for. Default: the registry resolves the name. */
+  readonly digest?: string | undefined;
   readonly auth: AuthConfig | undefined;
   readonly signal: AbortSignal;
 }
@@ -79,9 +81,10 @@ interface FoundManifest {
   readonly named: string;
 }
 
-async function findManifest({ registry, platform }: PullOptions, request: RegistryRequest): Promise<FoundManifest> {
+async function findManifest({ registry, platform }: PullOptions, request: PullRequest): Promise<FoundManifest> {
   const { version } = request.name;
-  let reference = version.digest ?? version.tag;
+  const asked = version.digest ?? version.tag;
+  let reference = request.digest ?? asked;
   let named: string | undefined;
   for (let step = 0; step < maxIndexDepth; step += 1) {
     const bytes = await registry.manifest(request, reference);

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type Socket, connect, isIP } from 'node:net';
 import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
-import { type Clock, type DialTarget, codeOf, dialRemote, dialTcp, sleep } from '@flotilla/base';
+import { type Clock, type DialTarget, codeOf, dialRemote, dialTcp, sleep, timeoutSignal } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
 import { type Environment, hostOf, openTunnel, portOf, proxyFor, proxyHeaders } from './http-proxy.ts';
 import { machineCas } from './machine-cas.ts';
@@ -157,7 +157,7 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
   };
 
   return async (url: URL, allowsLoopback: boolean): Promise<Socket> => {
-    const signal = AbortSignal.timeout(connectTimeoutMs);
+    const signal = timeoutSignal(connectTimeoutMs);
     const proxy = url.protocol === 'https:' ? proxyFor(url, env) : undefined;
     try {
       if (!proxy) return await secure(await dial(url, allowsLoopback, signal), url, signal);

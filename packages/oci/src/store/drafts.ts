@@ -35,7 +35,11 @@ export function writeDurably(place: string, content: string | Uint8Array): Promi
 
 async function sync(path: string): Promise<void> {
   const file = await open(path, 'r');
-  await file.sync().finally(() => file.close());
+  try {
+    await file.sync();
+  } finally {
+    await file.close();
+  }
 }
 
 /** Takes over an abandoned draft and returns its path; undefined if there is none. */

@@ -16,6 +16,7 @@ import { failed, openCriClient } from './cri-client.ts';
 import { createImageService } from './cri-images.ts';
 import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
+import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
 import { podCgroupOf } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
@@ -34,6 +35,8 @@ export interface ContainerdRuntimeOptions {
   readonly seccompDirectory: string;
   /** A directory for `subPath` mounts. containerd must see it too. */
   readonly subPathDirectory: string;
+  /** Holds a shared image until containerd has imported it. */
+  readonly importDirectory: string;
   /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
   readonly podMaxPids?: number | undefined;
   /** Says only which registries may be on loopback; containerd has its own settings. Default: `localhost`. */
@@ -48,7 +51,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
-  const images = createImageService(client, options.registries ?? readRegistrySettings());
+  const images = withImageImport(createImageService(client, options.registries ?? readRegistrySettings()), options);
   const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, pins, tell: notices.tell });
   try {
     if (podCidr !== undefined) {

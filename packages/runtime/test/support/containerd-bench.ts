@@ -101,6 +101,7 @@ export async function startContainerd(): Promise<Containerd> {
         endpoint,
         seccompDirectory,
         subPathDirectory,
+        importDirectory: join(directory, 'imports'),
         nodeAddress: '127.0.0.1',
         podCidr: undefined,
         clock: systemClock,

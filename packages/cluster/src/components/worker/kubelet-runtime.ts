@@ -72,6 +72,7 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
       endpoint: choice.endpoint,
       seccompDirectory: join(rootDirectory, 'seccomp'),
       subPathDirectory: join(rootDirectory, 'sub-paths'),
+      importDirectory: join(rootDirectory, 'image-imports'),
     };
     return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress, registries });
   }

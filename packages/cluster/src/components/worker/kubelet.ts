@@ -29,6 +29,7 @@ import { chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
+import { readImageServers } from '../host/image-servers.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';
 import { openNodeClient } from './kubelet-client.ts';
@@ -113,6 +114,7 @@ export const kubelet: Daemon<typeof table> = {
         staticPodPath: flags['pod-manifest-path'],
         imageFallback: flags['image-fallback'],
         seccompDefault: flags['seccomp-default'],
+        imageServers: imageServersOf(flags),
         imageGc,
         eviction,
         reserved,
@@ -147,6 +149,11 @@ function familiesOf(
 }
 
 export type KubeletFlags = OptionValues<typeof table>;
+
+function imageServersOf({ kubeconfig, 'image-servers': serversFile }: KubeletFlags): KubeletOptions['imageServers'] {
+  if (kubeconfig === undefined || serversFile === undefined) return undefined;
+  return () => readImageServers({ kubeconfig, serversFile });
+}
 
 /** Returns the files and directories that hold keys or state. */
 function privatePathsOf(flags: KubeletFlags): readonly string[] {

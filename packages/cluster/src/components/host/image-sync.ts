@@ -1,0 +1,81 @@
+/** Keeps a copy of every shared image on this server, so that an image outlives the server on which it was loaded. */
+import { existsSync } from 'node:fs';
+import { configMaps } from '@flotilla/api';
+import { createInformer } from '@flotilla/api-client';
+import { type Clock, createBackoff, createTaskGroup, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import { type SharedImage, parseSharedImages, sharedImagesMap } from '@flotilla/oci/shared-images';
+import { type Component, adminApi } from '../component.ts';
+import { type ImageServerFiles, readImageServers } from './image-servers.ts';
+
+export interface ImageSyncOptions extends ImageServerFiles {
+  /** The image store that this server's API server serves. */
+  readonly directory: string;
+}
+
+const intervalMs = 600_000;
+/** `flotilla image load` stores an image before it lists it, so an unlisted one is kept for this long. */
+const unlistedMs = 600_000;
+
+export const imageSync: Component<ImageSyncOptions> = {
+  start(options, context) {
+    const [logger, clock] = [context.logger(), context.clock];
+    const { namespace, name } = sharedImagesMap;
+    const selection = { namespace, fieldSelector: `metadata.name=${name}` };
+    const informer = createInformer(adminApi(context), configMaps, { ...selection, clock, logger });
+    let changed = new AbortController();
+    const wake = (): void => changed.abort();
+    informer.onChange({ added: wake, updated: wake, deleted: wake });
+    const group = createTaskGroup();
+    informer.start(group);
+    group.run('image sync', async (signal) => {
+      const retry = createBackoff({ initialMs: 1_000, maxMs: 60_000 }, systemRandomness);
+      await informer.waitForSync(signal);
+      while (!signal.aborted) {
+        changed = new AbortController();
+        const listed = parseSharedImages(informer.list()[0]?.data);
+        const failures = await sync(listed, { ...options, clock, signal }).catch((error: unknown) => [
+          messageOf(error),
+        ]);
+        if (signal.aborted) return;
+        for (const reason of failures) logger.warn('failed to copy a shared image', { reason });
+        if (failures.length === 0) retry.reset();
+        await sleep(
+          clock,
+          failures.length === 0 ? intervalMs : retry.nextMs(),
+          AbortSignal.any([signal, changed.signal]),
+        );
+      }
+    });
+    return Promise.resolve({ close: () => group.close() });
+  },
+};
+
+/** Returns a message for each image that is still missing. */
+async function sync(
+  listed: readonly SharedImage[],
+  { directory, clock, signal, ...files }: ImageSyncOptions & { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<readonly string[]> {
+  if (listed.length === 0 && !existsSync(directory)) return [];
+  const library = (await import('@flotilla/oci')).openImageLibrary({ directory, clock });
+  const { store } = library;
+  const failures: string[] = [];
+  try {
+    for (const { name, digest } of listed) {
+      // Stored by digest, because a tag may be reloaded here before the list says so.
+      const stored = `localhost/shared@${digest}`;
+      if (library.find(stored)) continue;
+      const shared = { digest, servers: await readImageServers(files) };
+      await library
+        .pull(stored, { shared, signal })
+        .catch((error: unknown) => failures.push(`${name}: ${messageOf(error)}`));
+    }
+    const digests = new Set(listed.map(({ digest }) => digest));
+    for (const { name, manifest, createdAtMs } of store.list()) {
+      if (!digests.has(manifest) && clock.wallMs() - createdAtMs > unlistedMs) store.forget(name);
+    }
+    await store.sweep();
+    return failures;
+  } finally {
+    await library.close();
+  }
+}

@@ -1,0 +1,68 @@
+/** Fetches shared images from a cluster's API servers, each of which is a read-only registry for digests. */
+import { type Clock, OperatingError, codeOf, messageOf } from '@flotilla/base';
+import type { ImageServers } from '@flotilla/cri';
+import { parseImageName } from '../format/image-name.ts';
+import type { SharedImage } from '../format/shared-images.ts';
+import { type RegistryClient, createRegistryClient } from './client.ts';
+
+interface Context {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Calls `use` for one server after the other, until it succeeds.
+ * @throws OperatingError `IMAGE_PULL_FAILED` with the error of each server
+ */
+export async function fromAnyServer<T>(
+  { addresses, tls }: ImageServers,
+  { clock, signal }: Context,
+  use: (registry: RegistryClient) => Promise<T>,
+): Promise<T> {
+  const failures: string[] = [];
+  for (const address of addresses) {
+    const registry = clientOf(address, tls, clock);
+    try {
+      return await use(registry);
+    } catch (error) {
+      signal.throwIfAborted();
+      failures.push(`${address}: ${messageOf(error)}`);
+    } finally {
+      await registry.close();
+    }
+  }
+  const message = `no server delivered the image (${failures.join('; ')}); if it is lost, load it on a server again`;
+  throw new OperatingError('IMAGE_PULL_FAILED', message);
+}
+
+/** The servers that answer and lack an image. A server stores the manifest last. */
+export async function serversWithout(
+  { name, digest }: SharedImage,
+  { addresses, tls }: ImageServers,
+  { clock, signal }: Context,
+): Promise<readonly string[]> {
+  const lacking = addresses.map(async (address) => {
+    const registry = clientOf(address, tls, clock);
+    try {
+      await registry.manifest({ name: parseImageName(name), auth: undefined, signal }, digest);
+      return [];
+    } catch (error) {
+      signal.throwIfAborted();
+      return codeOf(error) === 'REGISTRY_UNAVAILABLE' ? [] : [address];
+    } finally {
+      await registry.close();
+    }
+  });
+  return (await Promise.all(lacking)).flat();
+}
+
+function clientOf(address: string, tls: ImageServers['tls'], clock: Clock): RegistryClient {
+  const settings = {
+    endpointsOf: () => [{ base: `https://${address}/flotilla/images`, mirrorOf: undefined }],
+    tlsOf: () => ({ ...tls, isOnlyCa: true }) as const,
+    credentialsOf: () => undefined,
+    allowsLoopback: () => true,
+  };
+  // The machine's HTTP proxy is for the outside.
+  return createRegistryClient({ settings, gatewaySocket: undefined, env: {}, clock });
+}

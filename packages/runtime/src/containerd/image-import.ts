@@ -1,0 +1,83 @@
+/**
+ * Brings shared images to containerd. CRI can only pull from a registry that containerd's own settings trust, so an image
+ * is fetched and verified in a store of ours, handed to `ctr images import`, and removed from that store.
+ */
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { type Clock, OperatingError, messageOf, sleep, unlessAborted } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import type { ImageService, SharedSource } from '@flotilla/cri';
+import { toolEnvironment } from '@flotilla/linux';
+import { formatImageName, openImageLibrary, parseImageName, writeArchive } from '@flotilla/oci';
+
+export interface ImageImportOptions {
+  readonly endpoint: string;
+  /** Holds an image while it is imported. */
+  readonly importDirectory: string;
+  readonly clock: Clock;
+}
+
+/** containerd's CRI plugin learns of an imported image by an event. */
+const [pollMs, maxPolls] = [50, 600];
+
+/** Adds `shared` to `pullImage`. */
+export function withImageImport(images: ImageService, options: ImageImportOptions): ImageService {
+  const { endpoint, importDirectory: directory, clock } = options;
+  const idOf = async (image: string): Promise<string | undefined> =>
+    (await images.imageStatus({ image: { image } })).image?.id;
+  /** One import at a time, so that the replicas of a Deployment share it. */
+  let queue: Promise<unknown> = Promise.resolve();
+  let last: { readonly reference: string; readonly id: string } | undefined;
+
+  const importImage = async (name: string, shared: SharedSource, signal: AbortSignal): Promise<string> => {
+    const reference = `${name}@${shared.digest}`;
+    if (last?.reference === reference && last.id === (await idOf(name))) return last.id;
+    const library = openImageLibrary({ directory, clock });
+    try {
+      const id = await library.pull(name, { shared, signal });
+      const manifest = library.store.read(shared.digest)?.manifest;
+      const blobs = manifest ? [manifest.config, ...manifest.layers] : [];
+      await runImport(writeArchive(library.store, { name, digest: shared.digest, blobs }), endpoint);
+      for (let polls = 0; (await idOf(name)) !== id; polls += 1) {
+        if (polls === maxPolls)
+          throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');
+        await sleep(clock, pollMs);
+      }
+      last = { reference, id };
+      return id;
+    } finally {
+      await library.remove(name);
+      await library.close();
+    }
+  };
+
+  return {
+    ...images,
+    async pullImage(request, { signal = new AbortController().signal } = {}) {
+      const { image, shared } = request;
+      if (!shared) return images.pullImage(request, { signal });
+      const turn = queue.then(() => importImage(formatImageName(parseImageName(image.image)), shared, signal));
+      queue = Promise.allSettled([turn]).then(() => undefined);
+      return { image_ref: await unlessAborted(turn, signal) };
+    },
+  };
+}
+
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
+async function runImport(archive: AsyncIterable<Buffer>, endpoint: string): Promise<void> {
+  const args = ['--address', endpoint.replace(/^unix:\/\//, ''), '--namespace', 'k8s.io', 'images', 'import', '-'];
+  const child = spawn('ctr', args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
+  const [ending, errors] = await Promise.allSettled([
+    once(child, 'close'),
+    text(child.stderr),
+    pipeline(archive, child.stdin),
+  ]);
+  if (child.exitCode === 0) return;
+  const reason =
+    ending.status === 'rejected' ? messageOf(ending.reason) : errors.status === 'fulfilled' && errors.value.trim();
+  throw new OperatingError(
+    'IMAGE_PULL_FAILED',
+    `ctr, which comes with containerd, failed to import the image: ${reason}`,
+  );
+}

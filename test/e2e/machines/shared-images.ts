@@ -1,0 +1,98 @@
+/** Images that an administrator loads on a server run on all machines. */
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Pod, configMaps, nodes, pods } from '@flotilla/api';
+import { sized } from '@flotilla/base/test/support/test-run';
+import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import type { Test } from 'tap';
+import { type Machine, type MachineCluster, eventually, isReady, stateDirectory } from './machines.ts';
+
+const list = { namespace: 'kube-system', name: 'flotilla-images' };
+const blobs = `${stateDirectory}/shared-images/blobs/sha256`;
+
+/** @param onContainerd a further worker */
+export async function testSharedImages(t: Test, cluster: MachineCluster, onContainerd: Machine): Promise<void> {
+  const { servers, worker, api } = cluster;
+  const [a, b, c] = servers;
+  const base = await tarOf(busyboxEntries());
+  const load = async ({ host }: Machine, name: string, version: string, ...flags: string[]): Promise<string> => {
+    const layers = [base, await tarOf([{ name: 'version', text: version }])];
+    await writeImageArchive(host.path('/var/lib/image.tar'), [{ name, layers }]);
+    return host.sh('flotilla image load /var/lib/image.tar "$@"', ...flags);
+  };
+  /** Resolves to the image's version, or to why the pod waits. */
+  const run = async ({ host }: Machine, image: string, imagePullPolicy: string): Promise<string | undefined> => {
+    const containers = [
+      { name: 'main', image, imagePullPolicy, command: ['/bin/sh', '-c', 'cat /version > /dev/termination-log'] },
+    ];
+    const spec = { nodeName: host.name, restartPolicy: 'Never', containers };
+    const resource = api.resource(pods);
+    const { metadata } = await resource.create({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { namespace: 'default', name: '', generateName: 'image-' },
+      spec,
+    } as Pod);
+    let result: string | undefined;
+    await eventually(`${image} has run on ${host.name}`, async () => {
+      const { terminated, waiting } = (await resource.get(metadata)).status?.containerStatuses?.[0]?.state ?? {};
+      result = terminated?.message ?? (waiting?.reason?.startsWith('Err') === true ? waiting.message : undefined);
+      return result !== undefined;
+    });
+    await resource.delete(metadata);
+    return result;
+  };
+  const onWorkers = (image: string, policy: string) =>
+    Promise.all([worker, onContainerd].map((one) => run(one, image, policy)));
+
+  await t.test('an image that is loaded on a server runs everywhere, and a reloaded tag takes effect', async (t) => {
+    t.equal(await load(a, 'app:latest', 'first'), 'loaded docker.io/library/app:latest for all machines');
+    t.same(await Promise.all([run(b, 'app', 'Always'), onWorkers('app', 'Never')]), ['first', ['first', 'first']]);
+    await load(b, 'app:latest', 'second');
+    t.same(await onWorkers('app', 'IfNotPresent'), ['second', 'second']);
+    t.match(await c.host.sh('flotilla image ls'), /^docker.io\/library\/app:latest .* yes$/m);
+  });
+
+  await t.test('a node may fetch shared images, and nothing else; it may not change their list', async (t) => {
+    const curl = `curl -s -o /dev/null -w '%{http_code}' --cacert ${stateDirectory}/pki/ca.crt`;
+    const asNode = `${curl} --cert ${stateDirectory}/nodes/${worker.host.name}/pki/kubelet-client-current.pem`;
+    const server = `https://${a.host.address}:6443`;
+    const shared = readdirSync(a.host.path(blobs));
+    const urlOf = (hex = ''): string => `${server}/flotilla/images/app/blobs/sha256:${hex}`;
+    t.equal(await worker.host.sh(`${asNode} ${urlOf(shared[0])}`), '200');
+    t.match(await worker.host.sh(`${curl} ${urlOf(shared[0])}`), /^40[13]$/);
+    // This is the store into which the server's kubelet pulls, with its pods' credentials.
+    await load(a, 'private:1', 'secret', `--image-dir=${stateDirectory}/images`);
+    const own = readdirSync(a.host.path(`${stateDirectory}/images/blobs/sha256`)).filter(
+      (hex) => !shared.includes(hex),
+    );
+    t.equal(await worker.host.sh(`${asNode} ${urlOf(own[0] ?? 'none')}`), '404');
+    const patch = `-X PATCH -H content-type:application/merge-patch+json -d '{"data":{"a":"b"}}'`;
+    t.equal(
+      await worker.host.sh(`${asNode} ${patch} ${server}/api/v1/namespaces/${list.namespace}/configmaps/${list.name}`),
+      '403',
+    );
+  });
+
+  await t.test('an image outlives the server on which it was loaded, and a damaged copy is not used', async (t) => {
+    const before = readdirSync(a.host.path(blobs));
+    await load(c, 'app:latest', 'third');
+    const added = readdirSync(a.host.path(blobs)).filter((hex) => !before.includes(hex));
+    t.equal(added.length, 3, 'manifest, config and layer are copied when the command returns');
+    for (const hex of added) writeFileSync(join(a.host.path(blobs), hex), 'damaged');
+    const losesPower = sized({ small: false, full: true });
+    await (losesPower ? c.host.powerOff() : c.host.sh(`rm -r ${blobs}`));
+    t.same(await onWorkers('app', 'Never'), ['third', 'third']);
+    if (!losesPower) return;
+    await c.host.powerOn();
+    c.start();
+    await c.ready();
+    await eventually('c is Ready', async () => isReady(await api.resource(nodes).get({ name: c.host.name })));
+  });
+
+  await t.test('a removed image is no longer shared', async (t) => {
+    await a.host.sh('flotilla image rm app private:1');
+    t.notMatch(JSON.stringify((await api.resource(configMaps).get(list)).data ?? {}), /library\/app/);
+    t.match(await run(c, 'app', 'Never'), /is not present with pull policy of Never/);
+  });
+}
