@@ -1,4 +1,5 @@
 /** The two certificates of a node: the kubelet's client certificate for the API server, and its serving certificate. */
+import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import type { KeyPair, Subject } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
@@ -52,5 +53,6 @@ export function keptCertificate(
   { authorities, nowMs }: { readonly authorities: string | undefined; readonly nowMs: number },
 ): KeyPair | undefined {
   const pair = readPair(file);
-  return pair && isUsableCertificate(pair, { subject, hosts, authorities, untilMs: nowMs }) ? pair : undefined;
+  if (!pair || !isUsableCertificate(pair, { subject, hosts, authorities, untilMs: nowMs })) return undefined;
+  return Date.parse(new X509Certificate(pair.certificate).validFrom) <= nowMs ? pair : undefined;
 }
