@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
-import { OperatingError, silentLogger } from '@flotilla/base';
+import { OperatingError, assert, silentLogger } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import { startComponent } from '../components/component.ts';
 import { addLearner, withMembersLock } from '../components/host/membership/members.ts';
@@ -121,7 +121,7 @@ async function issueCertificates(record: MachineRecord, { state, clock, env }: M
 export function withLearner(record: MachineRecord, context: MachineContext, start: () => Promise<void>): Promise<void> {
   const { state, signal, report } = context;
   return withClients(context, record, async ({ store }) => {
-    if (!store) return await start();
+    assert(store !== undefined, 'the server has a member');
     await withMembersLock(store, async () => {
       const initialCluster = await addLearner(store, ownMember(record));
       refuse(await peerReachProblems(record.address, signal));

@@ -16,7 +16,7 @@ import { prepareStateDirectory } from '../state/state-directory.ts';
 import { createJoinString } from '../trust/tokens.ts';
 import { type ClusterClients, withClients } from './clients.ts';
 import { type MachineContext, requireRecord, waitUntil } from './context.ts';
-import { saveDatastore } from './datastore.ts';
+import { readDatastore, saveDatastore } from './datastore.ts';
 import { resumedCluster } from './host-spec.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, claimFile, obtainCredentials, withLearner } from './join.ts';
@@ -154,7 +154,7 @@ async function joinSteps(
     async start() {
       const record = await obtainCredentials(request, checked, options);
       writeMachineRecord(state, record);
-      if (record.role === 'worker') return await service.start();
+      if (record.role === 'worker' || readDatastore(state)) return await service.start();
       await withLearner(record, options, async () => {
         await service.start();
         await awaitProcesses(options, ({ component }) => component === 'brain');
