@@ -21,7 +21,7 @@ export {
 } from './cgroup.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
 export { isBelow, machineMounts, mountOf } from './machine-mounts.ts';
-export { isInMemoryDirectory, openMemoryDirectory } from './memory-directory.ts';
+export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {

@@ -45,15 +45,13 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
     process: identifyChild(process.pid),
   };
   // The rest of the name is random, so that no other user can take it first.
-  const prefix = `${commonPrefix}${createHash('sha256').update(identityOf(onDisk)).digest('hex').slice(0, 16)}-`;
+  const prefix = prefixOf(onDisk);
   const claim = (path: string): string => {
     chmodSync(path, mode);
     writeJson(join(path, ownerFile), owner);
     return path;
   };
-  const all = readdirSync(sharedMemory)
-    .map((name) => join(sharedMemory, name))
-    .filter((path) => isInMemoryDirectory(path) && isOwnDirectory(path));
+  const all = ownMemoryDirectories();
   let known = all.find((path) => path.startsWith(prefix));
   if (known !== undefined) claim(known);
   // A removal that fails is tried again by the next process.
@@ -75,13 +73,33 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
   };
 }
 
+/** Removes the counterparts of all directories below `root`. The processes that used them must have ended. */
+export async function removeMemoryDirectoriesBelow(root: string): Promise<void> {
+  for (const path of ownMemoryDirectories()) {
+    const directory = ownerOf(path)?.directory;
+    const isBelow = directory?.startsWith(`${resolve(root)}/`) === true && existsSync(directory);
+    if (isBelow && path.startsWith(prefixOf(directory))) await removeTree(path);
+  }
+}
+
+function ownMemoryDirectories(): readonly string[] {
+  return (existsSync(sharedMemory) ? readdirSync(sharedMemory) : [])
+    .map((name) => join(sharedMemory, name))
+    .filter((path) => isInMemoryDirectory(path) && isOwnDirectory(path));
+}
+
+function ownerOf(path: string): Owner | undefined {
+  return readJson(join(path, ownerFile), (value): value is Owner => isRecord(value));
+}
+
 /** Two machines may share /dev/shm and have different directories at one path, as containers do. */
-function identityOf(directory: string): string {
-  return `${resolve(directory)}\n${lstatSync(directory).ino}`;
+function prefixOf(directory: string): string {
+  const identity = `${resolve(directory)}\n${lstatSync(directory).ino}`;
+  return `${commonPrefix}${createHash('sha256').update(identity).digest('hex').slice(0, 16)}-`;
 }
 
 function isAbandoned(path: string, { mountNamespace }: Owner): boolean {
-  const owner = readJson(join(path, ownerFile), (value): value is Owner => isRecord(value));
+  const owner = ownerOf(path);
   return owner?.mountNamespace === mountNamespace && !isRunning(owner.process) && !existsSync(owner.directory);
 }
 

@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { OperatingError, endAll, unlessAborted } from '@flotilla/base';
+import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import { type AdminClients, SandboxUnavailableError, provided } from '../components/component.ts';
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
 import { localSpec } from '../config/local-spec.ts';
@@ -116,7 +117,9 @@ export async function withLocalCluster(
     await unlessAborted(Promise.race([run(), assembly.failed]), signal);
   } finally {
     process.off(removedNodesSignal, stopRemovedNodes);
-    await endAll([() => assembly.close(), () => removeRunning(state.running)]);
+    // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
+    const freeMemory = () => (spec.runtime?.keepPods === true ? undefined : removeMemoryDirectoriesBelow(state.root));
+    await endAll([() => assembly.close(), freeMemory, () => removeRunning(state.running)]);
   }
 }
 
