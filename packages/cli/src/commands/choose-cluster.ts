@@ -91,13 +91,16 @@ export function chooseKubeconfig(choice: KubeconfigChoice): string {
 }
 
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
-export function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
+function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== defaultStateBase;
   return choice.kubeconfig ?? (named ? undefined : choice.env['KUBECONFIG']?.split(':').find((file) => file !== ''));
 }
 
-export function isLocalUp({ stateDir }: ClusterChoice): boolean {
-  return allRunning(stateDir).length > 0;
+/** The named kubeconfig, unless a local cluster is up or it belongs to one that is down. */
+export function remoteKubeconfig(choice: KubeconfigChoice): string | undefined {
+  const named = namedKubeconfig(choice);
+  if (named === undefined || allRunning(choice.stateDir).length > 0) return undefined;
+  return resolve(named).startsWith(`${resolve(choice.stateDir)}/`) ? undefined : named;
 }
 
 function machineKubeconfig(choice: ClusterChoice): string | undefined {

@@ -7,8 +7,7 @@ import {
   type KubeconfigChoice,
   chooseMachine,
   chooseRunning,
-  namedKubeconfig,
-  isLocalUp,
+  remoteKubeconfig,
 } from './choose-cluster.ts';
 import { machineContext } from './machine.ts';
 import type { ProgramContext } from './program.ts';
@@ -16,7 +15,7 @@ import { withClient } from './with-client.ts';
 
 export async function statusText(choice: KubeconfigChoice, program: ProgramContext): Promise<string> {
   const state = choice.kubeconfig === undefined ? chooseMachine(choice) : undefined;
-  const kubeconfig = choice.kubeconfig ?? (isLocalUp(choice) ? undefined : namedKubeconfig(choice));
+  const kubeconfig = choice.kubeconfig ?? remoteKubeconfig(choice);
   if (!state && kubeconfig === undefined) return await localStatus(choice);
   const [{ clusterStatus, machineStatus }, { renderMachines }] = await Promise.all([
     import('@flotilla/cluster/maintenance'),
