@@ -38,6 +38,10 @@ async function rotateLogs({ directory, maxBytes }: LogRotationOptions): Promise<
     if ((await stat(file)).size <= maxBytes) continue;
     if (existsSync(`${file}.1`)) await rename(`${file}.1`, `${file}.2`);
     // On a full disk the copy fails, and the space matters more than the log.
-    await copyFile(file, `${file}.1`).finally(() => truncate(file));
+    try {
+      await copyFile(file, `${file}.1`);
+    } finally {
+      await truncate(file);
+    }
   }
 }

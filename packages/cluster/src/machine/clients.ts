@@ -39,7 +39,11 @@ export async function withClients<T>(
   const server = await findServer(context, record);
   const api = openApi(state, server, adminCredential(state));
   const store = openStore(context, { record, first: splitHostPort(server).host });
-  return await use({ api, store }).finally(() => endAll([() => api.close(), () => store?.etcd.close()]));
+  try {
+    return await use({ api, store });
+  } finally {
+    await endAll([() => api.close(), () => store?.etcd.close()]);
+  }
 }
 
 /** Like `withClients`, with the node's credential on a server too. */

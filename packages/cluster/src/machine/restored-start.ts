@@ -26,7 +26,7 @@ export async function startRestored(
   writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
   report(`restored revision ${backup.revision} of ${backup.takenAt}`);
   await service.start();
-  await waitUntil(context, async () => void (await freeName(backup, record, context)));
+  await waitUntil(context, () => freeName(backup, record, context).then(() => undefined));
 }
 
 /** A machine that replaces one of the same name takes its place. That machine's key is revoked. */
