@@ -43,6 +43,13 @@ function preloads(source: string): readonly string[] {
   return modules.flatMap((name) => ['--import', new URL(name, import.meta.url).href]);
 }
 
+/** containerd's CNI plugins add links and routes, and turn on forwarding. None of that may reach the machine's network. */
+function isolation(source: string): readonly string[] {
+  const isNeeded =
+    process.getuid?.() === 0 && /containerd-(bench|cluster)/.test(readFileSync(resolve(root, source), 'utf8'));
+  return isNeeded ? ['unshare', '--net', 'sh', '-c', 'PATH=$PATH:/usr/sbin ip link set lo up; exec "$@"', 'sh'] : [];
+}
+
 /** Returns a function that gives Node's last arguments for a test. */
 async function preparePrograms(sources: readonly string[]): Promise<(source: string) => readonly string[]> {
   if (sources.length === 1) return (source) => ['--enable-source-maps', join(root, compiled(source))];
@@ -56,7 +63,14 @@ async function preparePrograms(sources: readonly string[]): Promise<(source: str
 /** Returns a function that gives the command for each of `sources`. */
 export async function prepareCommands(sources: readonly string[]): Promise<(source: string) => Command> {
   const programOf = await preparePrograms(sources);
-  return (source) => ['env', ...unset, nodeFor(source), ...preloads(source), ...programOf(source)];
+  return (source) => [
+    'env',
+    ...unset,
+    ...isolation(source),
+    nodeFor(source),
+    ...preloads(source),
+    ...programOf(source),
+  ];
 }
 
 /** Runs test files as subtests of `t`, with `env` added to their environment. Resolves when all are queued. */
