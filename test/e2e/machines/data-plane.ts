@@ -47,7 +47,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await testSilentNode(t, bench);
   await testStoppedAgent(t, bench);
   await testSharedImages(t, cluster, bench.x);
-  await bench.kubectl('delete', 'namespace', namespace);
+  await bench.kubectl('delete', '--ignore-not-found', 'namespace', namespace);
   await t.test('a machine that leaves keeps nothing of the pod network', async (t) => {
     t.match(await bench.x.host.flotilla('leave'), { code: 0 });
     const traces =
@@ -166,7 +166,7 @@ async function testPods(t: Test, bench: Bench): Promise<void> {
           await kubectlOn(bench.servers[1].host).apply(guarded).catch(String),
         );
       });
-      await kubectl('delete', kind, 'web');
+      await kubectl('delete', '--ignore-not-found', kind, 'web');
     },
   );
 }
@@ -225,7 +225,7 @@ async function testIngress(t: Test, bench: Bench): Promise<void> {
       const { status } = await api.resource(ingresses).get({ namespace, name: 'web' });
       return status?.loadBalancer?.ingress?.map(({ ip }) => ip).join() === addresses.join();
     });
-    await kubectl('delete', 'ingress', 'web');
+    await kubectl('delete', '--ignore-not-found', 'ingress', 'web');
     await eventually('port 80 is free again', async () => {
       const { items } = await api.resource(services).list({ namespace: 'kube-system' });
       return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
@@ -236,7 +236,7 @@ async function testIngress(t: Test, bench: Bench): Promise<void> {
 async function testPolicies(t: Test, { webPods: [onA, onW, onX], kubectl, inPod }: Bench): Promise<void> {
   await t.test('NetworkPolicies hold between machines, on both runtimes', async (t) => {
     if (!onA || !onW || !onX) throw new Error('a pod is missing');
-    await kubectl('label', 'pod', onA.name, 'trusted=yes');
+    await kubectl('label', '--overwrite', 'pod', onA.name, 'trusted=yes');
     const spec = { podSelector: {}, ingress: [{ from: [{ podSelector: { matchLabels: { trusted: 'yes' } } }] }] };
     await kubectl.apply({
       apiVersion: 'networking.k8s.io/v1',
@@ -248,7 +248,7 @@ async function testPolicies(t: Test, { webPods: [onA, onW, onX], kubectl, inPod 
       inPod(from, `while timeout 1 wget -qO- ${to}:8080; do sleep 0.2; done`);
     await Promise.all([isShutOut(onW.name, onX.ip), isShutOut(onX.name, onW.ip)]);
     t.equal(await inPod(onA.name, `get ${onW.ip}:8080; get ${onX.ip}:8080`), 'w\nx');
-    await kubectl('delete', 'networkpolicy', 'trusted');
+    await kubectl('delete', '--ignore-not-found', 'networkpolicy', 'trusted');
   });
 }
 
@@ -273,7 +273,7 @@ async function testVolumes(t: Test, { api, worker, x, kubectl, inPod }: Bench): 
     for (const { metadata } of await podsOn(api, 'db', ['w', 'x']))
       await inPod(metadata.name, 'echo $NODE >/data/node');
     for (const { host } of [worker, x]) t.equal(await host.sh(`cat ${stateDirectory}/volumes/*/node`), host.name);
-    await kubectl('delete', 'statefulset', 'db');
+    await kubectl('delete', '--ignore-not-found', 'statefulset', 'db');
     await eventually(
       'the volumes are gone',
       async () => (await api.resource(persistentVolumes).list()).items.length === 0,
@@ -285,7 +285,7 @@ async function testVolumes(t: Test, { api, worker, x, kubectl, inPod }: Bench): 
 async function testSilentNode(t: Test, { hosts, api, worker, x, webPods, kubectl }: Bench): Promise<void> {
   await t.test("a proxy avoids a silent node's pods by its own evidence, unless a Service has no others", async (t) => {
     const { name = '', ip = '' } = webPods[2] ?? {};
-    await kubectl('label', 'pod', name, 'only=x');
+    await kubectl('label', '--overwrite', 'pod', name, 'only=x');
     await kubectl.apply(loadBalancer('only-x', 8002, { selector: { only: 'x' } }));
     const leadsToX = async (port: number): Promise<boolean> =>
       new RegExp(`tcp \\. ${port} \\. \\w+ : ${ip} `).test(

@@ -4,6 +4,7 @@ import type { ApiClient } from '@flotilla/api-client';
 import { busyboxImage } from '../../hosts/containers.ts';
 import type { Host } from '../../hosts/host.ts';
 import { kubernetesProgram } from '../../tools/programs.ts';
+import { until } from '../support/until.ts';
 import { eventually, stateDirectory } from './machines.ts';
 
 export const namespace = 'traffic';
@@ -14,16 +15,29 @@ export interface Kubectl {
   apply(...objects: readonly object[]): Promise<string>;
 }
 
-/** kubectl on a server, in {@link namespace}. */
+/** Errors of an election in the store, which an overloaded machine can cause at any time. */
+const transientError = /etcdserver: |ServiceUnavailable|unable to handle the request/;
+
+/** kubectl on a server, in {@link namespace}. A command may run twice. */
 export function kubectlOn(server: Host): Kubectl {
   const argv = [kubernetesProgram('kubectl'), `--kubeconfig=${stateDirectory}/kubeconfig`, `--namespace=${namespace}`];
-  const apply = (...items: readonly object[]): Promise<string> =>
-    server.sh(
-      'list=$1; shift; printf %s "$list" | "$@" apply --validate=false -f -',
-      JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
-      ...argv,
+  const run = async (args: readonly string[], input = ''): Promise<string> => {
+    let output = '';
+    await until(
+      `kubectl ${args.join(' ')} gets an answer`,
+      async () => {
+        const { code, stdout, stderr } = await server.run([...argv, ...args], { input });
+        if (code !== 0 && !transientError.test(stderr)) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
+        output = stdout.trim();
+        return code === 0;
+      },
+      500,
     );
-  return Object.assign((...args: readonly string[]) => server.sh('"$@"', ...argv, ...args), { apply });
+    return output;
+  };
+  const apply = (...items: readonly object[]): Promise<string> =>
+    run(['apply', '--validate=false', '--filename=-'], JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  return Object.assign((...args: readonly string[]) => run(args), { apply });
 }
 
 const server = `mkdir /tmp/cgi-bin; cd /tmp; echo $NODE >index.html
