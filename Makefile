@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos proto clean
+.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -79,6 +79,10 @@ mutants: build ## put known bugs into the store and find them again (SEEDS=40)
 # Real members, whatever can befall them, and clients that remember everything; a failing round prints how to see it again.
 chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
 	MINUTES=$(or $(MINUTES),2) node dist-test/chaos/main.js
+
+# Three servers and two workers on test hosts, as root; a failing round prints how to replay it, and keeps the machines' logs.
+chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=12 SEED=1 RUNTIME=containerd)
+	node dist-test/chaos/cluster/main.js
 
 # Other releases of Node than the one at hand: npm has the binaries.
 NODE_PACKAGE := node-linux-$(if $(filter aarch64,$(shell uname -m)),arm64,x64)

@@ -17,6 +17,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   services: () => import('./services.ts'),
   rollout: () => import('./rollout.ts'),
   dns: () => import('./dns.ts'),
+  machines: () => import('./machines.ts'),
   embedded: () => import('./embedded.ts'),
   'grpc-engines': () => import('./api/grpc-engines.ts'),
   envtest: () => import('./envtest.ts'),

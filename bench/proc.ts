@@ -79,6 +79,8 @@ export interface Memory {
   readonly rssMiB: number;
   /** Proportional: shared pages are split among those who map them, so that a sum makes sense. */
   readonly pssMiB: number;
+  /** The part of `rssMiB` that no file backs. */
+  readonly anonymousMiB: number;
 }
 
 /** @throws Error when the process has ended */
@@ -89,5 +91,5 @@ export function memoryOf(pid: number): Memory {
     if (kibibytes === undefined) throw new Error(`process ${pid} has ended, or the kernel does not tell its memory`);
     return Number(kibibytes) / 1024;
   };
-  return { rssMiB: mebibytes('Rss'), pssMiB: mebibytes('Pss') };
+  return { rssMiB: mebibytes('Rss'), pssMiB: mebibytes('Pss'), anonymousMiB: mebibytes('Anonymous') };
 }

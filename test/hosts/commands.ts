@@ -19,6 +19,7 @@ export interface Daemon {
   printed(pattern: RegExp): Promise<RegExpExecArray>;
   /** Its exit code; null after a signal. */
   readonly exited: Promise<number | null>;
+  hasExited(): boolean;
   /** Its pid, as the test sees it. Undefined once it has exited. */
   pid(): number | undefined;
   /** Sends a signal, by default SIGTERM, and waits for the exit. */
@@ -60,6 +61,7 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
   return {
     output: () => output,
     exited,
+    hasExited,
     pid,
     async printed(pattern) {
       await until(`${pattern} is printed`, () => pattern.test(output) || hasExited(), 10).catch((cause: unknown) => {

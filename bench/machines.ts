@@ -1,0 +1,180 @@
+/**
+ * A cluster of `flotilla init` and `flotilla join` with default settings, on test hosts that share this machine's cores: how long
+ * it takes to come up, what it costs at rest, and what faults cost its workload. Each run has a new cluster.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  addressesOf,
+  cutLeadersPower,
+  killLeadersApiServer,
+  pauseLeaderAndWorker,
+  podStates,
+  restart,
+  watchMs,
+} from '#e2e/machines/failover.js';
+import { startHttpLoad } from '#e2e/machines/http-load.js';
+import {
+  type Machine,
+  type MachineCluster,
+  adminClient,
+  createToken,
+  eventually,
+  membersOf,
+  printedJoinString,
+  startMachine,
+} from '#e2e/machines/machines.js';
+import { kubectlOn, podsOn, webObjects } from '#e2e/machines/web-workload.js';
+import { withScope } from '#e2e/support/scope.js';
+import type { Host } from '#hosts/host.js';
+import { type Hosts, hostsMissing, openHosts } from '#hosts/hosts.js';
+import type { Benchmark, Row } from './benchmark.ts';
+import { cpuSecondsOf, memoryOf } from './proc.ts';
+import { Samples } from './samples.ts';
+
+const settleMs = 60_000;
+const measuredMs = 20_000;
+
+/** Takes a sample of a row whose goal is "at most `bound`". */
+type Note = (row: Pick<Row, 'name' | 'unit' | 'published'> & { readonly bound: number }, sample: number) => void;
+
+export const benchmark: Benchmark = {
+  runs: 3,
+  async run({ runs, scale = 1, say }) {
+    const missing = hostsMissing();
+    if (missing !== false) {
+      say(`left out: ${missing}`);
+      return [];
+    }
+    const samples = new Samples();
+    const note: Note = ({ bound, ...row }, sample) => {
+      samples.add(
+        { ...row, side: 'flotilla', goal: { of: bound === 0 ? 'max' : 'median', is: 'at most', bound } },
+        sample,
+      );
+      say(`${row.name}: ${sample.toFixed(1)} ${row.unit}`);
+    };
+    for (let run = 0; run < runs; run++) {
+      await withScope(async (scope) => {
+        const cluster = await measureStart(await openHosts(scope), note);
+        await measureRest(cluster, scale, note);
+        await measureFaults(cluster, note);
+      });
+    }
+    return samples.rows();
+  },
+};
+
+/** The worker joins after the clock has stopped. */
+async function measureStart(hosts: Hosts, note: Note): Promise<MachineCluster> {
+  const [a, b, c, w] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), hosts.add('w')]);
+  const startMs = performance.now();
+  const first = startMachine(a, 'init');
+  const workerToken = await printedJoinString(first);
+  const join = async (host: Host): Promise<Machine> => startMachine(host, 'join', await createToken(first, 'server'));
+  const servers = [first, ...(await Promise.all([join(b), join(c)] as const))] as const;
+  // A command says that it is done when its node is Ready.
+  await Promise.all(servers.map((server) => server.ready()));
+  await eventually(
+    'the store has three voters',
+    async () => (await membersOf(first)).join() === 'a voter,b voter,c voter',
+  );
+  const name = 'three empty machines until three voters and Ready nodes';
+  note({ name, unit: 's', bound: 30, published: 'k3d, one node: 20 s' }, (performance.now() - startMs) / 1000);
+  const worker = startMachine(w, 'join', workerToken);
+  await worker.ready();
+  return { hosts, servers, worker, api: await adminClient(hosts, first) };
+}
+
+/** The figures of servers are those of the busiest and the largest. */
+async function measureRest({ servers, worker }: MachineCluster, scale: number, note: Note): Promise<void> {
+  await delay(settleMs * scale);
+  const roles = [
+    { role: 'a server', machines: servers, megabytes: 300, percent: 5, published: 'k3s: 768 MB' },
+    { role: 'a worker', machines: [worker], megabytes: 150, percent: 2, published: 'k3s: 256 MB' },
+  ];
+  await Promise.all(
+    roles.map(async ({ role, machines, megabytes, percent, published }) => {
+      const percents = await Promise.all(machines.map(({ host }) => cpuPercentOf(host, measuredMs * scale)));
+      note({ name: `${role} at rest: CPU`, unit: '% of a core', bound: percent }, Math.max(...percents));
+      const memory = { unit: 'MiB', bound: (megabytes * 1e6) / 2 ** 20 } as const;
+      const used = machines.map(({ host }) => memoryOn(host));
+      note({ name: `${role} at rest: PSS`, ...memory, published }, Math.max(...used.map(({ pssMiB }) => pssMiB)));
+      note(
+        { name: `${role} at rest: PSS if it shared no file with other hosts`, ...memory },
+        Math.max(...used.map(({ aloneMiB }) => aloneMiB)),
+      );
+    }),
+  );
+}
+
+async function cpuPercentOf(host: Host, forMs: number): Promise<number> {
+  const cpuSeconds = (): number => host.pids().reduce((sum, pid) => sum + cpuSecondsOf(pid), 0);
+  const before = { seconds: cpuSeconds(), atMs: performance.now() };
+  await delay(forMs);
+  return (100_000 * (cpuSeconds() - before.seconds)) / (performance.now() - before.atMs);
+}
+
+/** The hosts share the pages of Node's binary, which flatters their PSS. A machine of its own has them all once. */
+function memoryOn(host: Host): { readonly pssMiB: number; readonly aloneMiB: number } {
+  const processes = host.pids().map(memoryOf);
+  const filesMiB = Math.max(...processes.map(({ rssMiB, anonymousMiB }) => rssMiB - anonymousMiB));
+  return {
+    pssMiB: processes.reduce((sum, { pssMiB }) => sum + pssMiB, 0),
+    aloneMiB: processes.reduce((sum, { anonymousMiB }) => sum + anonymousMiB, filesMiB),
+  };
+}
+
+async function measureFaults(cluster: MachineCluster, note: Note): Promise<void> {
+  const { hosts, servers, worker, api } = cluster;
+  const machines = [...servers, worker];
+  const names = machines.map(({ host }) => host.name);
+  await servers[0].host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
+  await kubectlOn(servers[0].host).apply(...webObjects(names));
+
+  const countDisturbed = async (fault: string, inject: () => Promise<unknown>): Promise<void> => {
+    await podsOn(api, 'web', names);
+    const before = await podStates(api);
+    await inject();
+    await delay(watchMs);
+    const after = await podStates(api);
+    note(
+      { name: `${fault}: pods moved or restarted`, unit: 'times', bound: 0 },
+      before.filter((pod) => !after.includes(pod)).length,
+    );
+  };
+  await countDisturbed('a pause of 5 s', () => pauseLeaderAndWorker(cluster));
+  await countDisturbed('a killed API server', () => killLeadersApiServer(cluster));
+  await countDisturbed('a restart of all servers', () => Promise.all(servers.map(restart)));
+
+  const rolling = 'a restart of each machine in turn';
+  const load = startHttpLoad(hosts, { addresses: addressesOf(machines) });
+  try {
+    await countDisturbed(rolling, async () => {
+      for (const machine of machines) await restart(machine);
+    });
+  } finally {
+    await load.stop();
+  }
+  note({ name: `${rolling}: failed requests`, unit: 'times', bound: 0 }, load.failures.length);
+
+  await podsOn(api, 'web', names);
+  const { errorSeconds, movedSeconds } = await cutLeadersPower(cluster);
+  note(
+    {
+      name: 'power loss: until the Service answers without errors',
+      unit: 's',
+      bound: 5,
+      published: 'Kubernetes: 50 s',
+    },
+    errorSeconds,
+  );
+  note(
+    {
+      name: 'power loss: until its pods are Ready elsewhere',
+      unit: 's',
+      bound: 20,
+      published: 'Kubernetes: 350 s; Swarm: 20 s',
+    },
+    movedSeconds,
+  );
+}

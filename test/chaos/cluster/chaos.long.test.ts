@@ -1,0 +1,50 @@
+/** `make chaos-cluster` as a test. Five hosts cost more CPU than CI has, so the small size tests only the checks and the plans. */
+import { seed, sized } from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { hostsMissing } from '../../hosts/hosts.ts';
+import { runtimes } from './fleet.ts';
+import { deposedWrites, lostWrites } from './history.ts';
+import { duplicates } from './instances.ts';
+import { faultKinds, kindOf, planOf } from './plan.ts';
+import { runRounds } from './rounds.ts';
+
+void t.test('a write that is missing, and a revision that is given twice, are found', (t) => {
+  const write = (key: string, revision: number) => ({ configMap: 'm', key, revision, atMs: 0 });
+  const stored = new Map([['m', new Set(['a', 'b', 'unacknowledged'])]]);
+  t.same(lostWrites([write('a', 1), write('b', 2)], stored), []);
+  t.match(lostWrites([write('a', 1), write('c', 2), write('b', 1)], stored), [/m lacks c/, /two writes/]);
+  t.end();
+});
+
+void t.test('a write after the election of a successor is found', (t) => {
+  const successor = { fence: 5, electedRevision: 20, atMs: 0, lastWrite: 30 };
+  t.same(deposedWrites([{ fence: 3, electedRevision: 3, atMs: 0, lastWrite: 19 }, successor]), []);
+  t.match(deposedWrites([{ fence: 3, electedRevision: 3, atMs: 0, lastWrite: 21 }, successor]), [
+    /leader 3 wrote at 21/,
+  ]);
+  t.end();
+});
+
+void t.test('a seed always has the same plan, and consecutive seeds have every kind of fault', (t) => {
+  const seeds = faultKinds.map((_, index) => 4711 + index);
+  t.same(seeds.map(planOf), seeds.map(planOf));
+  t.same(seeds.map(kindOf).toSorted(), faultKinds.toSorted());
+  t.end();
+});
+
+void t.test('a pod that runs twice is found', (t) => {
+  const once = [
+    { pod: 'db-0', machine: 'a' },
+    { pod: 'db-1', machine: 'a' },
+  ];
+  t.same(duplicates(once), []);
+  t.same(duplicates([...once, { pod: 'db-0', machine: 'w' }]), ['db-0 runs on a and on w']);
+  t.end();
+});
+
+for (const [index, runtime] of sized<typeof runtimes | []>({ small: [], full: runtimes }).entries()) {
+  void t.test(`50 rounds hold with the ${runtime} runtime`, { skip: hostsMissing() }, async (t) => {
+    const seeds = Array.from({ length: 50 }, (_, round) => seed + 50 * index + round);
+    await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
+  });
+}

@@ -1,0 +1,44 @@
+/** The writes that the API servers acknowledged, and the checks that need nothing but those. */
+
+/** A key that a writer added to its ConfigMap. */
+export interface Write {
+  readonly configMap: string;
+  readonly key: string;
+  readonly revision: number;
+  /** When it was acknowledged, by `performance.now()`. */
+  readonly atMs: number;
+}
+
+/** A term of the test's election. Its fence is the create revision of its key. */
+export interface Term {
+  readonly fence: number;
+  readonly electedRevision: number;
+  readonly atMs: number;
+  /** The revision of its last acknowledged write. */
+  lastWrite: number;
+}
+
+/** @param stored the keys that each ConfigMap has now */
+export function lostWrites(
+  writes: readonly Write[],
+  stored: ReadonlyMap<string, ReadonlySet<string>>,
+): readonly string[] {
+  const seen = new Set<number>();
+  return writes.flatMap(({ configMap, key, revision }) => {
+    const isRepeated = seen.has(revision);
+    seen.add(revision);
+    if (isRepeated) return [`two writes were acknowledged with revision ${revision}`];
+    return stored.get(configMap)?.has(key) === true
+      ? []
+      : [`${configMap} lacks ${key}, acknowledged with revision ${revision}`];
+  });
+}
+
+export function deposedWrites(terms: readonly Term[]): readonly string[] {
+  return terms.flatMap(({ fence, lastWrite }) => {
+    const successor = terms.find((other) => other.fence > fence && other.electedRevision < lastWrite);
+    return successor
+      ? [`leader ${fence} wrote at ${lastWrite}, after ${successor.fence} was elected at ${successor.electedRevision}`]
+      : [];
+  });
+}

@@ -1,0 +1,40 @@
+/**
+ * `make chaos-cluster`: `ROUNDS` rounds (default: a dozen, one for each kind of fault) with the seeds from `SEED` on, or one for each
+ * of `SEEDS` (with commas between them). `RUNTIME` is `sandbox` or `containerd`. A seed fixes the faults, but not their timing.
+ */
+import { endWithScopes } from '../../e2e/support/scope.ts';
+import { hostsMissing } from '../../hosts/hosts.ts';
+import { runtimes } from './fleet.ts';
+import { faultKinds } from './plan.ts';
+import { runRounds } from './rounds.ts';
+
+const say = (line: string): void => void process.stdout.write(`${line}\n`);
+
+function refuse(problem: string): never {
+  process.stderr.write(`chaos-cluster: ${problem}\n`);
+  process.exit(2);
+}
+
+const { ROUNDS = `${faultKinds.length}`, SEED = `${Date.now() % 1_000_000}`, SEEDS, RUNTIME = 'sandbox' } = process.env;
+if (!/^[1-9]\d{0,5}$/.test(ROUNDS) || !/^\d+$/.test(SEED) || !/^\d+(,\d+)*$/.test(SEEDS ?? '0'))
+  refuse('ROUNDS, SEED and SEEDS take whole numbers');
+const runtime = runtimes.find((name) => name === RUNTIME) ?? refuse(`RUNTIME is ${runtimes.join(' or ')}`);
+const missing = hostsMissing();
+if (missing !== false) refuse(missing);
+const seeds =
+  SEEDS?.split(',').map(Number) ?? Array.from({ length: Number(ROUNDS) }, (_, round) => Number(SEED) + round);
+
+endWithScopes(say);
+say(`three servers and two workers with the ${runtime} runtime`);
+let held = 0;
+await runRounds({
+  seeds,
+  runtime,
+  onRound(summary, failure) {
+    say([summary, ...failure].join('\n').replaceAll('\n', '\n    '));
+    if (failure.length === 0) held++;
+  },
+});
+say(`${held} of ${seeds.length} rounds hold`);
+// Clients may still be waiting for hosts that are gone.
+process.exit(held === seeds.length ? 0 : 1);

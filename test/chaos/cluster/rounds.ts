@@ -1,0 +1,110 @@
+/** Rounds of faults on one cluster, each followed by the four checks. After a round that fails, the next gets a new cluster. */
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '@flotilla/base';
+import { kubectlOn } from '../../e2e/machines/web-workload.ts';
+import { withScope } from '../../e2e/support/scope.ts';
+import { timeoutMs } from '../../e2e/support/until.ts';
+import { openHosts } from '../../hosts/hosts.ts';
+import { inject } from './faults.ts';
+import { type Fleet, type Runtime, startFleet } from './fleet.ts';
+import { planOf, planText } from './plan.ts';
+import { Workload } from './workload.ts';
+
+export interface RoundsOptions {
+  /** A round for each. */
+  readonly seeds: readonly number[];
+  readonly runtime: Runtime;
+  /** @param failure lines that say what is wrong and how to replay it; empty if all checks hold */
+  onRound(summary: string, failure: readonly string[]): void;
+}
+
+export async function runRounds({ seeds, runtime, onRound }: RoundsOptions): Promise<void> {
+  const waiting = [...seeds];
+  while (waiting.length > 0) {
+    await withScope(async (scope) => {
+      const fleet = await startFleet(await openHosts(scope), runtime);
+      const workload = await Workload.start(scope, fleet);
+      const played: number[] = [];
+      for (let seed = waiting.shift(); seed !== undefined; seed = waiting.shift()) {
+        const { summary, wrong } = await runRound({ seed, isFirst: played.length === 0 }, fleet, workload);
+        played.push(seed);
+        if (wrong.length === 0) onRound(summary, []);
+        else
+          return onRound(summary, [...wrong, ...replayLines(played, runtime), `logs: ${await saveLogs(fleet, seed)}`]);
+      }
+    });
+  }
+}
+
+async function runRound(
+  { seed, isFirst }: { readonly seed: number; readonly isFirst: boolean },
+  fleet: Fleet,
+  workload: Workload,
+): Promise<{ readonly summary: string; readonly wrong: readonly string[] }> {
+  const { writers, load } = workload;
+  const wrong: string[] = [];
+  const check = (name: string, lines: readonly string[]): void =>
+    void wrong.push(...lines.slice(0, 8).map((line) => `${name}: ${line}`));
+  let figures = '';
+  try {
+    await writers.beginRound(seed);
+    if (isFirst) {
+      await converge(fleet, workload);
+      check('lost data', await workload.lostData('start'));
+    }
+    const before = { ...writers.counts(), requests: load.requests(), failures: load.failures.length };
+    await inject(seed, fleet, workload);
+    const seconds = await converge(fleet, workload);
+    check('lost write', await writers.lost());
+    check('lost data', await workload.lostData(`${seed}`));
+    const { writes, terms } = writers.counts();
+    const requests = `${load.failures.length - before.failures} of ${load.requests() - before.requests} requests failed`;
+    figures = `; ${writes - before.writes} writes, ${terms - before.terms} new leaders, ${requests}, converged in ${seconds.toFixed(0)} s`;
+  } catch (error) {
+    wrong.push(messageOf(error));
+  }
+  check('runs twice', workload.duplicates());
+  check('deposed leader', writers.deposed());
+  return {
+    summary: `seed ${seed} ${wrong.length === 0 ? 'holds' : 'FAILS'}: ${planText(planOf(seed))}${figures}`,
+    wrong,
+  };
+}
+
+/** @returns the seconds that it took. @throws Error that lists what has not converged */
+async function converge({ machines }: Fleet, workload: Workload): Promise<number> {
+  const startMs = performance.now();
+  for (; ; await delay(1_000)) {
+    for (const machine of machines) machine.resume();
+    const problems = await workload.unsettled(startMs);
+    const tookMs = performance.now() - startMs;
+    if (problems.length === 0) return tookMs / 1_000;
+    if (tookMs > timeoutMs) throw new Error(problems.map((line) => `not converged: ${line}`).join('\n'));
+  }
+}
+
+function replayLines(played: readonly number[], runtime: Runtime): readonly string[] {
+  const command = (seeds: readonly number[]): string => `make chaos-cluster RUNTIME=${runtime} SEEDS=${seeds.join()}`;
+  return [
+    `replay: ${command(played.slice(-1))}`,
+    ...(played.length > 1 ? [`with the rounds before it: ${command(played)}`] : []),
+  ];
+}
+
+async function saveLogs({ machines, servers }: Fleet, seed: number): Promise<string> {
+  const directory = mkdtempSync(join(tmpdir(), `flotilla-chaos-${seed}-`));
+  await Promise.all(machines.map((machine) => machine.saveLogs(join(directory, machine.name))));
+  const get = [
+    'get',
+    'nodes,pods,pv,endpointslices,leases,csr,events',
+    '--all-namespaces',
+    '--output=yaml',
+    '--request-timeout=10s',
+  ];
+  const objects = await Promise.any(servers.map(({ host }) => kubectlOn(host)(...get))).catch(messageOf);
+  writeFileSync(join(directory, 'objects.yaml'), objects);
+  return directory;
+}

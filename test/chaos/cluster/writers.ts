@@ -1,0 +1,142 @@
+/** A writer and a candidate for leadership at each server's API. The test's network reaches a server on either side of a partition. */
+import { readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { configMaps } from '@flotilla/api';
+import {
+  type ApiClient,
+  type LeaderTerm,
+  createApiClient,
+  createLeaderElector,
+  isLeaderFenced,
+  revisionOf,
+} from '@flotilla/api-client';
+import { timeoutSignal } from '@flotilla/base';
+import { stateDirectory } from '../../e2e/machines/machines.ts';
+import { kubectlOn, namespace } from '../../e2e/machines/web-workload.ts';
+import type { Teardown } from '../../e2e/support/cluster.ts';
+import type { ChaosMachine, Fleet } from './fleet.ts';
+import { type Term, type Write, deposedWrites, lostWrites } from './history.ts';
+
+export interface Writers {
+  /** Each round has its own ConfigMaps, which keeps them small. */
+  beginRound(seed: number): Promise<void>;
+  /** Forgets what was acknowledged after this time, as a restore does. */
+  rollBackTo(atMs: number): void;
+  /** Names the writers that have had no write acknowledged since this time. */
+  stalledSince(atMs: number): readonly string[];
+  /** Checks all writes so far against each API server. */
+  lost(): Promise<readonly string[]>;
+  deposed(): readonly string[];
+  counts(): { readonly writes: number; readonly terms: number };
+}
+
+const pauseMs = 200;
+const timeoutMs = 5_000;
+
+export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> {
+  const [writes, terms]: [Write[], Term[]] = [[], []];
+  const lastAcknowledgedMs = new Map<string, number>();
+  const stopping = new AbortController();
+  const { signal } = stopping;
+  t.teardown(() => stopping.abort());
+  let round: number | undefined;
+  let count = 0;
+
+  const write = async (api: ApiClient, writer: string): Promise<void> => {
+    for (; !signal.aborted; await delay(pauseMs)) {
+      if (round === undefined) continue;
+      const [configMap, key] = [`round-${round}-${writer}`, `k${count++}`];
+      const revision = await patchData(api, configMap, { [key]: '' }).catch(() => undefined);
+      if (revision === undefined) continue;
+      writes.push({ configMap, key, revision, atMs: performance.now() });
+      lastAcknowledgedMs.set(writer, performance.now());
+    }
+  };
+
+  /** Ignores the end of its term, as a leader does that has not heard of it: only the fence stops it. */
+  const writeAsLeader = async ({ client, fence, electedRevision }: LeaderTerm): Promise<void> => {
+    const term = { fence: fence?.createRevision ?? 0, electedRevision, atMs: performance.now(), lastWrite: 0 };
+    terms.push(term);
+    for (; !signal.aborted; await delay(pauseMs)) {
+      try {
+        term.lastWrite = await patchData(client, 'leader', { count: `${count++}` });
+        lastAcknowledgedMs.set('the leader', performance.now());
+      } catch (error) {
+        if (isLeaderFenced(error)) return;
+      }
+    }
+  };
+
+  const kubectl = kubectlOn(fleet.machine('a').host);
+  await kubectl.apply(emptyConfigMap('leader'), {
+    apiVersion: 'v1',
+    kind: 'ServiceAccount',
+    metadata: { name: 'candidate' },
+  });
+  await kubectl(
+    'create',
+    'clusterrolebinding',
+    'candidate',
+    '--clusterrole=cluster-admin',
+    `--serviceaccount=${namespace}:candidate`,
+  );
+  const token = await kubectl('create', 'token', 'candidate', '--duration=720h');
+  for (const server of fleet.servers) {
+    void write(fleet.apiOf(server), server.name);
+    const client = await candidateClient(fleet, server, token);
+    t.teardown(() => client.close());
+    const onStartedLeading = (term: LeaderTerm): Promise<void> =>
+      Promise.race([
+        writeAsLeader(term),
+        new Promise<void>((resolve) => term.signal.addEventListener('abort', () => resolve())),
+      ]);
+    void createLeaderElector({ client, name: 'chaos', identity: server.name, ttlSeconds: 4, onStartedLeading }).run(
+      signal,
+    );
+  }
+
+  return {
+    async beginRound(seed) {
+      await kubectl.apply(...fleet.servers.map(({ name }) => emptyConfigMap(`round-${seed}-${name}`)));
+      round = seed;
+    },
+    rollBackTo(atMs) {
+      for (const list of [writes, terms]) list.length = list.findLastIndex((one) => one.atMs <= atMs) + 1;
+    },
+    stalledSince: (atMs) =>
+      [...fleet.servers.map(({ name }) => name), 'the leader'].filter(
+        (writer) => (lastAcknowledgedMs.get(writer) ?? 0) < atMs,
+      ),
+    async lost() {
+      const acknowledged = [...writes];
+      const lostAt = async (server: ChaosMachine): Promise<readonly string[]> => {
+        const { items } = await fleet.apiOf(server).resource(configMaps).list({ namespace });
+        const stored = new Map(items.map(({ metadata, data = {} }) => [metadata.name, new Set(Object.keys(data))]));
+        return lostWrites(acknowledged, stored).map((line) => `at ${server.name}: ${line}`);
+      };
+      return (await Promise.all(fleet.servers.map(lostAt))).flat();
+    },
+    deposed: () => deposedWrites(terms),
+    counts: () => ({ writes: writes.length, terms: terms.length }),
+  };
+}
+
+function emptyConfigMap(name: string): object {
+  return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } };
+}
+
+/** @returns the revision of the write */
+async function patchData(api: ApiClient, name: string, data: Record<string, string>): Promise<number> {
+  const patch = { type: 'application/merge-patch+json', body: { data } } as const;
+  const { metadata } = await api
+    .resource(configMaps)
+    .patch({ namespace, name }, patch, { signal: timeoutSignal(timeoutMs) });
+  return revisionOf(metadata.resourceVersion);
+}
+
+/** Fenced elections need gRPC, and an identity of their own: all writes of a candidate must carry a fence. */
+async function candidateClient({ hosts }: Fleet, { host }: ChaosMachine, token: string): Promise<ApiClient> {
+  const server = `https://127.0.0.1:${await hosts.forward({ host: host.address, port: 6443 })}`;
+  const ca = readFileSync(host.path(`${stateDirectory}/pki/ca.crt`));
+  return createApiClient({ transport: 'grpc', server, token, tls: { ca, serverName: 'kubernetes' }, timeoutMs });
+}
