@@ -29,6 +29,13 @@ export function makeCgroup(directory: string): void {
   }
 }
 
+/** By default a cgroup gets the CPU time of one process, however many it has, and starves on a busy machine. */
+export function weighAsProcesses(directory: string, count: number): void {
+  for (const [file, ofOne] of Object.entries({ 'cpu.shares': 1024, 'cpu.weight': 100 })) {
+    if (existsSync(join(directory, file))) writeFileSync(join(directory, file), `${count * ofOne}`);
+  }
+}
+
 /** A prefix of an argv that runs the rest in these cgroups. */
 export function inCgroups(directories: readonly string[]): readonly string[] {
   const script = 'while [ "$1" != -- ]; do echo $$ >"$1/cgroup.procs" || exit; shift; done; shift; exec "$@"';
