@@ -3,6 +3,7 @@ import t from 'tap';
 import { testHandshakes } from './security/handshakes.ts';
 import { longTimeouts, smallCluster, startCluster } from './support/cluster.ts';
 import { missingTools } from './support/tools.ts';
+import { testAddons } from './workloads/addons.ts';
 import { testAutoscaler } from './workloads/autoscaler.ts';
 import { testCronJob, testDaemonSet, testStatefulSet } from './workloads/controllers.ts';
 
@@ -21,4 +22,6 @@ t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'et
   await t.test('a StatefulSet runs a store', async (t) =>
     testStatefulSet(t, await cluster.createNamespace('stateful-set'), others),
   );
+  await others;
+  await t.test('add-ons', async (t) => testAddons(t, await cluster.createNamespace('addons')));
 });

@@ -274,7 +274,8 @@ function onlyImports(isNeeded) {
     name: 'only-imports',
     setup({ onResolve, onLoad }) {
       onResolve({ filter: /./ }, ({ path, kind, importer }) => {
-        const isLazy = kind === 'dynamic-import' && /(plan[\\/]catalog|cli[\\/]dist[\\/]main)[.]js$/.test(importer);
+        const isLazy =
+          kind === 'dynamic-import' && /(plan[\\/](catalog|addons)|cli[\\/]dist[\\/]main)[.]js$/.test(importer);
         return isLazy && !isNeeded(path) ? { path, namespace: 'left-out' } : undefined;
       });
       onLoad({ filter: /./, namespace: 'left-out' }, ({ path }) => ({

@@ -21,7 +21,9 @@ export {
   makeStoreCertificates,
   peerName,
 } from './pki/store-certificates.ts';
-export { type CatalogEntry, catalog, loadComponent, planComponents } from './plan/catalog.ts';
+export { addons } from './plan/addons.ts';
+export { catalog, loadComponent, planComponents } from './plan/catalog.ts';
+export type { CatalogEntry } from './plan/entry.ts';
 export type { ComponentPlan } from './plan/planning.ts';
 export type { ClusterSpec } from './spec.ts';
 export { processIdentity } from './state/process-identity.ts';

@@ -225,11 +225,27 @@ async function testIngress(t: Test, bench: Bench): Promise<void> {
       const { status } = await api.resource(ingresses).get({ namespace, name: 'web' });
       return status?.loadBalancer?.ingress?.map(({ ip }) => ip).join() === addresses.join();
     });
+  });
+
+  await t.test('the ingress add-on is disabled and enabled on all machines', async (t) => {
+    const [a, b] = bench.servers;
+    const untilPortIsFree = () =>
+      eventually('port 80 is free again', async () => {
+        const { items } = await api.resource(services).list({ namespace: 'kube-system' });
+        return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
+      });
+    await a.host.sh('flotilla addons disable ingress');
+    await untilPortIsFree();
+    for (const { host } of bench.servers) {
+      await eventually(
+        `${host.name} has stopped listening`,
+        async () => (await host.sh('ss -Htln sport = :10080')) === '',
+      );
+    }
+    await b.host.sh('flotilla addons enable ingress');
+    for (const { address } of allHosts(bench)) t.match(await fetch(address), /^[awx]$/);
     await kubectl('delete', '--ignore-not-found', 'ingress', 'web');
-    await eventually('port 80 is free again', async () => {
-      const { items } = await api.resource(services).list({ namespace: 'kube-system' });
-      return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
-    });
+    await untilPortIsFree();
   });
 }
 

@@ -7,6 +7,12 @@ import type { Answer, Exchange } from '../http/exchange.ts';
 
 export const pageRoot = '/dashboard/';
 
+export interface Dashboard {
+  readonly directory: string;
+  /** Resolves with undefined while the add-on is enabled. */
+  readonly whyDisabled: () => Promise<string | undefined>;
+}
+
 const mediaTypes = new Map([
   ['html', 'text/html; charset=utf-8'],
   ['js', 'text/javascript; charset=utf-8'],
@@ -18,7 +24,10 @@ const mediaTypes = new Map([
 const policy = "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'none'; frame-ancestors 'none'";
 
 /** Answers a request for a path below `pageRoot`; undefined where the directory has no such file. */
-export async function pageFile(directory: string, exchange: Exchange): Promise<Answer | undefined> {
+export async function pageFile({ directory, whyDisabled }: Dashboard, exchange: Exchange): Promise<Answer | undefined> {
+  const problem = await whyDisabled();
+  if (problem !== undefined)
+    return { code: 503, headers: { 'content-type': 'text/plain; charset=utf-8' }, body: problem };
   const name = exchange.url.pathname.slice(pageRoot.length) || 'index.html';
   const mediaType = mediaTypes.get(/^[\w-]{1,100}\.(\w+)$/.exec(name)?.[1] ?? '');
   if (mediaType === undefined) return undefined;

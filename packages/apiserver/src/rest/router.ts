@@ -4,7 +4,7 @@ import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed, serverT
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
 import type { Attributes, RequestInfo } from '../request/attributes.ts';
-import { pageFile, pageRoot } from '../dashboard/page-files.ts';
+import { type Dashboard, pageFile, pageRoot } from '../dashboard/page-files.ts';
 import type { Documents } from '../discovery/documents.ts';
 import type { Health } from '../discovery/health.ts';
 import { listWidth } from '../flow-control/seat.ts';
@@ -43,14 +43,14 @@ export interface RouterOptions {
   /** Undefined if the server shares no images. */
   readonly sharedImages: Route['answer'] | undefined;
   readonly metrics: MetricsRegistry;
-  readonly dashboardDirectory: string | undefined;
+  readonly dashboard: Dashboard | undefined;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
 }
 
 const readMethods = new Set(['GET', 'HEAD', 'OPTIONS']);
 
 export function createRouter(options: RouterOptions): (asked: RouteRequest) => Route {
-  const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboardDirectory } = options;
+  const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboard } = options;
 
   const resourceRoute = (path: ResourcePath, method: string, url: URL): Route => {
     const attributes = resourceAttributes(path, method, url.searchParams);
@@ -74,7 +74,7 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
     if (pathname === '/metrics') return metricsAnswer();
     if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
-    if (dashboardDirectory && pathname.startsWith(pageRoot)) return pageFile(dashboardDirectory, exchange);
+    if (dashboard && pathname.startsWith(pageRoot)) return pageFile(dashboard, exchange);
     return health.answer(exchange) ?? tokenDocuments(exchange) ?? documents().answer(exchange);
   };
 

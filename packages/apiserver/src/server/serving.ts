@@ -10,6 +10,7 @@ import {
   flotillaLeaseService,
   resourcesService,
 } from '@flotilla/wire';
+import { disabledAddon } from '../admission/plugins/disabled-addons.ts';
 import { createAuditor } from '../audit/auditor.ts';
 import { openAuditLog } from '../audit/log-file.ts';
 import { storeMembers } from '../dashboard/store-members.ts';
@@ -136,7 +137,13 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
     'pods/eviction': evictionHandler(registry, clock),
     'pods/log': podLogHandler(registry, kubelets),
     ...podConnectionHandlers(registry, kubelets),
-    ...resourceMetricsHandlers({ registry, kubelets, clock, logger }),
+    ...resourceMetricsHandlers({
+      registry,
+      kubelets,
+      clock,
+      logger,
+      whyDisabled: () => disabledAddon(core.reader, 'metrics'),
+    }),
     ...proxies.handlers,
     ...(accounts && {
       'serviceaccounts/token': accountTokenHandler({ registry, ...accounts, audiences, clock, randomness }),
@@ -175,7 +182,10 @@ function restHandler(
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
     metrics,
-    dashboardDirectory,
+    dashboard:
+      dashboardDirectory === undefined
+        ? undefined
+        : { directory: dashboardDirectory, whyDisabled: () => disabledAddon(core.reader, 'dashboard') },
     members: (aborted) => storeMembers(core.rawClient, aborted),
   });
   const hosts = knownHosts(tlsCert);

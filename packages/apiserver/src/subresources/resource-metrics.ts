@@ -19,6 +19,7 @@ import {
   nodes,
   podMetrics,
   pods,
+  serviceUnavailable,
 } from '@flotilla/api';
 import { type Clock, type Logger, createTtlCache, messageOf, timeoutSignal } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
@@ -33,6 +34,8 @@ interface Sources {
   readonly kubelets: KubeletAccess;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Resolves with undefined while the add-on is enabled. */
+  readonly whyDisabled: () => Promise<string | undefined>;
 }
 
 /** Autoscalers ask for one namespace after another. Requests within this time share one answer from a kubelet. */
@@ -74,10 +77,10 @@ function summaries({ kubelets, clock, logger }: Sources): Summaries {
   return async (nodeName, context) => answers.get(nodeName, () => ask(nodeName, context));
 }
 
-function nodeMetricsHandler({ registry }: Sources, summaryOf: Summaries): SubresourceHandler {
+function nodeMetricsHandler(sources: Sources, summaryOf: Summaries): SubresourceHandler {
   return {
     async list({ name }, context) {
-      const known = await read<Node>(registry, { kind: nodes, namespace: '', name }, context);
+      const known = await read<Node>(sources, { kind: nodes, namespace: '', name }, context);
       const metrics = known.map(async ({ metadata }): Promise<NodeMetrics[]> => {
         const summary = await summaryOf(metadata.name, context);
         const usage = summary && usageOf(summary.node);
@@ -90,10 +93,10 @@ function nodeMetricsHandler({ registry }: Sources, summaryOf: Summaries): Subres
   };
 }
 
-function podMetricsHandler({ registry }: Sources, summaryOf: Summaries): SubresourceHandler {
+function podMetricsHandler(sources: Sources, summaryOf: Summaries): SubresourceHandler {
   return {
     async list({ namespace, name }, context) {
-      const known = await read<Pod>(registry, { kind: pods, namespace, name }, context);
+      const known = await read<Pod>(sources, { kind: pods, namespace, name }, context);
       const running = known.filter(({ status }) => status?.phase === 'Running');
       const nodeNames = [...new Set(running.map(({ spec }) => spec.nodeName ?? ''))];
       const all = await Promise.all(nodeNames.map((node) => summaryOf(node, context)));
@@ -112,8 +115,14 @@ function podMetricsHandler({ registry }: Sources, summaryOf: Summaries): Subreso
   };
 }
 
-/** Returns an empty list when a named object does not exist. */
-async function read<T extends Node | Pod>(registry: Registry, target: Target, context: RequestContext): Promise<T[]> {
+/** Returns an empty list when a named object does not exist. @throws ApiError ServiceUnavailable if the add-on is disabled */
+async function read<T extends Node | Pod>(
+  { registry, whyDisabled }: Sources,
+  target: Target,
+  context: RequestContext,
+): Promise<T[]> {
+  const problem = await whyDisabled();
+  if (problem !== undefined) throw serviceUnavailable(problem);
   const fieldSelector = target.name === '' ? '' : `metadata.name=${target.name}`;
   const { versions } = await registry.list({ ...target, name: '' }, { ...everything, fieldSelector }, context);
   return versions.map((version) => parseVersion(version) as T);

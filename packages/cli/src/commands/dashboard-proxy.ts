@@ -13,10 +13,12 @@ import {
   type IncomingMessage,
   type ServerResponse,
   createServer,
+  get,
 } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import { OperatingError, limitConnections, messageOf } from '@flotilla/base';
+import { text } from 'node:stream/consumers';
+import { OperatingError, limitConnections, messageOf, timeoutSignal } from '@flotilla/base';
 import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { ownCommand } from '../terminal/hints.ts';
 
@@ -89,6 +91,15 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
       agent.destroy();
     },
   };
+}
+
+/** The API server's reason for not serving the dashboard, such as a disabled add-on. Undefined if it serves, or does not answer. */
+export function whyUnavailable({ link }: DashboardProxy): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    get(link, { agent: false, signal: timeoutSignal(3_000) }, (answer) =>
+      resolve(answer.statusCode === 503 ? text(answer) : void answer.resume()),
+    ).on('error', () => resolve(undefined));
+  });
 }
 
 function chosen(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeaders {

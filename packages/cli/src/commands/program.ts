@@ -9,6 +9,7 @@ import { daemons } from '@flotilla/cluster/daemon';
 import { Command, Option } from 'commander';
 import type { Screen } from '../terminal/screen.ts';
 import type { KubeConnection } from '@flotilla/sdk';
+import { addAddonsCommands } from './addons-program.ts';
 import { addBackupCommands } from './backup-program.ts';
 import { certsHelp, runCerts } from './certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
@@ -39,6 +40,7 @@ export function createProgram(context: ProgramContext): Command {
   addTokenCommands(program, context);
   addMachineCommands(program, context);
   addBackupCommands(program, context);
+  addAddonsCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);
   addSchedulingCommands(program, context);

@@ -1,13 +1,12 @@
 /** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
 import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
 import type { Outputs, Shared } from '../components/component.ts';
-import { createComponentManager } from '../manager/component-manager.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { planComponents } from '../plan/catalog.ts';
-import type { ComponentPlan } from '../plan/planning.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { RunningProcess } from '../state/running-file.ts';
-import { type Instance, type LaunchContext, launch } from './launch.ts';
+import { type LaunchContext, launch } from './launch.ts';
+import { createPlanManager } from './plan-manager.ts';
 
 export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomness' | 'env' | 'logger'> {
   /** Called when a daemon becomes ready or exits. `serves` is its `host:port`, if it has one. */
@@ -18,7 +17,7 @@ export interface Assembly {
   /** Reconciles the running components with a changed spec. */
   apply(spec: ClusterSpec): void;
   /**
-   * Resolves when all components of these kinds are ready. Default: all kinds.
+   * Resolves when all components of these kinds are ready. Default: all kinds. Add-ons are not waited for.
    * @throws the error of any component that failed
    */
   ready(kinds?: readonly string[]): Promise<void>;
@@ -44,12 +43,13 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
   markHandled(failed);
 
   const reconcile = (): void => manager.apply(planComponents(spec, { outputs, renewals }));
-  const manager = createComponentManager<ComponentPlan, Instance>({
+  const manager = createPlanManager({
     clock: options.clock,
     launch(plan) {
       const onEvent = (event: ProcessEvent): void => options.onEvent?.(event, plan.serves);
       const { restart } = spec.supervision;
-      const retriesStart = plan.placement === 'process' && spec.supervision.retriesStart === true;
+      const retriesStart =
+        plan.addon !== undefined || (plan.placement === 'process' && spec.supervision.retriesStart === true);
       return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onFailure });
     },
     onReady(_, instance) {

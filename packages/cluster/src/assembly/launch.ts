@@ -26,7 +26,7 @@ import { loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
 import { optionsFlag } from './daemon.ts';
 
-export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared' | 'renewed'> {
+export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared' | 'renewed' | 'followAddons'> {
   readonly pid: number | undefined;
   readonly state: ProcessState;
   readonly restarts: number;
@@ -137,6 +137,9 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     },
     get renewed() {
       return started?.renewed;
+    },
+    get followAddons() {
+      return started?.followAddons;
     },
     get shared() {
       return started?.shared;

@@ -2,9 +2,9 @@
 import { type OptionTable, OperatingError, markHandled, systemRandomness } from '@flotilla/base';
 import type { Daemon, Shared } from '../components/component.ts';
 import { tuneForKubelet } from '../components/v8-flags.ts';
-import { createComponentManager } from '../manager/component-manager.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
-import { type Instance, type LaunchContext, launch } from './launch.ts';
+import { type LaunchContext, launch } from './launch.ts';
+import { createPlanManager } from './plan-manager.ts';
 
 const table = {
   plans: { kind: 'string', default: '[]', help: 'The plans of the components, as JSON' },
@@ -22,11 +22,11 @@ export function processGroup(name: string): Daemon<typeof table> {
       const stopped = new Promise<never>((_, reject) => (onFailure = reject));
       markHandled(stopped);
       const context = { env, clock, randomness: systemRandomness, logger: logger(), restart: false };
-      const manager = createComponentManager<ComponentPlan, Instance>({
+      const manager = createPlanManager({
         clock,
         launch(plan) {
-          // The start of a job may depend on what users have stored, such as a webhook. That must not stop the daemons.
-          const retriesStart = !plan.isDaemon;
+          // The start of a job or an add-on may depend on what users have stored, such as a webhook. That must not stop the daemons.
+          const retriesStart = !plan.isDaemon || plan.addon !== undefined;
           return launch(plan, { ...context, shared, retriesStart, onEvent: () => undefined, onFailure });
         },
         onReady: (_, instance) => (shared = { ...shared, ...instance.shared }),

@@ -1,5 +1,6 @@
 /** A component is a function from typed options to something that runs. A daemon can also be run from the command line. */
 import type { Server } from 'node:net';
+import type { AddonSwitch } from '@flotilla/api';
 import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
 import {
   type Clock,
@@ -55,6 +56,8 @@ export interface Started extends Partial<Running> {
   readonly shutdownMs?: number | undefined;
   /** Resolves when it has replaced the cluster's certificates on disk. */
   readonly renewed?: Promise<void> | undefined;
+  /** Calls the listener once the cluster's add-on settings are known, and after each change. Call it only once. */
+  readonly followAddons?: ((listener: (isEnabled: (addon: AddonSwitch) => boolean) => void) => void) | undefined;
   readonly outputs?: Outputs | undefined;
   readonly shared?: Shared | undefined;
 }

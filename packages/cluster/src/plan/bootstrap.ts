@@ -3,6 +3,7 @@
  * issues the credentials and holds the administrator's clients.
  */
 import { join } from 'node:path';
+import type { AddonWatchOptions } from '../components/addon-watch.ts';
 import type { AdminOptions } from '../components/admin.ts';
 import type { CertificateRenewalOptions } from '../components/certificate-renewal.ts';
 import type { LogRotationOptions } from '../components/log-rotation.ts';
@@ -141,6 +142,11 @@ export function planCertificateRenewal(input: PlanInput): readonly Planned<Certi
 export function planLogRotation({ spec, state, machine }: PlanInput): readonly Planned<LogRotationOptions>[] {
   const options = { directory: state.logs, maxBytes: 10 * 1024 * 1024 };
   return spec.supervision.logFiles && machine === spec.machines[0] ? [{ options }] : [];
+}
+
+export function planAddonWatch({ machine }: PlanInput): readonly Planned<AddonWatchOptions>[] {
+  const hasAddons = machine.gateway ?? (machine.host && machine.server);
+  return hasAddons ? [{ waitsFor: ['admin', 'apiserver', 'api-load-balancer'], options: {} }] : [];
 }
 
 export function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {

@@ -5,42 +5,22 @@
  *
  * A component's code is loaded only where it runs. `packages/cli/scripts/bundle.js` finds a daemon's by its name: `KIND.ts`.
  */
-import type { AnyComponent, OptionsOf, Outputs } from '../components/component.ts';
-import type { CertificateSpec } from '../pki/cluster-certificates.ts';
+import type { AnyComponent, Outputs } from '../components/component.ts';
 import type { ClusterSpec } from '../spec.ts';
 import { stateDirectoryAt } from '../state/state-directory.ts';
+import { addons } from './addons.ts';
 import * as bootstrap from './bootstrap.ts';
 import * as dataPlane from './data-plane.ts';
+import { type CatalogEntry, entry } from './entry.ts';
 import * as gateway from './gateway.ts';
-import { type ProcessGroup, groupedPlans } from './groups.ts';
+import { groupedPlans } from './groups.ts';
 import * as host from './host.ts';
-import { type ComponentPlan, type Identity, type PlanInput, type Planned, admin, isHost } from './planning.ts';
+import { type ComponentPlan, admin, isHost } from './planning.ts';
 import * as server from './server.ts';
 import * as worker from './worker.ts';
 
-export interface CatalogEntry<C = AnyComponent, Options = object> {
-  readonly kind: string;
-  /** Its line in `flotilla --help`. Set for daemons, and only for them. */
-  readonly summary?: string;
-  /** The process that it shares on a host. Default: a daemon has its own, and the others run in the supervisor's. */
-  readonly group?: ProcessGroup;
-  /** Whether it reads its certificates only when it starts. */
-  readonly restartsOnRenewal?: true;
-  readonly load: () => Promise<C>;
-  /** The users that it needs in the API server. */
-  readonly identities?: (spec: ClusterSpec) => readonly Identity[];
-  /** Other certificates that it needs from the cluster's CA. */
-  readonly certificates?: (spec: ClusterSpec) => readonly CertificateSpec[];
-  /** Plans its instances on one machine. Default: none; it is only run manually. */
-  readonly plan?: (input: PlanInput) => readonly Planned<Options>[];
-}
-
-/** Checks that an entry plans the options that its component takes. */
-function entry<C extends AnyComponent>(checked: CatalogEntry<C, NoInfer<OptionsOf<C>>>): CatalogEntry {
-  return checked as CatalogEntry;
-}
-
 const credentials = () => import('../components/credentials.ts');
+const addonWatch = async () => (await import('../components/addon-watch.ts')).addonWatch;
 const hostAccess = () => import('../components/gateway/host-access.ts');
 
 /** Components whose dependencies are ready are launched in this order. */
@@ -149,14 +129,6 @@ export const catalog: readonly CatalogEntry[] = [
     plan: worker.planProxy,
   }),
   entry({
-    kind: 'ingress',
-    group: 'agent',
-    summary: 'run an ingress controller',
-    load: async () => (await import('../components/worker/ingress.ts')).ingress,
-    identities: dataPlane.ingressIdentities,
-    plan: dataPlane.planIngress,
-  }),
-  entry({
     kind: 'nodes',
     summary: 'simulate many nodes that run nothing, for tests at scale',
     load: async () => (await import('../components/nodes.ts')).simulatedNodes,
@@ -236,7 +208,11 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({ kind: 'service-routes', load: async () => (await hostAccess()).serviceRoutes, plan: gateway.planForSandbox }),
   entry({ kind: 'host-proxy', load: async () => (await hostAccess()).hostProxy, plan: gateway.planForSandbox }),
-  entry({ kind: 'host-ingress', load: async () => (await hostAccess()).hostIngress, plan: gateway.planHostIngress }),
+  entry({ kind: 'addon-watch', group: 'control-plane', load: addonWatch, plan: bootstrap.planAddonWatch }),
+  entry({ kind: 'node-addon-watch', group: 'agent', load: addonWatch, plan: host.planNodeAddonWatch }),
+  ...addons.flatMap(({ name, isOffByDefault, components = [] }) =>
+    components.map((one) => ({ ...one, addon: { name, isOffByDefault } })),
+  ),
 ];
 
 export interface PlanOptions {
@@ -260,7 +236,7 @@ export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): re
   const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
   const machines = spec.machines.filter(({ name, isRemoved = false }) => !isRemoved && (names?.includes(name) ?? true));
   const { processes, logFiles } = spec.supervision;
-  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, plan }) =>
+  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, addon, plan }) =>
     machines
       .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
       .map(({ name = kind, ...planned }): ComponentPlan => {
@@ -276,6 +252,7 @@ export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): re
           name,
           kind,
           isDaemon,
+          addon,
           generation: restartsOnRenewal ? renewals : 0,
           placement: hasProcess ? 'process' : 'in-process',
           logFile: isDaemon && logFiles ? state.log(name) : undefined,

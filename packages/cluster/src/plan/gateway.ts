@@ -53,6 +53,10 @@ export function planDefaultObjects({ spec, machine }: PlanInput): readonly Plann
   return machine.gateway ? [{ ...needsApi, options: { dns: spec.network.dns } }] : [];
 }
 
+export function planStorageClass({ machine }: PlanInput): readonly Planned<object>[] {
+  return machine.gateway ? [{ ...needsApi, options: {} }] : [];
+}
+
 export function planCsrApprover({ spec, machine }: PlanInput): readonly Planned<CsrApproverOptions>[] {
   const nodes = spec.machines.flatMap(({ name, address, worker }) =>
     worker ? { name, addresses: worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address] } : [],

@@ -1,4 +1,5 @@
 /** Plans what only a host has: the API load balancer on its loopback, the care of its credential and its member, snapshots, shared images and status reports. */
+import type { AddonWatchOptions } from '../components/addon-watch.ts';
 import type { ImageSyncOptions } from '../components/host/image-sync.ts';
 import type { LoopbackBalancerOptions } from '../components/host/loopback-balancer.ts';
 import type { MemberUpkeepOptions } from '../components/host/member-upkeep.ts';
@@ -40,6 +41,10 @@ export function planNodeCredential(input: PlanInput): readonly Planned<NodeCrede
 export function planServerList({ machine, state }: PlanInput): readonly Planned<ServerListOptions>[] {
   const options = { kubeconfig: state.kubeconfigOf(nodeCredential), serversFile: state.apiServers };
   return machine.host ? [{ ...apiClient, options }] : [];
+}
+
+export function planNodeAddonWatch({ machine, state }: PlanInput): readonly Planned<AddonWatchOptions>[] {
+  return machine.host ? [{ ...apiClient, options: { kubeconfig: state.kubeconfigOf(nodeCredential) } }] : [];
 }
 
 export function planMemberUpkeep(input: PlanInput): readonly Planned<MemberUpkeepOptions>[] {

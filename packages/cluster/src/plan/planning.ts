@@ -1,5 +1,6 @@
 /** The vocabulary of plans: what a catalog entry is given and returns, and the addresses and files that several of them need. */
 import { join } from 'node:path';
+import type { AddonSwitch } from '@flotilla/api';
 import type { Outputs } from '../components/component.ts';
 import type { ManagedComponent } from '../manager/component-manager.ts';
 import { type CertificateFiles, type CertificateSpec, certificateFiles } from '../pki/cluster-certificates.ts';
@@ -51,6 +52,8 @@ export interface Planned<Options> {
 export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, 'options' | 'enter' | 'serves'> {
   readonly argv: readonly string[];
   readonly isDaemon: boolean;
+  /** It runs only while this add-on is enabled, and no start waits for it. */
+  readonly addon?: AddonSwitch | undefined;
   /** A plan that differs only in this restarts its component. */
   readonly generation: number;
   readonly placement: 'in-process' | 'process';

@@ -1,6 +1,7 @@
 /** The objects that let machines join: kubeadm's ConfigMaps and bindings, under kubeadm's names, and a few of Flotilla's own. */
 import {
   type KubeObject,
+  addonSettings,
   clusterRoleBindings,
   clusterRoles,
   configMaps,
@@ -55,9 +56,10 @@ function readers(
   name: string,
   map: { readonly namespace: string; readonly name: string },
   subjects: readonly rbacV1.Subject[],
+  verbs = ['get'],
 ): readonly WantedObject[] {
   const metadata = { namespace: map.namespace, name };
-  const rules = [{ verbs: ['get'], apiGroups: [''], resources: ['configmaps'], resourceNames: [map.name] }];
+  const rules = [{ verbs, apiGroups: [''], resources: ['configmaps'], resourceNames: [map.name] }];
   return [
     { type: roles, object: { metadata, rules } },
     { type: roleBindings, object: { metadata, roleRef: { apiGroup, kind: 'Role', name }, subjects } },
@@ -78,6 +80,7 @@ const rights: readonly WantedObject[] = [
   ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
   ...readers('flotilla:status', statusReport, [allNodes]),
   ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
+  ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
   ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
   binding('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
   binding('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),

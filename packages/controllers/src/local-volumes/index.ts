@@ -1,11 +1,14 @@
 /**
  * The built-in provisioner: a claim gets a directory (see `places.ts`). The directory goes with the claim, unless the class says
- * `Retain`. Nothing keeps a pod from writing more than the claim asks for.
+ * `Retain`. Nothing keeps a pod from writing more than the claim asks for. While the add-on `storage` is disabled, no volume is created.
  */
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  addonProblem,
+  addonSettings,
+  configMaps,
   isBound,
   isReclaimable,
   localProvisioner,
@@ -18,7 +21,7 @@ import {
   storageClasses,
   volumeNodeLabel,
 } from '@flotilla/api';
-import { isAlreadyExists, isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
+import { isAlreadyExists, isNotFound, isUnreachable, keyOf, nameKey } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
@@ -35,7 +38,7 @@ const reclaimableByNode: Index<PersistentVolume> = {
 export const localVolumeProvisioner: ControllerDefinition = {
   name: 'local-volume-provisioner',
   workers: 2,
-  reads: [persistentVolumeClaims, persistentVolumes, storageClasses, nodes],
+  reads: [persistentVolumeClaims, persistentVolumes, storageClasses, nodes, configMaps],
   register(context) {
     const { caches, enqueueOn, settings } = context;
     const { localVolumes } = settings;
@@ -55,6 +58,14 @@ export const localVolumeProvisioner: ControllerDefinition = {
             .of(persistentVolumeClaims)
             .list()
             .filter((claim) => storageClassOf(claim) === metadata.name)
+            .map((claim) => `claim ${keyOf(claim)}`)
+        : [],
+    );
+    enqueueOn(configMaps, (map) =>
+      keyOf(map) === nameKey(addonSettings)
+        ? caches
+            .of(persistentVolumeClaims)
+            .list()
             .map((claim) => `claim ${keyOf(claim)}`)
         : [],
     );
@@ -97,10 +108,13 @@ interface Provisioning {
 }
 
 async function provision(
-  { client, recorder }: ControllerContext,
+  { caches, client, recorder }: ControllerContext,
   { place, claim, storageClass }: Provisioning,
   signal: AbortSignal,
 ): Promise<void> {
+  const disabled = addonProblem({ name: 'storage' }, caches.of(configMaps).get(nameKey(addonSettings)));
+  if (disabled !== undefined)
+    return recorder.record(claim, { type: 'Warning', reason: 'ProvisioningFailed', message: disabled });
   const name = `pvc-${claim.metadata.uid}`;
   try {
     const problem = problemOf(claim.spec);

@@ -1,8 +1,8 @@
 /** Finds the Ingresses for this controller: the class of an Ingress names its controller. */
-import type { Ingress, IngressClass } from '@flotilla/api';
+import { type Ingress, type IngressClass, ingressControllerName } from '@flotilla/api';
 
 /** The value of `spec.controller` in our IngressClasses. */
-export const controllerName = 'flotilla.dev/ingress-controller';
+export const controllerName = ingressControllerName;
 const defaultAnnotation = 'ingressclass.kubernetes.io/is-default-class';
 /** The annotation that named the class before the field `ingressClassName` existed. */
 const classAnnotation = 'kubernetes.io/ingress.class';

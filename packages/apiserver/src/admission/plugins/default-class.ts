@@ -11,7 +11,7 @@ import {
 import { type AdmissionPlugin, isCreation } from '../plugin.ts';
 
 const oldStorageClass = 'volume.beta.kubernetes.io/storage-class';
-const oldIngressClass = 'kubernetes.io/ingress.class';
+export const oldIngressClass = 'kubernetes.io/ingress.class';
 
 const ingressClassMarks = ['ingressclass.kubernetes.io/is-default-class'];
 

@@ -15,6 +15,7 @@ import { defaultIngressClass, defaultStorageClass } from './default-class.ts';
 import { type TolerationDefaults, defaultTolerationSeconds } from './default-toleration-seconds.ts';
 import { denyServiceExternalIPs } from './deny-service-external-ips.ts';
 import { deviceRights } from './device-rights.ts';
+import { disabledAddons } from './disabled-addons.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { namespaceLifecycle } from './namespace-lifecycle.ts';
 import { nodeIsolation } from './node-isolation.ts';
@@ -111,7 +112,7 @@ export function chosenPlugins(
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
   const { rights, kinds } = dependencies;
-  // These five cannot be disabled: in Kubernetes they are not plugins. The requester is written after all other
+  // These six cannot be disabled: in Kubernetes they are not plugins. The requester is written after all other
   // changes, so that no webhook or policy can name another one.
   return [
     creationRight(rights.allows),
@@ -119,6 +120,7 @@ export function chosenPlugins(
     parameterRights(rights.allows, kinds),
     deviceRights(rights.allows),
     ...all.filter(isChosen),
+    disabledAddons,
     certificateRequester,
   ];
 }

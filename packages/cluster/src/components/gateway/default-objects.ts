@@ -1,7 +1,6 @@
 /** The objects that a local cluster creates for itself: a default StorageClass, and the Service `kube-dns`. */
 import { type KubeObject, endpointSlices, localProvisioner, services, storageClasses } from '@flotilla/api';
 import type { ApiClient, ResourceType } from '@flotilla/api-client';
-import { allEnded } from '@flotilla/base';
 import type { ClusterDns } from '../../spec.ts';
 import type { WantedObject } from '../../trust/objects.ts';
 import { type Component, adminApi } from '../component.ts';
@@ -13,8 +12,14 @@ export interface DefaultObjectsOptions {
 
 export const defaultObjects: Component<DefaultObjectsOptions> = {
   async start({ dns }, context) {
-    const client = adminApi(context);
-    await allEnded([ensure(client, defaultStorageClass), dns && applyDnsService(client, dns)]);
+    if (dns) await applyDnsService(adminApi(context), dns);
+    return {};
+  },
+};
+
+export const storageClass: Component<object> = {
+  async start(_, context) {
+    await ensure(adminApi(context), defaultStorageClass);
     return {};
   },
 };

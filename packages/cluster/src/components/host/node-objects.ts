@@ -1,11 +1,20 @@
 /** Keeps the default StorageClass and the objects of `node/objects.ts`. It runs on every server; all of them write the same. */
-import { endpointSlices, ingressClasses, ingresses, internalAddressOf, nodes, services } from '@flotilla/api';
+import {
+  endpointSlices,
+  ingressClasses,
+  ingresses,
+  internalAddressOf,
+  isAddonEnabled,
+  nodes,
+  services,
+} from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
 import { ownIngresses } from '@flotilla/ingress';
 import { placeOnly } from '@flotilla/network';
 import { dnsObjects, ingressLoadBalancer, ingressObjects } from '../../node/objects.ts';
 import { ingressService } from '../../node/requirements.ts';
+import { addonInformer } from '../addon-watch.ts';
 import { type Component, adminApi } from '../component.ts';
 import { ensure } from '../ensure-object.ts';
 import { defaultStorageClass } from '../gateway/default-objects.ts';
@@ -31,7 +40,9 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
       }),
       ingresses: createInformer(api, ingresses, common),
       classes: createInformer(api, ingressClasses, common),
+      addons: addonInformer(api, common),
     };
+    const isEnabled = (name: string): boolean => isAddonEnabled({ name }, informers.addons.list()[0]);
 
     const reconcile = async (key: string, signal: AbortSignal) => {
       const addresses = informers.apiServers
@@ -42,10 +53,11 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
         .filter((node) => addresses.includes(internalAddressOf(node) ?? ''))
         .sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
       // Without an Ingress, ports 80 and 443 are free for the users' own LoadBalancers.
-      const hasIngress = ownIngresses(informers.ingresses.list(), informers.classes.list()).length > 0;
+      const hasIngress =
+        isEnabled('ingress') && ownIngresses(informers.ingresses.list(), informers.classes.list()).length > 0;
       const wanted =
         key === 'classes'
-          ? [defaultStorageClass, ...ingressObjects]
+          ? [...(isEnabled('storage') ? [defaultStorageClass] : []), ...(isEnabled('ingress') ? ingressObjects : [])]
           : [...dnsObjects(dnsAddress, servers), ...(hasIngress ? ingressLoadBalancer(servers) : [])];
       await allEnded(wanted.map((one) => ensure(api, one, signal)));
       if (key === 'services' && !hasIngress) {
@@ -62,6 +74,8 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
       informer.onChange({ added: enqueue, updated: enqueue, deleted: enqueue });
       informer.start(group);
     }
+    const enqueueClasses = (): void => queue.add('classes');
+    informers.addons.onChange({ added: enqueueClasses, updated: enqueueClasses, deleted: enqueueClasses });
     group.run('node objects', async (signal) => {
       await Promise.all(Object.values(informers).map((informer) => informer.waitForSync(signal)));
       for (const key of ['classes', 'services']) queue.add(key);

@@ -1,0 +1,31 @@
+/** The flags of `flotilla addons`. */
+import { addons } from '@flotilla/cluster';
+import { Argument, type Command } from 'commander';
+import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { withChoice } from './cluster-flags.ts';
+import type { ProgramContext } from './program.ts';
+
+type AddonsFlags = ClusterChoice & { readonly kubeconfig?: string };
+
+export function addAddonsCommands(program: Command, { screen, env }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+  const load = () => import('./addons.ts');
+  const parent = program.command('addons').description('list, enable and disable add-ons');
+  const command = (name: string): Command =>
+    withChoice(parent.command(name)).option(
+      '--kubeconfig <file>',
+      "an administrator's kubeconfig (default: $KUBECONFIG, or that of the running cluster)",
+    );
+
+  command('list')
+    .description('list the add-ons, and whether each is enabled')
+    .action(async (flags: AddonsFlags) => say(await (await load()).list(chooseKubeconfig({ ...flags, env }))));
+  for (const verb of ['enable', 'disable'] as const) {
+    command(verb)
+      .description(`${verb} add-ons on all machines of the cluster`)
+      .addArgument(new Argument('<addons...>', 'names of add-ons').choices(addons.map(({ name }) => name)))
+      .action(async (names: string[], flags: AddonsFlags) => {
+        say(await (await load()).set(chooseKubeconfig({ ...flags, env }), names, `${verb}d`));
+      });
+  }
+}

@@ -1,0 +1,40 @@
+/** A component manager for plans. It runs an add-on's components while that is enabled, and none before the settings are known. */
+import type { AddonSwitch } from '@flotilla/api';
+import {
+  type ComponentManager,
+  type ComponentManagerOptions,
+  createComponentManager,
+} from '../manager/component-manager.ts';
+import type { ComponentPlan } from '../plan/planning.ts';
+import type { Instance } from './launch.ts';
+
+/** Its `ready` never waits for an add-on, whose start may depend on what users have stored. */
+export function createPlanManager(
+  options: ComponentManagerOptions<ComponentPlan, Instance>,
+): ComponentManager<ComponentPlan, Instance> {
+  let plans: readonly ComponentPlan[] = [];
+  let isEnabled: ((addon: AddonSwitch) => boolean) | undefined;
+  const reconcile = (): void => manager.apply(plans.filter(({ addon }) => !addon || isEnabled?.(addon)));
+  const manager = createComponentManager<ComponentPlan, Instance>({
+    ...options,
+    onReady(plan, instance) {
+      options.onReady(plan, instance);
+      instance.followAddons?.((current) => {
+        isEnabled = current;
+        reconcile();
+      });
+    },
+  });
+  return {
+    apply(next) {
+      plans = next;
+      reconcile();
+    },
+    ready: (kinds) =>
+      manager.ready(plans.flatMap(({ kind, addon }) => (addon || kinds?.includes(kind) === false ? [] : kind))),
+    get components() {
+      return manager.components;
+    },
+    close: () => manager.close(),
+  };
+}

@@ -1,0 +1,44 @@
+/** Follows the cluster's add-on settings for the component manager of its process. */
+import { type ConfigMap, addonSettings, configMaps, isAddonEnabled } from '@flotilla/api';
+import { type ApiClient, type Informer, createInformer } from '@flotilla/api-client';
+import { type Clock, type Logger, createTaskGroup } from '@flotilla/base';
+import { startWithClient } from './api-client.ts';
+import { type Component, type Started, adminApi } from './component.ts';
+
+export interface AddonWatchOptions {
+  /** Default: it uses the administrator's client. */
+  readonly kubeconfig?: string;
+}
+
+export const addonWatch: Component<AddonWatchOptions> = {
+  async start({ kubeconfig }, context) {
+    const group = createTaskGroup();
+    let followAddons: Started['followAddons'];
+    const watch = (client: ApiClient) => {
+      const informer = addonInformer(client, { clock: context.clock, logger: context.logger() });
+      followAddons = (listener) => {
+        const tell = (): void => listener((addon) => isAddonEnabled(addon, informer.list()[0]));
+        informer.start(group);
+        group.run('add-on settings', async (signal) => {
+          await informer.waitForSync(signal);
+          informer.onChange({ added: tell, updated: tell, deleted: tell });
+          tell();
+        });
+      };
+      return Promise.resolve({ stopped: group.stopped, close: () => group.close() });
+    };
+    const running = await (kubeconfig === undefined
+      ? watch(adminApi(context))
+      : startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla' }, watch));
+    return { ...running, followAddons };
+  },
+};
+
+/** An informer of the one ConfigMap `addonSettings`. */
+export function addonInformer(
+  client: ApiClient,
+  options: { readonly clock: Clock; readonly logger: Logger },
+): Informer<ConfigMap> {
+  const { namespace, name } = addonSettings;
+  return createInformer(client, configMaps, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
+}

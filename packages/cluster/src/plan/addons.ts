@@ -1,0 +1,51 @@
+/**
+ * The list of all add-ons. To add one, add an entry: `flotilla addons` then knows it, and its components are loaded and
+ * run only while it is enabled. A controller is one component, in the group `control-plane`.
+ */
+import type { AddonSwitch } from '@flotilla/api';
+import * as dataPlane from './data-plane.ts';
+import { type CatalogEntry, entry } from './entry.ts';
+import * as gateway from './gateway.ts';
+
+export interface Addon extends AddonSwitch {
+  /** Its line in `flotilla addons list`. */
+  readonly summary: string;
+  /** Absent if it is part of the API server, which reads the setting at each request. */
+  readonly components?: readonly CatalogEntry[];
+}
+
+export const addons: readonly Addon[] = [
+  { name: 'dashboard', summary: 'the web dashboard' },
+  {
+    name: 'ingress',
+    summary: 'the ingress controller, and the default IngressClass',
+    components: [
+      entry({
+        kind: 'ingress',
+        group: 'agent',
+        summary: 'run an ingress controller',
+        load: async () => (await import('../components/worker/ingress.ts')).ingress,
+        identities: dataPlane.ingressIdentities,
+        plan: dataPlane.planIngress,
+      }),
+      entry({
+        kind: 'host-ingress',
+        load: async () => (await import('../components/gateway/host-access.ts')).hostIngress,
+        plan: gateway.planHostIngress,
+      }),
+    ],
+  },
+  { name: 'metrics', summary: 'metrics.k8s.io, for `kubectl top` and autoscalers' },
+  {
+    // The provisioner is part of the controller manager, and reads the setting itself.
+    name: 'storage',
+    summary: 'the provisioner of local volumes, and the default StorageClass',
+    components: [
+      entry({
+        kind: 'storage-class',
+        load: async () => (await import('../components/gateway/default-objects.ts')).storageClass,
+        plan: gateway.planStorageClass,
+      }),
+    ],
+  },
+];
