@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { configMaps, isReason, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { clientCertificate, readPair, requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import type { StateDirectory } from '../state/state-directory.ts';
@@ -22,6 +22,8 @@ export interface Enrollment extends ClusterInfo {
 }
 
 const approvalTimeoutMs = 60_000;
+const revokeAttempts = 4;
+const revokePauseMs = 200;
 
 /**
  * Binds the node's name to a key, and leaves key and certificate in `nodes/NAME/pki/kubelet-client-current.pem`. Does
@@ -115,9 +117,14 @@ export async function revokeNode(api: ApiClient, name: string): Promise<void> {
 
 /** Like `revokeNode`, with the node's own credential, whose rejection is then the sign of success. */
 export async function revokeOwnNode(api: ApiClient, name: string): Promise<void> {
-  // The API server closes the node's connections, perhaps before it has responded.
-  await isAccepted(revokeNode(api, name)).catch((error: unknown) => {
-    if (!isUnreachable(error)) throw error;
-    return isAccepted(revokeNode(api, name));
-  });
+  // The API server closes all the node's connections, perhaps before it has responded. A retry may pick another of them.
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await isAccepted(revokeNode(api, name));
+      return;
+    } catch (error) {
+      if (!isUnreachable(error) || attempt === revokeAttempts) throw error;
+      await sleep(systemClock, revokePauseMs);
+    }
+  }
 }
