@@ -55,7 +55,7 @@ void t.test('the loopback balancer cuts the connections to a silent server, and 
   const watch = ask('/watch');
   writeFileSync(serversFile, JSON.stringify([other, own]));
   silent.add('own');
-  await t.rejects(watch);
+  await t.rejects(watch, { code: 'ECONNRESET' });
   t.equal(await ask('/'), 'other');
   silent.clear();
   while ((await ask('/')) !== 'own') await setTimeout(100);

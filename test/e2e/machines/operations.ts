@@ -1,10 +1,12 @@
 /** Killed processes, restarts, and machines that go. It takes the cluster apart, so it comes last. */
 import { existsSync } from 'node:fs';
+import { nodes } from '@flotilla/api';
 import type { Test } from 'tap';
 import {
   type Machine,
   type MachineCluster,
   eventually,
+  isReady,
   membersOf,
   nodeNames,
   sleeperPid,
@@ -32,6 +34,7 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
   });
 
   await t.test('a worker leaves: its pods are evicted, and nothing of Flotilla stays on it', async (t) => {
+    await eventually('w is Ready', async () => isReady(await api.resource(nodes).get({ name: 'w' })));
     t.match(await worker.host.flotilla('leave'), { code: 0, stdout: /draining node w[^]*has left its cluster/ });
     t.equal(await worker.daemon.exited, 0);
     t.equal(await tracesOn(worker.host), '');
