@@ -1,5 +1,6 @@
 /** Reads a pod's spec: its containers, its grace period, and `$(NAME)` references. */
 import type { Container, Pod } from '@flotilla/api';
+import { execBudget } from './size-budget.ts';
 
 /** All containers in start order: init, regular, ephemeral. */
 export function containersOf({ spec }: Pod): readonly Container[] {
@@ -20,10 +21,17 @@ export function graceSecondsOf({ spec }: Pod): number {
   return spec.terminationGracePeriodSeconds ?? 30;
 }
 
-/** Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`. */
-export function expand(text: string, variables: ReadonlyMap<string, string>): string {
-  return text.replaceAll(/\$(?:\$|\(([^)]*)\))/g, (whole, name: string | undefined) => {
+/**
+ * Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`.
+ * @param spend is charged for the values that are inserted
+ */
+export function expand(text: string, variables: ReadonlyMap<string, string>, spend = execBudget('values')): string {
+  // After the last `)`, each `$(` would make the pattern search the whole rest.
+  const end = text.lastIndexOf(')') + 1;
+  const expanded = text.slice(0, end).replaceAll(/\$(?:\$|\(([^)]*)\))/g, (whole, name: string | undefined) => {
     if (name === undefined) return '$';
+    spend(variables.get(name)?.length ?? 0);
     return variables.get(name) ?? whole;
   });
+  return expanded + text.slice(end).replaceAll('$$', '$');
 }

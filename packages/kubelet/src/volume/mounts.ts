@@ -6,6 +6,7 @@ import { OperatingError } from '@flotilla/base';
 import type { Mount, MountPropagation } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
 import { expand } from '../pod/pod-spec.ts';
+import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
 import { projectionOf } from './projection.ts';
 import { insideVolume, prepareSubPath, resolveInVolume } from './sub-path.ts';
@@ -28,13 +29,14 @@ export interface MountSources {
  * @throws OperatingError `CONTAINER_CONFIG` for a mount of a volume that the pod lacks, or of a path outside of it
  */
 export function mountsOf(container: Container, { pod, volumes, volumeImages, variables }: MountSources): Mount[] {
+  const spend = execBudget('subPaths');
   const mounts = (container.volumeMounts ?? []).map((mount): Mount => {
     const { name, mountPath, subPath, subPathExpr, readOnly = false, mountPropagation = 'None' } = mount;
     if (mount.recursiveReadOnly === 'Enabled') {
       const message = `volume "${name}" requested recursive read-only mode, but it is not supported by the runtime`;
       throw new OperatingError('CONTAINER_CONFIG', message);
     }
-    const within = subPath || (subPathExpr ? expand(subPathExpr, variables) : '');
+    const within = subPath || (subPathExpr ? expand(subPathExpr, variables, spend) : '');
     const image = volumeImages.get(name);
     if (image !== undefined) {
       return {

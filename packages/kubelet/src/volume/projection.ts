@@ -13,6 +13,7 @@ import type {
 import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../pod/config-objects.ts';
 import { fieldValue, resourceValue, type PodPlacement } from '../pod/downward-api.ts';
+import { sizeBudget } from '../pod/size-budget.ts';
 import { insideVolume } from './sub-path.ts';
 
 export interface VolumeFile {
@@ -33,6 +34,8 @@ export interface ProjectionSources {
 }
 
 const defaultFileMode = 0o644;
+/** Empty files take memory too. */
+const bytesPerFile = 512;
 
 /** Undefined for a volume that is made of something else. */
 export function projectionOf({ configMap, secret, downwardAPI, projected }: Volume): ProjectedVolumeSource | undefined {
@@ -53,8 +56,10 @@ export async function projectedFiles(
   sources: ProjectionSources,
 ): Promise<VolumeFiles> {
   const files = new Map<string, VolumeFile>();
+  const spend = sizeBudget('the files of the volume', 64);
   for (const projection of projections) {
     for (const { path, mode = defaultMode, ...file } of await filesOf(projection, sources)) {
+      spend(bytesPerFile + file.bytes.length);
       files.set(insideVolume(path), { ...file, mode });
     }
   }
@@ -66,11 +71,11 @@ interface ProjectedFile extends Omit<VolumeFile, 'mode'> {
   readonly mode?: number | undefined;
 }
 
-async function filesOf(projection: VolumeProjection, sources: ProjectionSources): Promise<readonly ProjectedFile[]> {
+async function filesOf(projection: VolumeProjection, sources: ProjectionSources): Promise<Iterable<ProjectedFile>> {
   const { configMap, secret, downwardAPI, serviceAccountToken } = projection;
   if (configMap) return keysOf(configMap, { kind: 'configmap', sources });
   if (secret) return keysOf(secret, { kind: 'secret', sources });
-  if (downwardAPI) return (downwardAPI.items ?? []).map((item) => fieldFile(item, sources));
+  if (downwardAPI) return fieldFiles(downwardAPI.items ?? [], sources);
   if (serviceAccountToken) {
     const bytes = Buffer.from(await sources.token(serviceAccountToken));
     return [{ path: serviceAccountToken.path, bytes, ...tokenRights(sources.pod) }];
@@ -108,6 +113,10 @@ async function keysOf(
     const what = kind === 'configmap' ? 'config' : 'secret';
     throw new OperatingError('CONTAINER_CONFIG', `references non-existent ${what} key: ${key}`);
   });
+}
+
+function* fieldFiles(items: readonly DownwardAPIVolumeFile[], sources: ProjectionSources): Generator<ProjectedFile> {
+  for (const item of items) yield fieldFile(item, sources);
 }
 
 function fieldFile(item: DownwardAPIVolumeFile, { pod, placement }: ProjectionSources): ProjectedFile {

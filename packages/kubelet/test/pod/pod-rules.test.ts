@@ -233,3 +233,9 @@ t.test('references to variables expand as in Kubernetes', (t) => {
   for (const [text, expected] of Object.entries(cases)) t.equal(expand(text, variables), expected, text);
   t.end();
 });
+
+t.test('references that are never closed expand in linear time', (t) => {
+  const unclosed = '$('.repeat(1_000_000);
+  t.ok(expand(`$(A)${unclosed}$$`, new Map([['A', 'a']])) === `a${unclosed}$`);
+  t.end();
+});

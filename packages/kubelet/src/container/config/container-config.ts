@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
 import { containersOf, expand } from '../../pod/pod-spec.ts';
+import { execBudget } from '../../pod/size-budget.ts';
 import { type NodeDns, dnsConfigOf } from './dns-config.ts';
 import { linuxResources, oomScoreOf, podLinuxResources } from './linux-resources.ts';
 import { createdFromAnnotation } from '../../pod/pod-view.ts';
@@ -71,8 +72,9 @@ export interface ContainerInput extends MountSources {
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function containerConfig(input: ContainerInput): ContainerConfig {
   const { pod, container, attempt, imageRef, variables, ownMounts, namespaces } = input;
+  const spend = execBudget('arguments');
   const expandAll = (argv: readonly string[] | undefined): string[] =>
-    (argv ?? []).map((argument) => expand(argument, variables));
+    (argv ?? []).map((argument) => expand(argument, variables, spend));
   return {
     metadata: { name: container.name, attempt },
     image: { image: imageRef, user_specified_image: container.image ?? '' },

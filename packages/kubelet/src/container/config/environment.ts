@@ -4,6 +4,7 @@ import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
 import { fieldValue, resourceValue, type PodPlacement } from '../../pod/downward-api.ts';
 import { expand } from '../../pod/pod-spec.ts';
+import { execBudget } from '../../pod/size-budget.ts';
 import { serviceVariables } from './service-variables.ts';
 import { variableFromFile } from './env-file.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
@@ -24,17 +25,22 @@ export async function containerEnvironment(
 ): Promise<ReadonlyMap<string, string>> {
   const variables = new Map(serviceVariables(sources.pod, sources.services));
   const namespace = sources.pod.metadata.namespace ?? 'default';
+  const spend = execBudget('variables');
+  const define = (name: string, value: string): void => {
+    spend(name.length + value.length);
+    variables.set(name, value);
+  };
   for (const { configMapRef, secretRef, prefix = '' } of container.envFrom ?? []) {
     const kind = configMapRef ? 'configmap' : 'secret';
     const { name = '', optional = false } = configMapRef ?? secretRef ?? {};
     const values = (await sources.read({ kind, namespace, name, optional }))?.values;
-    for (const [key, value] of values ?? []) variables.set(prefix + key, value.toString());
+    for (const [key, value] of values ?? []) define(prefix + key, value.toString());
   }
   for (const variable of container.env ?? []) {
     const value = variable.valueFrom
       ? await valueFrom(variable, { container, sources })
-      : expand(variable.value ?? '', variables);
-    if (value !== undefined) variables.set(variable.name, value);
+      : expand(variable.value ?? '', variables, execBudget('variables'));
+    if (value !== undefined) define(variable.name, value);
   }
   return variables;
 }
