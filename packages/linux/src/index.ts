@@ -48,7 +48,7 @@ export { exitCodeOfSignal, killMarked, parseSignal, sendSignal, signalGroup } fr
 export { createSocketFactory } from './socket-factory.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { missingPackages, toolEnvironment } from './tools.ts';
-export { type UnlinkedFile, unlinkedFilesOf } from './unlinked-files.ts';
+export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';
 export {
   type UserNamespace,
   isRootOfMachine,

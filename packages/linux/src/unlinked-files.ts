@@ -17,7 +17,7 @@ export interface UnlinkedFile {
 
 const tmpfsMagic = 0x01_02_19_94;
 /** Opens a file without needing the right to read it. */
-const O_PATH = 0o10_000_000;
+export const O_PATH = 0o10_000_000;
 
 /** Each file is listed once. Only root finds those that are mapped but no longer open. */
 export async function unlinkedFilesOf(pids: readonly number[]): Promise<readonly UnlinkedFile[]> {

@@ -1,13 +1,10 @@
 /** Sets the owners of volume files as the pod's `securityContext` says, if the runtime has more than one user. */
+import { readScript } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
 import type { VolumeFiles } from './projection.ts';
 
 /** As in Kubernetes, a file keeps its owner. The group gets the owner's rights, or only the right to read. */
-const giveAll = `set -e
-if [ "$4" = unless-given ] && [ -n "$(find "$2" -prune -group "$1" -perm -2770)" ]; then exit 0; fi
-chgrp -hR -- "$1" "$2"
-find "$2" -type d -exec chmod "ug+$3x,g+s" {} +
-find "$2" -type f -exec chmod "ug+$3" {} +`;
+const giveAll = readScript(new URL('./give-to-group.cjs', import.meta.url));
 
 export interface GroupGift {
   readonly path: string;
@@ -20,8 +17,8 @@ export interface GroupGift {
 
 export async function giveToGroup(owners: FileOwners, gift: GroupGift): Promise<void> {
   const { path, group, readOnly, unlessGiven = false } = gift;
-  const args = [String(group), path, readOnly ? 'r' : 'rw', unlessGiven ? 'unless-given' : 'always'];
-  await owners.run(['sh', '-c', giveAll, 'sh', ...args], group);
+  const args = [String(group), path, readOnly ? '0o440' : '0o660', unlessGiven ? 'unless-given' : 'always'];
+  await owners.run([process.execPath, '-e', giveAll, '--', ...args], group);
 }
 
 /** Gives each file of `directory` to the user that it names. */

@@ -7,7 +7,7 @@ import {
   constants,
   existsSync,
   fchmodSync,
-  lstatSync,
+  fstatSync,
   mkdirSync,
   openSync,
   readlinkSync,
@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, normalize } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { isBelow } from '@flotilla/linux';
+import { O_PATH, isBelow } from '@flotilla/linux';
 
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function insideVolume(path: string): string {
@@ -72,18 +72,22 @@ interface Opened {
  * @param path from `resolveInVolume`. @throws OperatingError `CONTAINER_CONFIG`, and Node's own errors
  */
 export function withOpened<T>(volume: string, path: string, use: (opened: Opened) => T): T {
-  const found = lstatSync(path);
-  if (!found.isFile() && !found.isDirectory()) {
+  // Other systems have the process runtime only, whose pods are trusted.
+  if (process.platform !== 'linux') return withFile(path, constants.O_RDONLY | constants.O_NONBLOCK, use);
+  // Opening a device that a container has put there could act on it, so the file is only located at first.
+  return withFile(path, O_PATH | constants.O_NOFOLLOW, ({ fd }) => {
+    const located = `/proc/self/fd/${fd}`;
+    if (!isBelow(readlinkSync(located), realpathSync(volume))) throw leadsOut(basename(path));
+    const found = fstatSync(fd);
+    if (found.isFile() || found.isDirectory()) return withFile(located, constants.O_RDONLY, use);
     throw new OperatingError('CONTAINER_CONFIG', `"${basename(path)}" is neither a regular file nor a directory`);
-  }
-  // A pipe that takes the file's place just now must not block the kubelet.
-  const fd = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  });
+}
+
+function withFile<T>(path: string, flags: number, use: (opened: Opened) => T): T {
+  const fd = openSync(path, flags);
   try {
-    // Other systems have the process runtime only, whose pods are trusted.
-    if (process.platform !== 'linux') return use({ fd, path });
-    const opened = `/proc/self/fd/${fd}`;
-    if (!isBelow(readlinkSync(opened), realpathSync(volume))) throw leadsOut(basename(path));
-    return use({ fd, path: opened });
+    return use({ fd, path });
   } finally {
     closeSync(fd);
   }

@@ -1,4 +1,6 @@
 /** The rights to write to a volume. Only a runtime with real mounts can show them. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -88,6 +90,20 @@ await t.test('fsGroup is given to local volumes, once for a pod and by its polic
   test.equal(await run('always', 'Always'), '4321 660\n0 600\n');
   const initContainers = [main(sh('chmod 600 /local/old'), { name: 'closes', volumeMounts })];
   test.equal(await run('once', 'Always', { initContainers }), '4321 600\n0 600\n');
+
+  const outside = join(bench.directory, 'outside');
+  writeFileSync(outside, '', { mode: 0o600 });
+  // Each name is a file and a symlink in turn.
+  const swap = `$| = 1; print "ready"; while (1) {
+    for (1 .. 50) { symlink $ARGV[0], "new"; rename "new", $_ }
+    for (1 .. 50) { open my $file, ">", "new"; rename "new", $_ } }`;
+  const neighbor = spawn('perl', ['-e', swap, outside], { cwd: local });
+  const exited = once(neighbor, 'exit');
+  await once(neighbor.stdout, 'data');
+  const output = await run('raced', 'Always').finally(() => neighbor.kill());
+  await exited;
+  test.equal(output, '4321 660\n0 600\n');
+  test.match(statSync(outside), { gid: 0, mode: 0o10_0600 }, 'a symlink that replaces a file is not followed');
 });
 
 await t.test("an ephemeral volume does not take somebody else's claim of its name", whereAllowed, async (test) => {
