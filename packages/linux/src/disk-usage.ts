@@ -1,6 +1,5 @@
 /** Disk usage of a directory, as `du` counts it. Symlinks are not followed, and unreadable files are not counted. */
 import { lstat, readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 
@@ -17,6 +16,7 @@ export function addUsage(a: DirectoryUsage, b: DirectoryUsage): DirectoryUsage {
 
 /** The unit of `st_blocks`, whatever the file system's block size is. */
 const blockBytes = 512;
+const slash = Buffer.from('/');
 
 export async function directoryUsageOf(path: string): Promise<DirectoryUsage> {
   try {
@@ -35,13 +35,15 @@ async function du(path: string, unit: string): Promise<number> {
 
 async function walked(path: string): Promise<DirectoryUsage> {
   let total = noUsage;
-  const waiting = [path];
+  // Names need not be UTF-8.
+  const waiting = [Buffer.from(path)];
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     const stats = await ifReadable(lstat(next));
     if (!stats) continue;
     total = addUsage(total, { bytes: stats.blocks * blockBytes, inodes: 1 });
     if (!stats.isDirectory()) continue;
-    for (const name of (await ifReadable(readdir(next))) ?? []) waiting.push(join(next, name));
+    const names = (await ifReadable(readdir(next, 'buffer'))) ?? [];
+    for (const name of names) waiting.push(Buffer.concat([next, slash, name]));
   }
   return total;
 }
@@ -51,7 +53,7 @@ async function ifReadable<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;
   } catch (error) {
-    if (['ENOENT', 'EACCES', 'EPERM', 'ENOTDIR'].includes(codeOf(error) ?? '')) return undefined;
+    if (['ENOENT', 'EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(codeOf(error) ?? '')) return undefined;
     throw error;
   }
 }

@@ -10,6 +10,7 @@ import {
   addUsage,
   type DirectoryUsage,
   directoryUsageOf,
+  mountOf,
   noUsage,
   type UnlinkedFile,
   unlinkedFilesOf,
@@ -48,11 +49,7 @@ export async function podDiskOf(
   for (const { id, name } of running) {
     const held = await unlinkedFilesOf(stats.processesOf({ container_id: id }));
     for (const file of held) unlinked.set(file.id, file);
-    const inLayer = held.filter(
-      (file) =>
-        isFrom(file, id) ||
-        (file.mount?.type === 'overlay' && file.mount.point === '/' && !file.path.startsWith(podsDirectory)),
-    );
+    const inLayer = held.filter((file) => isFrom(file, id) || isOnRoot(file, podsDirectory));
     const layer = addUsage(await stats.writableLayer({ container_id: id }), unlinkedUsage(inLayer));
     containers.set(
       name,
@@ -82,6 +79,14 @@ async function usageOf(directories: readonly string[]): Promise<DirectoryUsage> 
 /** True if the file lay in a directory of the node whose path ends with `directory`: it is mounted, or used as it is. */
 function isFrom({ mount, path }: UnlinkedFile, directory: string): boolean {
   return [mount?.root ?? '', path].some((place) => `${place}/`.includes(`/${directory}/`));
+}
+
+/** True for a file of the container's root file system. A process in a chroot hides its mounts, so all its files count. */
+function isOnRoot({ mount, path, isInMemory }: UnlinkedFile, podsDirectory: string): boolean {
+  if (!mount) return !isInMemory;
+  if (mount.type !== 'overlay' || mount.point !== '/') return false;
+  // A plain process has the node's root, and its volumes may lie there.
+  return !path.startsWith(podsDirectory) || mount.id !== mountOf('/')?.id;
 }
 
 function unlinkedUsage(files: readonly UnlinkedFile[]): DirectoryUsage {
