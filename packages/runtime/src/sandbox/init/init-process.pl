@@ -101,9 +101,22 @@ sub set_capabilities {
 # PR_SET_NO_NEW_PRIVS
 sub forbid_new_privileges { call('prctl', 38, 1, 0, 0, 0) }
 
+# Descriptors on the host's /dev/null would let the container's root change its owner and mode. As under runc, they get the
+# container's, which is read-only. If a volume covers that, they get an empty pipe.
+sub reopen_null {
+  my $is_null = sub { -c $_[0] && (stat _)[6] == 0x103 };
+  my @streams = grep { $is_null->($_) } \*STDIN, \*STDOUT, \*STDERR or return;
+  my $null;
+  # O_RDWR | O_NOCTTY | O_NONBLOCK; F_SETFL
+  sysopen($null, '/dev/null', 04402 | constant('O_NOFOLLOW')) && $is_null->($null) && fcntl($null, 4, 0)
+    or pipe $null, my $writer or die "pipe: $!\n";
+  call('dup3', fileno $null, fileno $_, 0) for @streams;
+}
+
 # The directory is entered only now: with more privileges, /proc/1/root could lead out of the container.
 sub execute {
   my ($directory, $search_path, @argv) = @_;
+  reopen_null();
   chdir $directory or die "chdir to cwd (\"$directory\") failed: $!\n";
   my @candidates = $argv[0] =~ m{/} ? $argv[0] : map { "$_/$argv[0]" } grep { length } split /:/, $search_path;
   my ($program) = grep { -f && -x } @candidates;
