@@ -109,6 +109,23 @@ await t.test(
   },
 );
 
+await t.test("a hostile image does not exhaust the kubelet's memory", { skip: whereAllowed.skip }, async (t) => {
+  const sandbox = await openSandboxBench();
+  t.teardown(() => sandbox.close());
+  const archive = join(sandbox.directory, 'images.tar');
+  const deep = Array.from({ length: 50 }, (_, top) => ({ name: `${top}/${'a/'.repeat(2000)}file` }));
+  const accounts = ['passwd', 'group'].map((name) => ({ name: `etc/${name}`, text: ':\n'.repeat(8_000_000) }));
+  await writeImageArchive(archive, [
+    { name: 'deep:1', layers: [await tarOf(deep)] },
+    { name: 'accounts:1', layers: [await tarOf(busyboxEntries()), await tarOf(accounts)] },
+  ]);
+  await load(sandbox.directory, archive);
+  const run = await openPod(sandbox.node, sandbox.logDirectory);
+  await t.rejects(run('deep:1', 'true'), { message: /too many files, or their paths are too long/ });
+  t.same(await run('accounts:1', 'true'), ['end']);
+  t.ok(process.resourceUsage().maxRSS < 1 << 20, 'less than 1 GiB');
+});
+
 /** EXT4_IOC_SHUTDOWN. With 1 the journal is committed and no data is flushed, which leaves unsynced files empty. */
 const cutPower =
   'open my $disk, "<", $ARGV[0] or die; ioctl($disk, 0x8004587D, my $how = pack("L", $ARGV[1])) or die $!';

@@ -23,6 +23,9 @@ export interface WantedUser {
   readonly gid: number | undefined;
 }
 
+/** A hostile image has millions, which would take gigabytes of the kubelet's memory. */
+const maxRows = 100_000;
+
 interface Account {
   readonly name: string;
   readonly uid: number;
@@ -37,7 +40,7 @@ export function resolveUser({ image, uid: wantedUid, gid: wantedGid }: WantedUse
   const groups = rowsOf(accounts.group).map(([name = '', , gid = '', members = '']) => ({
     name,
     gid: Number(gid),
-    members: members.split(','),
+    members: `,${members},`,
   }));
   const user = users.find(({ name, uid }) =>
     isNumber(userText) ? uid === Number(userText) : name === (userText || 'root'),
@@ -50,7 +53,7 @@ export function resolveUser({ image, uid: wantedUid, gid: wantedGid }: WantedUse
   return {
     uid,
     gid: wantedGid ?? gidOfImage,
-    groups: user ? groups.filter(({ members }) => members.includes(user.name)).map(({ gid }) => gid) : [],
+    groups: user ? groups.filter(({ members }) => members.includes(`,${user.name},`)).map(({ gid }) => gid) : [],
     home: user?.home || (uid === 0 ? '/root' : '/'),
   };
 }
@@ -60,8 +63,8 @@ function accountOf([name = '', , uid = '', gid = '', , home = '']: readonly stri
 }
 
 function rowsOf(text: string): readonly (readonly string[])[] {
-  const rows = text.split('\n');
-  return rows.filter((row) => row.includes(':')).map((row) => row.trim().split(':'));
+  const rows = text.split('\n', maxRows);
+  return rows.filter((row) => row.includes(':')).map((row) => row.trim().split(':', 7));
 }
 
 function isNumber(text: string): boolean {

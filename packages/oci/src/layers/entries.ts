@@ -52,6 +52,22 @@ const newDirectory: FileMetadata = { mode: 0o755, uid: 0, gid: 0, mtime: 0 };
 /** As in Linux. */
 export const maxSymlinks = 40;
 const pathMaxBytes = 4096;
+/** The index of an image's layers is in the kubelet's memory. This is enough for about 700,000 files. */
+const indexMaxBytes = 128 << 20;
+
+/** Counts a path against the limit of the index. @throws OperatingError `IMAGE_PULL_FAILED` */
+type CountPath = (path: string) => void;
+
+function pathCounter(below: readonly LayerEntries[]): CountPath {
+  let bytes = 0;
+  const count: CountPath = (path) => {
+    // The time for a path's ancestors grows with its depth.
+    bytes += (64 + path.length) * Math.ceil(path.split('/').length / 16);
+    if (bytes > indexMaxBytes) throw unusable('it has too many files, or their paths are too long');
+  };
+  for (const layer of below) for (const path of [...pathsOf(layer), ...layer.removed, ...layer.opaque]) count(path);
+  return count;
+}
 
 export function translateLayer(
   tar: AsyncIterable<TarEntry>,
@@ -62,6 +78,17 @@ export function translateLayer(
   const symlinks = new Map<string, string>();
   const skippedDevices = new Set<string>();
   const listing: Listed[] = [];
+  const count = pathCounter(below);
+  const parents = new Set(['']);
+
+  /** An entry implies its parent directories, which take memory too. */
+  const countEntry = ({ path, link }: TarEntry): void => {
+    count(path + link);
+    for (let at = parentOf(path); !parents.has(at); at = parentOf(at)) {
+      count(at);
+      parents.add(at);
+    }
+  };
 
   /** Adds an entry to the index. Returns false if it is not unpacked. */
   const add = (entry: TarEntry): boolean => {
@@ -86,8 +113,9 @@ export function translateLayer(
 
   async function* archive(): AsyncGenerator<Buffer> {
     for await (const given of tar) {
-      const link = given.type === tarTypes.hardLink ? resolvePath(given.link, symlinks) : given.link;
-      const entry = { ...given, path: resolvePath(given.path, symlinks), link };
+      const link = given.type === tarTypes.hardLink ? resolvePath(given.link, symlinks, count) : given.link;
+      const entry = { ...given, path: resolvePath(given.path, symlinks, count), link };
+      countEntry(entry);
       const isUnpacked = !skipped.has(listing.length) && add(entry);
       listing.push({ type: entry.type, path: entry.path });
       if (entry.type === tarTypes.symlink) symlinks.set(entry.path, link);
@@ -128,7 +156,7 @@ function replacedIn(listing: readonly Listed[]): ReadonlySet<number> {
 }
 
 /** Follows the symlinks in all but the last part of a path. */
-function resolvePath(path: string, symlinks: ReadonlyMap<string, string>): string {
+function resolvePath(path: string, symlinks: ReadonlyMap<string, string>, count: CountPath): string {
   const pending = partsOf(posix.join('/', path)).reverse();
   let resolved = '';
   let followed = 0;
@@ -139,6 +167,7 @@ function resolvePath(path: string, symlinks: ReadonlyMap<string, string>): strin
     else if ((followed += 1) > maxSymlinks || target.length > pathMaxBytes)
       throw unusable(`its path "${path}" has too many symlinks`);
     else {
+      count(next + target);
       if (target.startsWith('/')) resolved = '';
       pending.push(...partsOf(target).reverse());
     }

@@ -45,7 +45,7 @@ const fields = {
 type Field = keyof typeof fields;
 
 const ustarMagic = 'ustar\x0000';
-/** As in Go. */
+/** For all extended headers of one entry. Go allows each of them as much. */
 const metadataMaxBytes = 1 << 20;
 /** GNU's long names, and the records that they stand for. */
 const longNames: Readonly<Record<string, string>> = { L: 'path', K: 'linkpath' };
@@ -54,6 +54,7 @@ const longNames: Readonly<Record<string, string>> = { L: 'path', K: 'linkpath' }
 export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<TarEntry> {
   const input = byteReader(chunks);
   let records = new Map<string, string>();
+  let metadataBytes = 0;
   for (;;) {
     const block = await input.upTo(blockBytes);
     if (block.every((byte) => byte === 0)) return;
@@ -62,9 +63,10 @@ export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<Ta
     const type = textOf(block, 'type');
     if ('xgLK'.includes(type) && type !== '') {
       const size = numberOf(block, 'size');
-      if (size > metadataMaxBytes) throw unusable('a layer has a tar header of more than 1 MiB');
+      metadataBytes += size;
+      if (metadataBytes > metadataMaxBytes) throw unusable('a layer has a tar header of more than 1 MiB');
       const text = (await input.upTo(size + paddingOf(size))).toString('latin1', 0, size);
-      if (type === 'x') records = new Map([...records, ...parseRecords(text)]);
+      if (type === 'x') for (const [key, value] of parseRecords(text)) records.set(key, value);
       else if (type !== 'g') records.set(longNames[type] ?? '', untilNul(text));
       continue;
     }
@@ -72,6 +74,7 @@ export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<Ta
     yield { ...header, content: input.exactly(header.size) };
     await input.upTo(paddingOf(header.size));
     records = new Map();
+    metadataBytes = 0;
   }
 }
 
