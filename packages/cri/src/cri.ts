@@ -316,7 +316,7 @@ export interface RuntimeService {
   }): Promise<void>;
   /**
    * Runs a command with the container's user, groups, working directory, environment and namespaces. `timeout` is in
-   * seconds, 0 for none.
+   * seconds, 0 for none. Each stream may be cut after 64 KiB.
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, `EXEC_FAILED`, `EXEC_TIMEOUT`
    */
   execSync(

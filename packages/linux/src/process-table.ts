@@ -43,21 +43,29 @@ export function isRunning(identity: ProcessIdentity): boolean {
   return current !== undefined && current.startTime === identity.startTime && current.bootId === identity.bootId;
 }
 
-/**
- * The init process of the container that `leader` started, or undefined if there is none yet. A process in the cluster
- * namespaces has two pids, one for each PID namespace, and a container's process has three.
- */
+/** The init process of the container that `leader` started, or undefined if there is none yet. */
 export function initOfNamespace(leader: ProcessIdentity): number | undefined {
   for (let pid: number | undefined = leader.pid; pid !== undefined; pid = firstChild(pid)) {
-    const numbers = /^NSpid:\s+(.*)$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1]?.split(/\s+/) ?? [];
-    if (numbers.length > 2) return pid;
+    if (isInContainer(pid)) return pid;
   }
   return undefined;
 }
 
+/** A process in the cluster namespaces has two pids, one for each PID namespace, and a container's process has three. */
+function isInContainer(pid: number): boolean {
+  return /^NSpid:(?:\t\d+){3}/m.test(readProcFile(`/proc/${pid}/status`) ?? '');
+}
+
 /** All descendants of a process. Empty on systems other than Linux. */
 export function descendantsOf(pid: number): readonly number[] {
-  return childrenOf(pid).flatMap((child) => [child, ...descendantsOf(child)]);
+  // Not recursive: a pod can nest thousands of processes.
+  const descendants: number[] = [];
+  const waiting = childrenOf(pid).toReversed();
+  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+    descendants.push(next);
+    waiting.push(...childrenOf(next).toReversed());
+  }
+  return descendants;
 }
 
 /** Reads the process table once, and returns a function that lists the processes in the mount namespace of one. */
@@ -109,7 +117,7 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
   for (const name of readdirSync('/proc')) {
     if (!/^\d+$/.test(name)) continue;
     const pid = Number(name);
-    const environment = readProcFile(`/proc/${name}/environ`);
+    const environment = environmentOf(pid);
     if (environment === undefined || !environment.includes(needle)) continue;
     const value = environment.split('\0').find((entry) => entry.startsWith(needle));
     const stat = readStat(pid);
@@ -118,6 +126,15 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
     found.push({ identity, marker: value.slice(variable.length + 1), leader: stat.sessionId === pid });
   }
   return found;
+}
+
+const containerEnvironmentMaxBytes = 128 << 10;
+
+/** Only the beginning for a container's process: thousands of them can share an environment of megabytes at no cost. */
+function environmentOf(pid: number): string | undefined {
+  const path = `/proc/${pid}/environ`;
+  const start = readProcFile(path, containerEnvironmentMaxBytes);
+  return (start?.length ?? 0) < containerEnvironmentMaxBytes || isInContainer(pid) ? start : readProcFile(path);
 }
 
 /** Nanoseconds of one tick in /proc: 100 a second on every system that Node runs on. */
@@ -197,12 +214,12 @@ function readStat(pid: number): ProcessStat | undefined {
 const chunk = Buffer.allocUnsafeSlow(16 << 10);
 
 /** The file's text; undefined when the process is gone or belongs to somebody else. */
-function readProcFile(path: string): string | undefined {
+function readProcFile(path: string, maxBytes = Infinity): string | undefined {
   let file: number | undefined;
   try {
     file = openSync(path, 'r');
     let text = '';
-    for (let bytes = readSync(file, chunk); bytes > 0; bytes = readSync(file, chunk)) {
+    for (let bytes = readSync(file, chunk); bytes > 0 && text.length < maxBytes; bytes = readSync(file, chunk)) {
       text += chunk.toString('latin1', 0, bytes);
     }
     return text;

@@ -5,8 +5,9 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
+import { sized } from '@flotilla/base/test/support/test-run';
 import type { ContainerConfig, ContainerStatus, RuntimeService } from '@flotilla/cri';
-import { sendSignal } from '@flotilla/linux';
+import { descendantsOf, findMarked, sendSignal } from '@flotilla/linux';
 import {
   containerConfig,
   createContainer,
@@ -17,6 +18,7 @@ import {
   until,
   type RuntimeBench,
 } from './support/runtime-bench.ts';
+import { whereAllowed } from './support/sandbox-bench.ts';
 
 const sh = (program: string): readonly string[] => ['/bin/sh', '-c', program];
 
@@ -274,6 +276,31 @@ function recordedPid(directory: string, id: string): number {
   const path = join(directory, 'runtime/containers', id, 'record.json');
   return (JSON.parse(readFileSync(path, 'utf8')) as { phase: { process: { pid: number } } }).phase.process.pid;
 }
+
+t.test('a chain of processes can be as long as the limit of a pod', whereAllowed, async (t) => {
+  const length = sized({ small: 100, full: 4000 });
+  const script = 'if [ $1 = 0 ]; then echo; read -r line; else sh -c "$0" "$0" $(($1 - 1)); fi; exit';
+  const first = spawn('sh', ['-c', script, script, String(length)]);
+  await once(first.stdout, 'data');
+  t.equal(descendantsOf(first.pid ?? 0).length, length);
+  first.stdin.end();
+  await once(first, 'exit');
+});
+
+t.test("only the start of a large environment is read, if it is a container's", whereAllowed, async (t) => {
+  const variables = ['A', 'B'].map((name) => `${name}=${'x'.repeat(100_000)}`);
+  const nested = ['unshare', '--user', '--map-root-user', '--pid', '--fork', 'unshare', '--pid', '--fork'];
+  for (const [name, wrapper] of Object.entries({ plain: [], nested })) {
+    const child = spawn('env', [...wrapper, 'env', ...variables, `MARK=${process.pid}/${name}`, 'cat']);
+    t.teardown(() => void child.stdin.end());
+    child.stdin.write('\n');
+    await once(child.stdout, 'data');
+  }
+  t.same(
+    findMarked('MARK', `${process.pid}/`).map(({ marker }) => marker),
+    [`${process.pid}/plain`],
+  );
+});
 
 t.test('a signal to a process that is missing is no error', async (t) => {
   const beyondEveryPid = 2 ** 30;

@@ -137,6 +137,8 @@ await t.test(
     const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
     const id = await createContainer(containers, pod, containerConfig(['sleep', '3600']));
     await containers.startContainer({ container_id: id });
+    const flood = await containers.execSync({ container_id: id, cmd: ['seq', '100000'], timeout: 0 });
+    test.equal(flood.stdout.length, 64 << 10, "the kubelet keeps only the start of a probe's output");
     test.match(await containers.execSync({ container_id: id, cmd: ['sh', '-c', orphanGoes], timeout: 30 }), {
       exit_code: 0,
     });

@@ -5,8 +5,8 @@ import type { ExecSyncResponse } from '@flotilla/cri';
 import { descendantsOf, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 
-/** CRI's limit for each stream, in bytes. The rest is dropped. */
-const outputMaxBytes = 16 << 20;
+/** For each stream; the rest is dropped. The kubelet shows 10 KiB, and a pod can have many probes that never finish. */
+const outputMaxBytes = 64 << 10;
 const drainMs = 1000;
 
 export interface ExecOptions {

@@ -134,6 +134,8 @@ function environment(context: ContainerContext, tty: boolean): NodeJS.ProcessEnv
 function variablesOf(context: ContainerContext, tty: boolean): string[] {
   const { config, marker, pod } = context;
   const variables = new Map([
+    // It comes first, where `findMarked` looks, and again last, so that the pod can't override it.
+    [markerVariable, marker],
     ['PATH', searchPathOf(context)],
     ...(tty || config.tty === true ? [['TERM', terminalType] as const] : []),
     ['HOME', userOf(config).uid === 0 ? '/root' : '/'],
